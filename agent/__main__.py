@@ -9,44 +9,44 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from protocol.errors import ClusterError
-from protocol.installation import READY, Edition, ways_named
-from protocol.processors import PROCESSORS, USUAL
+from protocol.installation import DEFAULT_INSTALLATION, Edition, parse_management
+from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 
 if TYPE_CHECKING:
     from agent.migration.io.source import Source
 
 
-def options() -> argparse.Namespace:
-    parser = _parser()
-    _add_installation(parser)
-    _add_of_labs(parser)
-    _add_storage(parser)
-    chosen = parser.parse_args()
+def parse_args() -> argparse.Namespace:
+    parser = _build_parser()
+    _add_installation_options(parser)
+    _add_lab_options(parser)
+    _add_storage_options(parser)
+    args = parser.parse_args()
     try:
-        chosen.known_at = dict(_pair(text, "=") for text in chosen.network)
-        chosen.addresses = {**chosen.known_at, **_behind(chosen.listen, chosen.known_at)}
-        coordinators = [_pair(text, ":") for text in chosen.coordinator]
-        chosen.coordinators = [(host, _port(port)) for host, port in coordinators]
-        chosen.heartbeat_port, chosen.migration_port = map(
-            _port, (chosen.heartbeat_port, chosen.migration_port)
+        args.known_at = dict(_split_pair(text, "=") for text in args.network)
+        args.addresses = {**args.known_at, **_parse_listen(args.listen, args.known_at)}
+        coordinators = [_split_pair(text, ":") for text in args.coordinator]
+        args.coordinators = [(host, _parse_port(port)) for host, port in coordinators]
+        args.heartbeat_port, args.migration_port = map(
+            _parse_port, (args.heartbeat_port, args.migration_port)
         )
-        chosen.csv_port = _port(chosen.csv_port)
-        chosen.portals = [_portal(text, chosen.addresses) for text in chosen.portal]
-        chosen.managed_by = ways_named(chosen.managed_by)
-        chosen.vms = [_vms(text) for text in chosen.vms]
-        if chosen.kept_bytes < 0:
-            raise ValueError(f"invalid --kept-bytes {chosen.kept_bytes}: expected 0 or more")
-        if chosen.portals and not (chosen.target and chosen.initiator):
+        args.csv_port = _parse_port(args.csv_port)
+        args.portals = [_parse_portal(text, args.addresses) for text in args.portal]
+        args.managed_by = parse_management(args.managed_by)
+        args.vms = [_parse_vm_relay(text) for text in args.vms]
+        if args.kept_bytes < 0:
+            raise ValueError(f"invalid --kept-bytes {args.kept_bytes}: expected 0 or more")
+        if args.portals and not (args.target and args.initiator):
             raise ValueError("--portal requires --target and --initiator")
-        hosts = (host for host, _ in chosen.coordinators)
-        for address in (*chosen.known_at.values(), *chosen.addresses.values(), *hosts):
+        hosts = (host for host, _ in args.coordinators)
+        for address in (*args.known_at.values(), *args.addresses.values(), *hosts):
             ipaddress.ip_address(address)
     except ValueError as error:
         parser.error(str(error))
-    return chosen
+    return args
 
 
-def _parser() -> argparse.ArgumentParser:
+def _build_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="python -m agent",
         description="Run one cluster node: host VMs, send heartbeats and follow the leading "
@@ -111,19 +111,22 @@ def _parser() -> argparse.ArgumentParser:
         help="virtual switch available to this node's VMs; may be repeated",
     )
     parser.add_argument(
-        "--processor", choices=PROCESSORS, default=USUAL.name, help="processor model for guests"
+        "--processor",
+        choices=PROCESSORS,
+        default=DEFAULT_PROCESSOR.name,
+        help="processor model for guests",
     )
     parser.add_argument("--beat-log", type=Path, help="folder for a log of received heartbeats")
     parser.add_argument("--ready-fd", type=int, help="file descriptor for the ready notification")
     return parser
 
 
-def _add_installation(parser: argparse.ArgumentParser) -> None:
+def _add_installation_options(parser: argparse.ArgumentParser) -> None:
     """Add the initial installation options. Later changes are stored in the node record."""
     parser.add_argument(
         "--edition",
         choices=[edition.value for edition in Edition],
-        default=READY.edition.value,
+        default=DEFAULT_INSTALLATION.edition.value,
         help="Windows Server 2008 R2 edition",
     )
     parser.add_argument(
@@ -134,13 +137,13 @@ def _add_installation(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--managed-by",
-        default=",".join(way.value for way in READY.managed_by),
+        default=",".join(way.value for way in DEFAULT_INSTALLATION.managed_by),
         metavar="WAY,...",
         help="enabled remote management methods (default: all; empty: none)",
     )
 
 
-def _add_of_labs(parser: argparse.ArgumentParser) -> None:
+def _add_lab_options(parser: argparse.ArgumentParser) -> None:
     """Add the options with which a lab inserts its relay and simulates clock drift."""
     parser.add_argument(
         "--listen",
@@ -161,7 +164,7 @@ def _add_of_labs(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _add_storage(parser: argparse.ArgumentParser) -> None:
+def _add_storage_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--portal",
         action="append",
@@ -179,51 +182,53 @@ def _add_storage(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def _pair(text: str, mark: str) -> tuple[str, str]:
-    left, found, right = text.rpartition(mark) if mark == ":" else text.partition(mark)
+def _split_pair(text: str, separator: str) -> tuple[str, str]:
+    left, found, right = (
+        text.rpartition(separator) if separator == ":" else text.partition(separator)
+    )
     if not (left and found and right):
         raise ValueError(
-            f"invalid value {text!r}: expected two parts separated by {mark!r}, as in NAME=ADDR "
-            "or ADDR:PORT"
+            f"invalid value {text!r}: expected two parts separated by {separator!r}, as in "
+            "NAME=ADDR or ADDR:PORT"
         )
     return left, right
 
 
-def _behind(listen: list[str], known_at: dict[str, str]) -> dict[str, str]:
+def _parse_listen(listen: list[str], advertised: dict[str, str]) -> dict[str, str]:
     """Return the local address for each network on which this node is behind a relay."""
-    found = dict(_pair(text, "=") for text in listen)
-    if strange := found.keys() - known_at.keys():
+    found = dict(_split_pair(text, "=") for text in listen)
+    if unknown := found.keys() - advertised.keys():
         raise ValueError(
-            f"--listen names network {min(strange)!r}, which no --network option defines"
+            f"--listen names network {min(unknown)!r}, which no --network option defines"
         )
     return found
 
 
-def _portal(text: str, addresses: dict[str, str]) -> tuple[str, str, int]:
+def _parse_portal(text: str, addresses: dict[str, str]) -> tuple[str, str, int]:
     """Parse a --portal value into (local address, SAN address, SAN port)."""
-    network, there = _pair(text, "=")
-    host, port = _pair(there, ":")
+    network, remote = _split_pair(text, "=")
+    host, port = _split_pair(remote, ":")
     if network not in addresses:
         raise ValueError(f"portal {text!r} is on a network that no --network option defines")
     ipaddress.ip_address(host)
-    return addresses[network], host, _port(port)
+    return addresses[network], host, _parse_port(port)
 
 
-def _vms(text: str) -> tuple[str, str, int]:
+def _parse_vm_relay(text: str) -> tuple[str, str, int]:
     """Parse a --vms value into (subnet, relay address, relay port)."""
-    subnet, there = _pair(text, "=")
-    host, port = _pair(there, ":")
+    subnet, remote = _split_pair(text, "=")
+    host, port = _split_pair(remote, ":")
     ipaddress.ip_address(host)
-    return str(ipaddress.IPv4Network(subnet)), host, _port(port)
+    return str(ipaddress.IPv4Network(subnet)), host, _parse_port(port)
 
 
-def _port(text: str) -> int:
+def _parse_port(text: str) -> int:
     if not (text.isascii() and text.isdigit() and int(text) <= 65535):
         raise ValueError(f"invalid port {text!r}: expected 0 to 65535")
     return int(text)
 
 
-def imported() -> "Callable[[argparse.Namespace, type[Source] | None], None]":
+def import_agent() -> "Callable[[argparse.Namespace, type[Source] | None], None]":
     """Import the agent and return its `run` function. The import takes most of the startup time."""
     # numpy reads this on import. The agent does no linear algebra, and idle BLAS threads would cost
     # memory in every node of a lab.
@@ -235,15 +240,15 @@ def imported() -> "Callable[[argparse.Namespace, type[Source] | None], None]":
 
 def main(source: "type[Source] | None" = None) -> int:
     """Run the agent. Benchmarks pass `source` to replace the way pages are sent."""
-    chosen = options()
+    args = parse_args()
     os.umask(0o077)
     # Page transfer threads share the GIL with the event loop; the default of 5 ms is too long.
     sys.setswitchinterval(0.0005)
-    run = imported()
+    run = import_agent()
     try:
-        run(chosen, source)
+        run(args, source)
     except (ClusterError, ValueError) as error:
-        sys.stderr.write(f"agent {chosen.node}: {error}\n")
+        sys.stderr.write(f"agent {args.node}: {error}\n")
         return 1
     return 0
 

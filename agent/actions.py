@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from agent.config import Limits
-from agent.migration.postcopy.events import LoseVm, PullAction
+from agent.migration.postcopy.events import LoseVm, PostcopyAction
 from agent.migration.reconnect_events import AwaitSource, Reconnect
-from agent.policies import Shelf
+from agent.policies import PolicyRegistry
 from agent.storage.events import DiskAction
-from agent.validation.actions import TakeMeasure
+from agent.validation.actions import RunMeasurement
 from agent.vm.export_events import TransferAction
 from agent.vm.save_events import SaveAction
 from agent.witness.db_copy_record import DatabaseCopy
@@ -82,7 +82,7 @@ class CloseLink:
 
 
 @dataclass(frozen=True, slots=True)
-class SendBeat:
+class SendHeartbeat:
     """Send one heartbeat datagram to a peer's `address` and `port` on `network`."""
 
     network: NetworkName
@@ -117,7 +117,7 @@ class WriteWitness:
 
 
 @dataclass(frozen=True, slots=True)
-class StoreCopy:
+class StoreDbCopy:
     """Store a copy of the cluster database next to the witness record, asynchronously.
 
     Completes with `DbCopyStored` or `DbCopyFailed`.
@@ -129,7 +129,7 @@ class StoreCopy:
 
 
 @dataclass(frozen=True, slots=True)
-class FetchCopy:
+class FetchDbCopy:
     """Read the newest database copy asynchronously.
 
     Completes with `DbCopyFetched` or `DbCopyFailed`.
@@ -200,7 +200,7 @@ class SampleWrites:
 
     order: messages.SampleWrites
     limits: Limits
-    policies: Shelf
+    policies: PolicyRegistry
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,7 +223,7 @@ class Connect:
     target: Member
     networks: tuple[NetworkName, ...]
     token: str
-    travel: MigrationOptions
+    options: MigrationOptions
     certificate: bytes = b""
     """The target's certificate. With encryption, the token goes only to a peer that presents it."""
 
@@ -329,7 +329,7 @@ class MirrorStorage:
 
 
 @dataclass(frozen=True, slots=True)
-class LeaveMirror:
+class AbortMirror:
     """Abandon the files that `move` created: writes no longer wait for them."""
 
     vm: VmName
@@ -384,11 +384,11 @@ Action = (
     Persist
     | SendToCoordinator
     | CloseLink
-    | SendBeat
+    | SendHeartbeat
     | ReadWitness
     | WriteWitness
-    | StoreCopy
-    | FetchCopy
+    | StoreDbCopy
+    | FetchDbCopy
     | SetLease
     | CreateVm
     | SetHolds
@@ -396,7 +396,7 @@ Action = (
     | DestroyVm
     | ObserveGuests
     | SampleWrites
-    | TakeMeasure
+    | RunMeasurement
     | Connect
     | Reconnect
     | AwaitSource
@@ -408,13 +408,13 @@ Action = (
     | OpenStorage
     | CloseStorage
     | MirrorStorage
-    | LeaveMirror
+    | AbortMirror
     | SwitchStorage
     | CloseAttempt
     | Announce
     | Rejoin
     | Log
-    | PullAction
+    | PostcopyAction
     | SaveAction
     | TransferAction
     | LoseVm

@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass
 
-from agent.policies import BUILT_IN, Shelf
-from protocol.installation import READY, Installation
+from agent.policies import BUILT_IN, PolicyRegistry
+from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.names import PAGE_BYTES, Endpoint, NodeName
-from protocol.processors import USUAL, Processor
+from protocol.processors import DEFAULT_PROCESSOR, Processor
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ class AgentConfig:
 
     limits: Limits = Limits()
 
-    policies: Shelf = BUILT_IN
+    policies: PolicyRegistry = BUILT_IN
     """The policies available to migrations from this node."""
 
     prevents_quorum: bool = False
@@ -98,10 +98,10 @@ class AgentConfig:
     certificate: bytes = b""
     """Identifies this node on encrypted connections."""
 
-    processor: Processor = USUAL
+    processor: Processor = DEFAULT_PROCESSOR
     """The processor model offered to guests."""
 
-    installation: Installation = READY
+    installation: Installation = DEFAULT_INSTALLATION
     """The initial installation. Once it has been changed, the node record takes precedence."""
 
     def __post_init__(self) -> None:

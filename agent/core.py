@@ -19,31 +19,32 @@ from agent.actions import (
     SetLease,
 )
 from agent.config import AgentConfig
-from agent.events import BeatReceived, Event, MessageReceived, Tick, WitnessEvent
+from agent.events import Event, HeartbeatReceived, MessageReceived, Tick, WitnessEvent
 from agent.forecast import sampling
-from agent.membership.authority import refusal, silence_max_s
+from agent.membership.authority import check_authority, leader_timeout_s
 from agent.membership.heartbeat import Heartbeats
 from agent.membership.lease import NO_LEASE
-from agent.membership.restart_wait import Pledges, forgotten, is_brand_new
-from agent.membership.timeout import Patience
+from agent.membership.restart_wait import RestartWait, evicted_record, is_brand_new
+from agent.membership.timeout import FreezeAwareTimeout
 from agent.membership.views import Verdict, Views
 from agent.memory import image_cache
 from agent.migration.attempts import Attempts
-from agent.migration.context import DeadlinePassed, LeaderHeard, NodeContext
+from agent.migration.context import DeadlinePassed, LeaderConnected, NodeContext
 from agent.storage.events import DiskEvent
 from agent.storage.machine import Storage
-from agent.storage.reports import Said
-from agent.validation.actions import TakeMeasure
+from agent.storage.reports import PendingReport
+from agent.validation.actions import RunMeasurement
 from agent.vm import save, storage_move_dispatch
 from agent.vm.export import Transfers
-from agent.vm.export_events import FilesCopied, FilesCopying
-from agent.vm.registry import Outcome, Started, Stopped, Vms
+from agent.vm.export_events import FileCopyProgress, FilesCopied
+from agent.vm.registry import Outcome, Started, Stopped, VmRegistry
 from agent.vm.save_events import StateNotWritten, StateWritten
-from agent.witness.db_copy import Shelf
-from agent.witness.voter import Carrier
+from agent.witness.db_copy import DbCopyWriter
+from agent.witness.voter import WitnessVoter
 from protocol.disks import DiskId, witness_disk
 from protocol.installation import Installation
 from protocol.messages import (
+    AgentQuery,
     Arbitrate,
     CancelTransfer,
     ChangeInstallation,
@@ -53,14 +54,14 @@ from protocol.messages import (
     FailVm,
     Heartbeat,
     Hello,
+    HelloRejected,
     InstallationChanged,
-    KeepCopy,
     Migrate,
     MoveStorage,
     Ping,
     Pong,
     ProposeView,
-    Question,
+    ReadWitnessCopy,
     Reserve,
     SampleWrites,
     SaveVm,
@@ -69,16 +70,15 @@ from protocol.messages import (
     StorageDecided,
     ToAgent,
     TransferFiles,
-    TurnedAway,
     ViewAcked,
     VmStarted,
     VmStopped,
-    WantCopy,
     Welcome,
     WitnessChanged,
     WitnessStatus,
+    WriteWitnessCopy,
 )
-from protocol.messages.validations import Listing, Topic
+from protocol.messages.validations import InventorySection, Topic
 from protocol.names import ClusterId, Hold, Incarnation, Term, View, ViewNumber, VmName
 
 FOREVER = float("inf")
@@ -104,260 +104,272 @@ class AgentCore:
         self.incarnation = incarnation
         networks = [network for network, _ in config.endpoint.addresses]
         self.heartbeats = Heartbeats(config.node, incarnation, networks)
-        waits_s = max(record.timing.outlast_s, record.outlast_s)
-        self.views = Views(config.node, incarnation, record.view, now + waits_s)
+        wait_s = max(record.timing.grant_expiry_s, record.outlast_s)
+        self.views = Views(config.node, incarnation, record.view, now + wait_s)
         cluster = self._cluster_id()
-        self.carrier = Carrier(config.node, incarnation, cluster, record.votes, record.timing)
-        self.shelf = Shelf(incarnation)
+        self.witness_voter = WitnessVoter(
+            config.node, incarnation, cluster, record.votes, record.timing
+        )
+        self.db_copy_writer = DbCopyWriter(incarnation)
         self.storage = Storage(incarnation)
-        self.vms = Vms()
+        self.vms = VmRegistry()
         self.transfers = Transfers(set(), {})
         self.attempts = Attempts(
             self.vms, config.memory_bytes, config.limits, self._attempt_context
         )
-        self._born_s = now
+        self._started_s = now
         self._is_brand_new = is_brand_new(record)
-        self._pledges = Pledges(record, now)
-        self._leader: Term | None = None
+        self._restart_wait = RestartWait(record, now)
+        self._leader_term: Term | None = None
         """The term of the leader that welcomed this agent on the current link."""
-        self._silence = Patience(now)
-        self._grace = Patience(now)
-        self._is_linked = False
-        self._witness_told: WitnessStatus | None = None
-        self._lease_told_s = NO_LEASE
-        self._is_over = False
+        self._leader_timeout = FreezeAwareTimeout(now)
+        self._quorum_grace = FreezeAwareTimeout(now)
+        self._is_connected = False
+        self._reported_witness: WitnessStatus | None = None
+        self._published_lease_s = NO_LEASE
+        self._has_ended = False
 
     # ---- Entry points
 
     def handle(self, event: Event, now: float) -> list[Action]:
         """Apply an event and return the resulting actions. All state changes go through here."""
-        if self._is_over:
+        if self._has_ended:
             return []
-        if type(event) is BeatReceived:
-            return self._beat_received(event, now)
-        out = self._address_reports(self._handle(event, now))
+        if type(event) is HeartbeatReceived:
+            return self._on_heartbeat(event, now)
+        out = self._address_reports(self._dispatch(event, now))
         if not self.vms.has_guests:
-            self._grace.since_s = now
-        self._put_witness(out, now)
-        self._put_lease(out)
+            self._quorum_grace.since_s = now
+        self._report_witness(out, now)
+        self._publish_lease(out)
         return out
 
     def wake_at(self) -> float:
         """Return the time at which the next `Tick` is due, or infinity."""
-        if self._is_over:
+        if self._has_ended:
             return FOREVER
         return min(
             self.heartbeats.next_send_s,
             self.views.ready_s,
-            self.carrier.next_s,
-            self._silent_s(),
-            self._off_s(),
-            self._pledges.drop_s,
+            self.witness_voter.next_s,
+            self._leader_deadline_s(),
+            self._turn_off_deadline_s(),
+            self._restart_wait.expires_at_s,
             self.attempts.next_deadline_s() if self.attempts.sides else FOREVER,
         )
 
-    def _beat_received(self, event: BeatReceived, now: float) -> list[Action]:
+    def _on_heartbeat(self, event: HeartbeatReceived, now: float) -> list[Action]:
         message = event.message
         if isinstance(message, Heartbeat):
-            may_support = self.views.may_support(message.incarnation, now)
-            return [*self.heartbeats.hear(event.network, message, may_support, now)]
-        if not self.heartbeats.hear_answer(event.network, message, now):
+            may_support = self.views.may_grant(message.incarnation, now)
+            return [*self.heartbeats.on_heartbeat(event.network, message, may_support, now)]
+        if not self.heartbeats.on_answer(event.network, message, now):
             return []
-        self._lease_told_s = self.heartbeats.lease_end_s
-        return [SetLease(self._lease_told_s)]
+        self._published_lease_s = self.heartbeats.lease_end_s
+        return [SetLease(self._published_lease_s)]
 
-    def _handle(self, event: Event, now: float) -> Outcome:
+    def _dispatch(self, event: Event, now: float) -> Outcome:
         match event:
             case Tick():
-                return self._time_passed(now)
+                return self._on_tick(now)
             case MessageReceived(message):
-                return self._told(message, now)
+                return self._on_message(message, now)
             case events.LinkUp():
-                self._lose_leader()
-                self._is_linked = True
-                self._witness_told = self.carrier.status(now)
+                self._forget_leader()
+                self._is_connected = True
+                self._reported_witness = self.witness_voter.status(now)
                 return [SendToCoordinator(self._hello(now))]
             case events.LinkDown():
-                self._lose_leader()
-                self.shelf.link_lost()
-                self._is_linked = False
+                self._forget_leader()
+                self.db_copy_writer.on_link_lost()
+                self._is_connected = False
                 return []
             case events.WitnessRead() | events.WitnessWritten() | events.WitnessFailed():
-                return self._witness_answered(event, now)
-            case events.CopyStored() | events.CopyFetched() | events.CopyFailed():
-                return [*self.shelf.answered(event, now)]
+                return self._on_witness_event(event, now)
+            case events.DbCopyStored() | events.DbCopyFetched() | events.DbCopyFailed():
+                return [*self.db_copy_writer.on_result(event, now)]
             case events.VmCreated(vm):
-                return self.vms.created(vm)
+                return self.vms.on_created(vm)
             case events.VmFailed(vm, reason):
-                return self.attempts.vm_failed(vm, reason, now)
+                return self.attempts.on_vm_failed(vm, reason, now)
             case events.VmDestroyed(vm):
-                return [*self.vms.destroyed(vm), *self.attempts.feed_vm(vm, event, now)]
+                return [*self.vms.on_destroyed(vm), *self.attempts.feed_vm(vm, event, now)]
             case events.ReserveFailed(attempt, reason):
                 side = self.attempts.sides.get(attempt)
-                told = [] if side is None else self.vms.failed(side.order.vm, reason)
-                return [*told, *self.attempts.feed(attempt, event, now)]
-            case events.GuestPaused(vm) | events.GuestSettled(vm):
-                self.vms.paused(event)
-                return [*save.stands(self.vms, event), *self.attempts.feed_vm(vm, event, now)]
-            case FilesCopying() | FilesCopied():
-                return [*self.transfers.happened(event)]
+                reports = [] if side is None else self.vms.on_failed(side.order.vm, reason)
+                return [*reports, *self.attempts.feed(attempt, event, now)]
+            case events.GuestPaused(vm) | events.GuestIoDrained(vm):
+                self.vms.on_paused(event)
+                return [
+                    *save.on_guest_paused(self.vms, event),
+                    *self.attempts.feed_vm(vm, event, now),
+                ]
+            case FileCopyProgress() | FilesCopied():
+                return [*self.transfers.on_event(event)]
             case StateWritten() | StateNotWritten():
-                return save.happened(self.vms, event)
-            case events.DiskStuck() | events.DiskFlows() | events.DiskGone() | events.DiskRefused():
-                return self.vms.disk_turned(event, self.attempts.moves(event.vm))
-            case events.StorageCopied() | events.StorageStands() | events.MirrorFailed():
-                return storage_move_dispatch.happened(self.vms, event)
+                return save.on_event(self.vms, event)
+            case (
+                events.VmDiskStalled()
+                | events.VmDiskRecovered()
+                | events.VmDiskLost()
+                | events.VmDiskRequestRejected()
+            ):
+                return self.vms.on_disk_event(event, self.attempts.is_migrating(event.vm))
+            case events.MirrorProgressed() | events.MirrorSynced() | events.MirrorFailed():
+                return storage_move_dispatch.on_event(self.vms, event)
             case events.GuestResumed(vm):
-                self.vms.resumed(event)
+                self.vms.on_resumed(event)
                 # Sample the guest now, so that the next report is not stale.
                 return [ObserveGuests(), *self.attempts.feed_vm(vm, event, now)]
-            case events.GuestObserved() | image_cache.ImagesKept():
-                return self.vms.observed(event)
-            case events.Answered(answer):
+            case events.GuestObserved() | image_cache.ImageCacheChanged():
+                return self.vms.on_observed(event)
+            case events.QueryAnswered(answer):
                 return [SendToCoordinator(answer)]
-            case BeatReceived():
-                return [*self._beat_received(event, now)]
+            case HeartbeatReceived():
+                return [*self._on_heartbeat(event, now)]
             case _ if isinstance(event, DiskEvent):
-                return [*self.storage.happened(event)]
+                return [*self.storage.on_event(event)]
             case _:
                 return self.attempts.feed(event.attempt, event, now)
 
-    def _time_passed(self, now: float) -> Outcome:
+    def _on_tick(self, now: float) -> Outcome:
         """Handle all due timers.
 
         Expiry is checked before anything is sent, as the process may have been suspended.
         """
         timing = self.record.timing
-        if self._grace.is_over(self._off_s(), now, timing.delay_s):
+        if self._quorum_grace.has_expired(self._turn_off_deadline_s(), now, timing.delay_s):
             # Turning the guest off is safe even if the source has requested a commit: the target
             # runs it only after the commit, which this does not affect, and the coordinator sees
             # that this incarnation is gone.
             no_quorum = f"No quorum for {timing.grace_s:g} s: turning off all guests."
-            return self._leave(no_quorum)
-        out: Outcome = [*self._adopt_ready(now), *self.heartbeats.send_due(now)]
-        out += self._persist(self._pledges.dropped(self.record, now))
-        if now >= self.carrier.next_s:
-            out += self.carrier.due(now, self.heartbeats.around(now))
-            self.heartbeats.carry(self.carrier.usable_until_s, now)
-        out += self._leader_watched(now)
+            return self._end_incarnation(no_quorum)
+        out: Outcome = [*self._adopt_view_if_ready(now), *self.heartbeats.send_due(now)]
+        out += self._persist(self._restart_wait.drop_if_expired(self.record, now))
+        if now >= self.witness_voter.next_s:
+            out += self.witness_voter.poll(now, self.heartbeats.snapshot(now))
+            self.heartbeats.hold_witness(self.witness_voter.usable_until_s, now)
+        out += self._check_leader_timeout(now)
         for attempt in self.attempts.overdue(now):
             out += self.attempts.feed(attempt, DeadlinePassed(), now)
         return out
 
     # ---- Coordinator messages
 
-    def _told(self, message: ToAgent, now: float) -> Outcome:
+    def _on_message(self, message: ToAgent, now: float) -> Outcome:
         match message:
-            case TurnedAway(reason):
+            case HelloRejected(reason):
                 return [Log("warning", reason), CloseLink(reason)]
-        if refused := refusal(message, self.record, self.incarnation, self._leader):
+        if refused := check_authority(message, self.record, self.incarnation, self._leader_term):
             note = Log("warning", refused.reason)
-            return self._hang_up(refused.reason) if refused.hangs_up else [note]
-        self._silence.since_s = now
+            return self._disconnect(refused.reason) if refused.disconnect else [note]
+        self._leader_timeout.since_s = now
         match message:
             case Welcome():
-                return self._welcomed(message, now)
+                return self._on_welcome(message, now)
             case ProposeView(term=term, view=view):
-                return self._view_proposed(term, view, now)
+                return self._on_view_proposed(term, view, now)
             case Ping(seq=seq):
                 pong = SendToCoordinator(self._pong(seq, now))
-                again = self._storage_again() if seq % REPORT_EVERY_PINGS == 0 else []
+                again = self._resend_storage_reports() if seq % REPORT_EVERY_PINGS == 0 else []
                 return [pong, *([ObserveGuests()] if self.vms.vms else []), *again]
             case StartVm(vm=vm, epoch=epoch, spec=spec):
                 return self.attempts.start(vm, epoch, spec, now)
             case StopVm(vm=vm, epoch=epoch):
                 return self.attempts.stop(vm, epoch, now)
             case TransferFiles() | CancelTransfer():
-                return [*self.transfers.told(message)]
+                return [*self.transfers.on_order(message)]
             case SaveVm() | DropState():
-                return save.told(self.vms, message, self.attempts.moves(message.vm))
+                return save.on_order(self.vms, message, self.attempts.is_migrating(message.vm))
             case Reserve():
                 return self.attempts.reserve(message, now)
             case Migrate():
                 return self.attempts.migrate(message, now)
             case Decided():
-                return self.attempts.decided(message, now)
-            case _ if isinstance(message, Question):
+                return self.attempts.on_decision(message, now)
+            case _ if isinstance(message, AgentQuery):
                 return self._answer_query(message)
             case Arbitrate(cluster=cluster, votes=votes):
-                self.carrier.ask(votes, cluster, now)
+                self.witness_voter.request_acquire(votes, cluster, now)
                 return []
-            case KeepCopy() | WantCopy():
-                return [*self.shelf.told(message, self.carrier, now)]
+            case WriteWitnessCopy() | ReadWitnessCopy():
+                return [*self.db_copy_writer.on_message(message, self.witness_voter, now)]
             case Evicted(cluster=cluster):
                 reason = f"Node {self.config.node} was evicted from cluster {cluster}."
-                return [*self._persist(forgotten(self.record)), *self._leave(reason)]
-            case FailVm(vm=vm) if self.attempts.moves(vm):
+                return [*self._persist(evicted_record(self.record)), *self._end_incarnation(reason)]
+            case FailVm(vm=vm) if self.attempts.is_migrating(vm):
                 return [Log("warning", f"Ignoring the order to fail {vm}: it is being migrated.")]
             case FailVm(vm=vm, epoch=epoch):
                 return self.attempts.stop(vm, epoch, now, "The coordinator marked it as failed.")
             case MoveStorage() | StorageDecided():
-                return storage_move_dispatch.told(self.vms, message)
+                return storage_move_dispatch.on_order(self.vms, message)
             case _:
-                return [*self.storage.told(message)]
+                return [*self.storage.on_order(message)]
 
-    def _welcomed(self, welcome: Welcome, now: float) -> Outcome:
+    def _on_welcome(self, welcome: Welcome, now: float) -> Outcome:
         """Accept a leader. The same leader may repeat `Welcome` to change only the timing."""
-        record = self._pledges.retimed(self.record, welcome.timing, now)
+        record = self._restart_wait.apply_timing(self.record, welcome.timing, now)
         record = replace(record, cluster=welcome.cluster, highest_term=welcome.term)
         # A node with no cluster on record may have lost its state folder after granting leases
         # under this timing.
         if now < self.views.waits_until_s or self.record.cluster is None:
-            self.views.wait_until(self._born_s + welcome.timing.outlast_s)
+            self.views.extend_restart_wait(self._started_s + welcome.timing.grant_expiry_s)
         if welcome.timing != self.record.timing and self.views.adopted is not None:
             view = self.views.adopted
-            self.heartbeats.live_by(view, welcome.cluster, welcome.timing, now)
-        self.carrier.timing = welcome.timing
+            self.heartbeats.adopt_view(view, welcome.cluster, welcome.timing, now)
+        self.witness_voter.timing = welcome.timing
         out = self._persist(record)
-        if welcome.term != self._leader:
-            self._lose_leader()
-            self._leader = welcome.term
-            out += self.attempts.feed_all(LeaderHeard(), now)
-            out += self._storage_again()
+        if welcome.term != self._leader_term:
+            self._forget_leader()
+            self._leader_term = welcome.term
+            out += self.attempts.feed_all(LeaderConnected(), now)
+            out += self._resend_storage_reports()
         return out
 
-    def _storage_again(self) -> Outcome:
-        return [*self.storage.welcomed(), *storage_move_dispatch.again(self.vms)]
+    def _resend_storage_reports(self) -> Outcome:
+        return [*self.storage.on_welcome(), *storage_move_dispatch.repeat_reports(self.vms)]
 
-    def _silent_s(self) -> float:
+    def _leader_deadline_s(self) -> float:
         """Return when the leader times out, or infinity if no leader has welcomed this agent."""
-        if self._leader is None:
+        if self._leader_term is None:
             return FOREVER
-        return self._silence.since_s + silence_max_s(self.record.timing)
+        return self._leader_timeout.since_s + leader_timeout_s(self.record.timing)
 
-    def _leader_watched(self, now: float) -> Outcome:
-        if not self._silence.is_over(self._silent_s(), now, self.record.timing.delay_s):
+    def _check_leader_timeout(self, now: float) -> Outcome:
+        if not self._leader_timeout.has_expired(
+            self._leader_deadline_s(), now, self.record.timing.delay_s
+        ):
             return []
-        silent_s = silence_max_s(self.record.timing)
-        return self._hang_up(
-            f"No message from the leader of term {self._leader} for {silent_s:g} s."
+        silent_s = leader_timeout_s(self.record.timing)
+        return self._disconnect(
+            f"No message from the leader of term {self._leader_term} for {silent_s:g} s."
         )
 
-    def _hang_up(self, reason: str) -> Outcome:
-        self._lose_leader()
+    def _disconnect(self, reason: str) -> Outcome:
+        self._forget_leader()
         return [Log("warning", reason), CloseLink(reason)]
 
-    def _lose_leader(self) -> None:
-        self._leader = None
+    def _forget_leader(self) -> None:
+        self._leader_term = None
         self.views.drop_pending()
 
     @property
-    def is_welcome(self) -> bool:
-        return self._leader is not None
+    def has_leader(self) -> bool:
+        return self._leader_term is not None
 
     # ---- Views and lease
 
-    def _view_proposed(self, term: Term, view: View, now: float) -> Outcome:
-        verdict = self.views.propose(term, view, self.heartbeats.promises, self._is_brand_new)
+    def _on_view_proposed(self, term: Term, view: View, now: float) -> Outcome:
+        verdict = self.views.propose(term, view, self.heartbeats.grants, self._is_brand_new)
         match verdict:
             case Verdict.PENDING:
-                return self._adopt_ready(now)
+                return self._adopt_view_if_ready(now)
             case Verdict.ADOPTED:
                 return [SendToCoordinator(self._view_acked())]
             case Verdict.LEFT_OUT | Verdict.NOT_IN_YET:
                 # A leader sends a view only to its members and to those it removed. So this
                 # incarnation was in a committed view, even if it was never notified of that.
-                return self._leave(f"View {view.number} excludes {self.incarnation}.")
+                return self._end_incarnation(f"View {view.number} excludes {self.incarnation}.")
             case Verdict.DIFFERS:
                 return [
                     Log("error", f"View {view.number} differs from the one that was acknowledged.")
@@ -365,37 +377,40 @@ class AgentCore:
             case Verdict.OLD:
                 return []
 
-    def _adopt_ready(self, now: float) -> Outcome:
-        view = self.views.take_ready(now)
+    def _adopt_view_if_ready(self, now: float) -> Outcome:
+        view = self.views.adopt_if_ready(now)
         if view is None:
             return []
-        self.heartbeats.promises.forget_old(now)
-        self.carrier.live_by(view, self._cluster_id(), now)
-        self.heartbeats.carried_until_s = self.carrier.usable_until_s
-        self.heartbeats.live_by(view, self._cluster_id(), self.record.timing, now)
+        self.heartbeats.grants.drop_expired(now)
+        self.witness_voter.adopt_view(view, self._cluster_id(), now)
+        self.heartbeats.witness_held_until_s = self.witness_voter.usable_until_s
+        self.heartbeats.adopt_view(view, self._cluster_id(), self.record.timing, now)
         record = replace(self.record, view=view.number, votes=view.votes)
         names = ", ".join(member.node for member in view.members)
         note = Log("info", f"Adopted view {view.number}: {names}.")
-        lived = [*self._persist(record), *self.storage.live_by(view), note]
-        return [*lived, SendToCoordinator(self._view_acked()), *self.attempts.live_by(view, now)]
+        actions = [*self._persist(record), *self.storage.adopt_view(view), note]
+        return [*actions, SendToCoordinator(self._view_acked()), *self.attempts.on_view(view, now)]
 
-    def _off_s(self) -> float:
+    def _turn_off_deadline_s(self) -> float:
         """Return when guests that are paused for lack of a lease are turned off.
 
         A node without guests has no such deadline and waits for quorum indefinitely.
         """
         if not self.vms.has_guests:
             return FOREVER
-        return max(self.heartbeats.lease_end_s, self._grace.since_s) + self.record.timing.grace_s
+        return (
+            max(self.heartbeats.lease_end_s, self._quorum_grace.since_s)
+            + self.record.timing.grace_s
+        )
 
-    def _leave(self, reason: str) -> Outcome:
-        self._is_over = True
+    def _end_incarnation(self, reason: str) -> Outcome:
+        self._has_ended = True
         return [SetLease(NO_LEASE), Log("warning", reason), Rejoin(reason)]
 
-    def _put_lease(self, out: list[Action]) -> None:
-        if self.heartbeats.lease_end_s > self._lease_told_s and not self._is_over:
-            self._lease_told_s = self.heartbeats.lease_end_s
-            out.append(SetLease(self._lease_told_s))
+    def _publish_lease(self, out: list[Action]) -> None:
+        if self.heartbeats.lease_end_s > self._published_lease_s and not self._has_ended:
+            self._published_lease_s = self.heartbeats.lease_end_s
+            out.append(SetLease(self._published_lease_s))
 
     def _persist(self, record: NodeRecord) -> Outcome:
         if record == self.record:
@@ -405,31 +420,36 @@ class AgentCore:
 
     # ---- Witness
 
-    def _witness_answered(self, event: WitnessEvent, now: float) -> Outcome:
+    def _on_witness_event(self, event: WitnessEvent, now: float) -> Outcome:
         view, reason = self.views.adopted, ""
-        did_vouch = view is None or self.carrier.vouches_for(view)
+        did_vouch = view is None or self.witness_voter.has_acknowledged(view)
         match event:
             case events.WitnessRead():
-                reason = self.carrier.read(event, now)
+                reason = self.witness_voter.on_read(event, now)
             case events.WitnessFailed():
-                reason = self.carrier.failed(event, now)
+                reason = self.witness_voter.on_failed(event, now)
             case events.WitnessWritten():
-                self.carrier.written(event, now)
-        self.heartbeats.carry(self.carrier.usable_until_s, now)
+                self.witness_voter.on_written(event, now)
+        self.heartbeats.hold_witness(self.witness_voter.usable_until_s, now)
         if reason:
             return [Log("warning", f"The witness cannot be used: {reason}.")]
-        if view is not None and not did_vouch and self.carrier.vouches_for(view):
-            return [SendToCoordinator(self._view_acked())] if self._leader is not None else []
+        if view is not None and not did_vouch and self.witness_voter.has_acknowledged(view):
+            return [SendToCoordinator(self._view_acked())] if self._leader_term is not None else []
         return []
 
-    def _put_witness(self, out: list[Action], now: float) -> None:
+    def _report_witness(self, out: list[Action], now: float) -> None:
         """Report a changed witness status to the connected coordinator, even before its
         `Welcome`.
         """
-        status = self.carrier.status(now)
-        if self._is_over or not self._is_linked or status is None or status == self._witness_told:
+        status = self.witness_voter.status(now)
+        if (
+            self._has_ended
+            or not self._is_connected
+            or status is None
+            or status == self._reported_witness
+        ):
             return
-        self._witness_told = status
+        self._reported_witness = status
         out.append(SendToCoordinator(self._witness_changed(status)))
 
     # ---- Reports to the coordinator
@@ -453,7 +473,7 @@ class AgentCore:
             self.config.tracker,
             self.vms.reports(now < self.heartbeats.lease_end_s),
             self.attempts.reports(),
-            self.carrier.status(now),
+            self.witness_voter.status(now),
             self.config.prevents_quorum,
             self.config.switches,
             self.config.certificate,
@@ -472,14 +492,14 @@ class AgentCore:
             lease_s,
             self.heartbeats.routes(now),
             self.vms.reports(lease_s > 0.0),
-            self.carrier.status(now),
-            self.vms.kept,
+            self.witness_voter.status(now),
+            self.vms.cached_images,
         )
 
     def _view_acked(self) -> ViewAcked:
         view = self.views.adopted
         assert view is not None, "only an adopted view is acknowledged"
-        with_witness = self.carrier.vouches_for(view)
+        with_witness = self.witness_voter.has_acknowledged(view)
         term = self.record.highest_term
         return ViewAcked(self._cluster_id(), term, self.incarnation, view.number, with_witness)
 
@@ -488,10 +508,10 @@ class AgentCore:
             self._cluster_id(), self.record.highest_term, self.incarnation, status
         )
 
-    def _vm_report(self, word: Started | Stopped) -> VmStarted | VmStopped:
+    def _vm_report(self, report: Started | Stopped) -> VmStarted | VmStopped:
         """Build the coordinator message for a VM that started or stopped."""
         cluster, term, incarnation = self._cluster_id(), self.record.highest_term, self.incarnation
-        match word:
+        match report:
             case Started(vm, epoch):
                 return VmStarted(cluster, term, incarnation, vm, epoch)
             case Stopped(vm, epoch, reason, saved):
@@ -504,7 +524,7 @@ class AgentCore:
             self._cluster_id(),
             self.record.highest_term,
             self.incarnation,
-            self.is_welcome,
+            self.has_leader,
             Hold.NONE if found is None else found.holds,
             0 if found is None else found.spec.pages,
             self.config.limits,
@@ -519,11 +539,11 @@ class AgentCore:
             match item:
                 case Started() | Stopped():
                     out.append(SendToCoordinator(self._vm_report(item)))
-                case Said():
+                case PendingReport():
                     term = self.record.highest_term
                     out.append(
                         SendToCoordinator(
-                            item.addressed(self._cluster_id(), term, self.incarnation)
+                            item.to_message(self._cluster_id(), term, self.incarnation)
                         )
                     )
                 case _:
@@ -532,40 +552,46 @@ class AgentCore:
 
     # ---- Queries, which are answered even if the node is in no cluster
 
-    def _answer_query(self, question: Question) -> Outcome:
-        match question:
+    def _answer_query(self, query: AgentQuery) -> Outcome:
+        match query:
             case SampleWrites():
-                is_migrating = self.attempts.moves(question.vm)
-                return sampling.told(question, self.vms, self.config, is_migrating)
+                is_migrating = self.attempts.is_migrating(query.vm)
+                return sampling.on_order(query, self.vms, self.config, is_migrating)
             case ChangeInstallation():
-                return self._set_up(question)
-        seen = tuple(here.seen for here in self.storage.disks.values() if here.seen is not None)
-        return [TakeMeasure(question, self.config.node, self._services(), seen, self._used_disks())]
+                return self._change_installation(query)
+        seen = tuple(
+            disk_state.seen
+            for disk_state in self.storage.disks.values()
+            if disk_state.seen is not None
+        )
+        return [RunMeasurement(query, self.config.node, self._services(), seen, self._used_disks())]
 
-    def _set_up(self, order: ChangeInstallation) -> Outcome:
+    def _change_installation(self, order: ChangeInstallation) -> Outcome:
         """Change the installation and persist it before replying.
 
         A cluster member ignores a request to remove the clustering feature.
         """
         before = self._installation()
-        keeps_it = self.record.cluster is not None and order.clustering is False
-        after = before.changed(None if keeps_it else order.clustering, dict(order.ways))
-        who = (order.cluster, order.term, order.incarnation, order.request)
-        told = SendToCoordinator(InstallationChanged(*who, after))
+        keeps_clustering = self.record.cluster is not None and order.clustering is False
+        after = before.with_changes(
+            None if keeps_clustering else order.clustering, dict(order.ways)
+        )
+        header = (order.cluster, order.term, order.incarnation, order.request)
+        reports = SendToCoordinator(InstallationChanged(*header, after))
         if after == before:
-            return [told]
+            return [reports]
         self.record = replace(self.record, installation=after)
-        return [Persist(self.record), told]
+        return [Persist(self.record), reports]
 
     def _used_disks(self) -> frozenset[DiskId]:
         """Return the cluster's disks, including the witness disk."""
-        used = {disk for disk, here in self.storage.disks.items() if here.is_used}
+        used = {disk for disk, disk_state in self.storage.disks.items() if disk_state.is_used}
         votes = self.record.votes
         if votes is not None and votes.witness is not None:
             used |= {disk for disk in (witness_disk(votes.witness.path),) if disk is not None}
         return frozenset(used)
 
-    def _services(self) -> Listing:
+    def _services(self) -> InventorySection:
         """List this node's ports and its dirty page tracking method."""
         endpoint = self.config.endpoint
         rows = [
@@ -574,4 +600,4 @@ class AgentCore:
         ]
         if endpoint.csv_port:
             rows.append(("volumes", f"TCP port {endpoint.csv_port}"))
-        return Listing(Topic.SERVICES, (*rows, ("dirty pages", self.config.tracker)))
+        return InventorySection(Topic.SERVICES, (*rows, ("dirty pages", self.config.tracker)))

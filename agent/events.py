@@ -2,22 +2,16 @@
 
 from dataclasses import dataclass
 
-from agent.actions import FetchCopy, StoreCopy
-from agent.memory.image_cache import ImagesKept
-from agent.migration.postcopy.events import PullEvent
-from agent.migration.reconnect_events import ResumeEvent
+from agent.actions import FetchDbCopy, StoreDbCopy
+from agent.memory.image_cache import ImageCacheChanged
+from agent.migration.postcopy.events import PostcopyEvent
+from agent.migration.reconnect_events import ReconnectEvent
 from agent.storage.events import DiskEvent
 from agent.vm.export_events import TransferEvent
 from agent.vm.save_events import SaveEvent
 from agent.witness.db_copy_record import DatabaseCopy
 from agent.witness.record import WitnessRecord
-from protocol.messages import (
-    HeartbeatMessage,
-    MigrationMessage,
-    Reply,
-    RoundRecord,
-    ToAgent,
-)
+from protocol.messages import AgentReply, HeartbeatMessage, MigrationMessage, RoundRecord, ToAgent
 from protocol.names import AttemptId, Epoch, NetworkName, VmName
 
 
@@ -46,7 +40,7 @@ class MessageReceived:
 
 
 @dataclass(frozen=True, slots=True)
-class BeatReceived:
+class HeartbeatReceived:
     """A heartbeat or heartbeat reply arrived on `network`."""
 
     network: NetworkName
@@ -86,25 +80,25 @@ class WitnessFailed:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyStored:
+class DbCopyStored:
     """This database copy, or a newer one, is on the disk."""
 
-    order: StoreCopy
+    order: StoreDbCopy
 
 
 @dataclass(frozen=True, slots=True)
-class CopyFetched:
+class DbCopyFetched:
     """The newest database copy on the disk, if there is one."""
 
-    order: FetchCopy
+    order: FetchDbCopy
     copy: DatabaseCopy | None
 
 
 @dataclass(frozen=True, slots=True)
-class CopyFailed:
+class DbCopyFailed:
     """Storing or reading a copy failed or timed out. A store may still take effect."""
 
-    order: StoreCopy | FetchCopy
+    order: StoreDbCopy | FetchDbCopy
     reason: str
 
 
@@ -142,14 +136,14 @@ class GuestPaused:
 
 
 @dataclass(frozen=True, slots=True)
-class GuestSettled:
+class GuestIoDrained:
     """All disk requests of the paused guest have completed, and their results are in its memory."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class DiskStuck:
+class VmDiskStalled:
     """A request to the VM's disk failed and will be retried until it succeeds."""
 
     vm: VmName
@@ -157,14 +151,14 @@ class DiskStuck:
 
 
 @dataclass(frozen=True, slots=True)
-class DiskFlows:
+class VmDiskRecovered:
     """The VM's disk is responding again."""
 
     vm: VmName
 
 
 @dataclass(frozen=True, slots=True)
-class DiskGone:
+class VmDiskLost:
     """A request to the VM's disk failed, and none can succeed until the VM or the node restarts."""
 
     vm: VmName
@@ -172,7 +166,7 @@ class DiskGone:
 
 
 @dataclass(frozen=True, slots=True)
-class DiskRefused:
+class VmDiskRequestRejected:
     """A disk request under `epoch` was rejected because the guest is paused for a migration.
 
     Only the first such request of an attempt is reported.
@@ -180,11 +174,11 @@ class DiskRefused:
 
     vm: VmName
     epoch: Epoch
-    deed: str
+    operation: str
 
 
 @dataclass(frozen=True, slots=True)
-class StorageCopied:
+class MirrorProgressed:
     """Progress of a storage migration. Writes go to both locations."""
 
     vm: VmName
@@ -194,7 +188,7 @@ class StorageCopied:
 
 
 @dataclass(frozen=True, slots=True)
-class StorageStands:
+class MirrorSynced:
     """The new location has all data and the configuration on stable storage."""
 
     vm: VmName
@@ -247,7 +241,7 @@ class Connected:
 
 
 @dataclass(frozen=True, slots=True)
-class PagesMoved:
+class RoundProgressed:
     """`pages` pages of the current round have been sent so far."""
 
     attempt: AttemptId
@@ -273,7 +267,7 @@ class LastPagesSent:
 
 
 @dataclass(frozen=True, slots=True)
-class PeerSaid:
+class PeerMessageReceived:
     """The migration peer sent `message` on the control stream."""
 
     attempt: AttemptId
@@ -314,7 +308,7 @@ class SourceConnected:
 
 
 @dataclass(frozen=True, slots=True)
-class RoundLanded:
+class RoundArrived:
     """All pages of `round` have arrived on all streams and are in memory."""
 
     attempt: AttemptId
@@ -332,7 +326,7 @@ class MemoryDigested:
 
 
 @dataclass(frozen=True, slots=True)
-class StorageDone:
+class StorageReady:
     """The VM's disks are open on this node (S10)."""
 
     attempt: AttemptId
@@ -347,55 +341,57 @@ class StorageFailed:
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class QueryAnswered:
     """The reply to a query, whether it succeeded or failed."""
 
-    answer: Reply
+    answer: AgentReply
 
 
-DiskTurn = DiskStuck | DiskFlows | DiskGone | DiskRefused
-MirrorEvent = StorageCopied | StorageStands | MirrorFailed
+VmDiskEvent = VmDiskStalled | VmDiskRecovered | VmDiskLost | VmDiskRequestRejected
+MirrorEvent = MirrorProgressed | MirrorSynced | MirrorFailed
 VmEvent = (
     VmCreated
     | VmFailed
     | GuestPaused
-    | GuestSettled
+    | GuestIoDrained
     | GuestResumed
     | VmDestroyed
     | GuestObserved
-    | ImagesKept
-    | Answered
-    | DiskTurn
+    | ImageCacheChanged
+    | QueryAnswered
+    | VmDiskEvent
     | MirrorEvent
     | SaveEvent
     | TransferEvent
 )
-SourceEvent = Connected | PagesMoved | RoundSent | LastPagesSent | PeerSaid | PeerLost
+SourceEvent = (
+    Connected | RoundProgressed | RoundSent | LastPagesSent | PeerMessageReceived | PeerLost
+)
 TargetEvent = (
     ReserveDone
     | ReserveFailed
     | SourceConnected
-    | RoundLanded
+    | RoundArrived
     | MemoryDigested
-    | StorageDone
+    | StorageReady
     | StorageFailed
-    | PeerSaid
+    | PeerMessageReceived
     | PeerLost
 )
 WitnessEvent = WitnessRead | WitnessWritten | WitnessFailed
-CopyEvent = CopyStored | CopyFetched | CopyFailed
+DbCopyEvent = DbCopyStored | DbCopyFetched | DbCopyFailed
 Event = (
     Tick
     | LinkUp
     | LinkDown
     | MessageReceived
-    | BeatReceived
+    | HeartbeatReceived
     | WitnessEvent
-    | CopyEvent
+    | DbCopyEvent
     | VmEvent
     | SourceEvent
     | TargetEvent
-    | PullEvent
-    | ResumeEvent
+    | PostcopyEvent
+    | ReconnectEvent
     | DiskEvent
 )

@@ -8,7 +8,7 @@ import typer
 
 from cli.session import get_runner
 
-FAMILIES: Mapping[str, Sequence[str]] = {
+COMMAND_MODULES: Mapping[str, Sequence[str]] = {
     "cli.commands.status": ("status",),
     "cli.commands.vm": ("vm",),
     "cli.commands.migrate": ("migrate",),
@@ -31,7 +31,7 @@ FAMILIES: Mapping[str, Sequence[str]] = {
 """Each command module and the top-level commands that it defines."""
 
 
-def choose(
+def global_options(
     ctx: typer.Context,
     cluster: Annotated[
         str | None,
@@ -42,10 +42,10 @@ def choose(
 ) -> None:
     """Apply the global options, which precede the command."""
     if cluster is not None:
-        get_runner(ctx).choose(cluster)
+        get_runner(ctx).select_cluster(cluster)
 
 
-def build(word: str = "", families: Mapping[str, Sequence[str]] = FAMILIES) -> typer.Typer:
+def build(command: str = "", modules: Mapping[str, Sequence[str]] = COMMAND_MODULES) -> typer.Typer:
     """Build the program from the modules in `modules`.
 
     If `command` is a known top-level command, import only its modules: importing all of them takes
@@ -61,7 +61,7 @@ def build(word: str = "", families: Mapping[str, Sequence[str]] = FAMILIES) -> t
         epilog="Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no lab or API "
         "found, 4 inconclusive (the operation may have happened).",
     )
-    app.callback()(choose)
-    for module in [name for name, words in families.items() if word in words] or families:
+    app.callback()(global_options)
+    for module in [name for name, commands in modules.items() if command in commands] or modules:
         import_module(module).add_to(app)
     return app

@@ -3,16 +3,16 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
-from cli.errors import Declined, Inconclusive
+from cli.errors import Inconclusive, RequestRefused
 from cli.session import Data, Session
 
 T = TypeVar("T")
 
 VALIDATION_FAILED = "validation-failed"
-REMOVED_WITHIN_S = 60.0
-FREE_WITHIN_S = 20.0
+REMOVE_TIMEOUT_S = 60.0
+FREE_TIMEOUT_S = 20.0
 
-PASSING = {"view-pending", "cluster-busy", "disk-busy", "files-remain"}
+TRANSIENT_CODES = {"view-pending", "cluster-busy", "disk-busy", "files-remain"}
 """Error codes of refusals that clear up without intervention."""
 
 
@@ -23,10 +23,10 @@ async def form(
 
     Without `nodes`, use all free nodes. Without `mode`, the coordinator chooses the quorum mode.
     """
-    named = list(nodes) or (await session.api.get("/status"))["available"]
-    body: Data = {"name": name, "nodes": named} | ({"mode": mode} if mode else {})
+    members = list(nodes) or (await session.api.get("/status"))["available"]
+    body: Data = {"name": name, "nodes": members} | ({"mode": mode} if mode else {})
     await session.api.post("/clusters", {**body, "force": True} if force else body)
-    return session.at(name)
+    return session.for_cluster(name)
 
 
 async def join(session: Session, node: str, force: bool = False) -> Data:
@@ -36,24 +36,30 @@ async def join(session: Session, node: str, force: bool = False) -> Data:
     return status
 
 
-async def decided(session: Session, ask: Callable[[bool], Awaitable[T]], force: bool) -> T:
+async def with_validation_override(
+    session: Session, request: Callable[[bool], Awaitable[T]], force: bool
+) -> T:
     """Return `request(force)`, offering to force it if the nodes failed their last validation.
 
     The offer is made only on a terminal and without --json. A script must pass `force`.
     """
     try:
-        return await ask(force)
-    except Declined as exc:
-        if exc.code != VALIDATION_FAILED or session.call.as_json or not session.aloud.is_terminal:
+        return await request(force)
+    except RequestRefused as exc:
+        if (
+            exc.code != VALIDATION_FAILED
+            or session.options.as_json
+            or not session.stderr.is_terminal
+        ):
             raise
-        session.aloud.print(str(exc), markup=False, highlight=False, soft_wrap=True)
-        answer = await session.typed("Continue anyway? [y/N] ", lambda typed: [])
+        session.stderr.print(str(exc), markup=False, highlight=False, soft_wrap=True)
+        answer = await session.read_line("Continue anyway? [y/N] ", lambda typed: [])
         if answer is None or answer.strip().lower() not in ("y", "yes"):
             raise
-        return await ask(True)
+        return await request(True)
 
 
-def not_validated(cluster: Data, only: str | None = None) -> str:
+def validation_warning(cluster: Data, only: str | None = None) -> str:
     """Return a warning about members that joined without validation, or "" if there are none."""
     nodes = [
         node["name"]
@@ -71,36 +77,36 @@ async def remove(session: Session) -> Data:
 
     A cluster that still has groups is left unchanged. Returns once its nodes are free.
     """
-    api, give_up_at = session.api, session.now() + REMOVED_WITHIN_S
+    api, deadline = session.api, session.now() + REMOVE_TIMEOUT_S
     nodes = {row["name"] for row in await api.get("/nodes") if row["connected"]}
     while True:
         try:
             removed: Data = await api.delete("/cluster")
             break
-        except Declined as exc:
-            if session.now() >= give_up_at or not await _gave_way(session, exc.code):
+        except RequestRefused as exc:
+            if session.now() >= deadline or not await _clear_blocker(session, exc.code):
                 raise
-        await session.rest()
-    await _until_free(session, nodes)
+        await session.sleep()
+    await _wait_until_free(session, nodes)
     return {**removed, "free": sorted(nodes)}
 
 
-async def _gave_way(session: Session, code: str) -> bool:
+async def _clear_blocker(session: Session, code: str) -> bool:
     """Try to clear the cause of refusal `code`. Return False if only the user can clear it."""
     try:
         match code:
             case "witness-remains":
                 await session.api.put("/quorum", {"mode": "NodeMajority"})
             case "disks-remain":
-                await _let_disks_go(session)
+                await _release_disks(session)
             case _:
-                return code in PASSING
-    except Declined as exc:
-        return exc.code in PASSING
+                return code in TRANSIENT_CODES
+    except RequestRefused as exc:
+        return exc.code in TRANSIENT_CODES
     return True
 
 
-async def _let_disks_go(session: Session) -> None:
+async def _release_disks(session: Session) -> None:
     for row in await session.api.get("/disks"):
         if row["volume"]:
             await session.api.delete(f"/volumes/{row['volume']}")
@@ -108,14 +114,14 @@ async def _let_disks_go(session: Session) -> None:
             await session.api.delete(f"/disks/{row['id']}")
 
 
-async def _until_free(session: Session, nodes: set[str]) -> None:
+async def _wait_until_free(session: Session, nodes: set[str]) -> None:
     """Wait until `nodes` are free. Each first starts a new incarnation outside any cluster."""
-    give_up_at = session.now() + FREE_WITHIN_S
-    first = session.at("").api
+    deadline = session.now() + FREE_TIMEOUT_S
+    first = session.for_cluster("").api
     while missing := nodes - set((await first.get("/status"))["available"]):
-        if session.now() >= give_up_at:
+        if session.now() >= deadline:
             names = ", ".join(sorted(missing))
             raise Inconclusive(
                 f"the cluster was removed, but {names} did not become available in time"
             )
-        await session.rest()
+        await session.sleep()

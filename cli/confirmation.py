@@ -3,46 +3,52 @@
 There is no prompt without a terminal or with --json, so scripts must pass the flag.
 """
 
-from cli.errors import BadWords
-from cli.session import Call, CommandRunner
+from cli.errors import UsageError
+from cli.session import CommandRunner, CommonOptions
 
-OATH = "no other node runs"
+QUORUM_PHRASE = "no other node runs"
 
 
-def confirm(runner: CommandRunner, call: Call, yes: bool, what: str, name: str) -> None:
+def confirm(
+    runner: CommandRunner, call: CommonOptions, yes: bool, consequence: str, name: str
+) -> None:
     """Raise UsageError unless --yes was given or the user types `name`."""
     if yes:
         return
-    answer = runner.typed(call, f"{what} Type {name} to continue:")
+    answer = runner.prompt(call, f"{consequence} Type {name} to continue:")
     if answer is None:
-        raise BadWords(f"{what} Pass --yes to confirm")
+        raise UsageError(f"{consequence} Pass --yes to confirm")
     if answer != name:
-        raise BadWords(f"nothing was done: expected {name!r}, got {answer!r}")
+        raise UsageError(f"nothing was done: expected {name!r}, got {answer!r}")
 
 
-HALVES = (
+SPLIT_BRAIN_WARNING = (
     "If two parts of a cluster run at once, they will destroy each other's data. Check that "
     "every other node is off, then confirm by typing:"
 )
-DISK_OATH = "those nodes are off"
-WRITERS = (
+DISK_PHRASE = "those nodes are off"
+UNFENCED_WARNING = (
     "A node that still writes to this disk will destroy data. Check that every node to be fenced "
     "is off, then confirm by typing:"
 )
 
 
-def swear(
-    runner: CommandRunner, call: Call, oath: str | None, words: str = OATH, warning: str = HALVES
+def confirm_phrase(
+    runner: CommandRunner,
+    call: CommonOptions,
+    given: str | None,
+    words: str = QUORUM_PHRASE,
+    warning: str = SPLIT_BRAIN_WARNING,
 ) -> None:
     """Raise UsageError unless the user confirms with `phrase`, by --confirm or at a prompt.
 
     Case, extra spaces and a final full stop are ignored.
     """
-    if oath is None:
-        oath = runner.typed(call, f"{warning} {words}\n>")
-        if oath is None:
-            raise BadWords(
+    if given is None:
+        given = runner.prompt(call, f"{warning} {words}\n>")
+        if given is None:
+            raise UsageError(
                 f'forcing requires confirmation: pass --confirm "{words}" if that is true'
             )
-    if " ".join(oath.lower().split()).rstrip(".") != words:
-        raise BadWords(f'nothing was done: expected the confirmation "{words}", got {oath!r}')
+    if " ".join(given.lower().split()).rstrip(".") != words:
+        raise UsageError(f'nothing was done: expected the confirmation "{words}", got {given!r}')

@@ -2,21 +2,21 @@
 
 from urllib.parse import quote
 
-from cli.errors import BadWords
+from cli.errors import UsageError
 
 NAME_CHARS_MAX = 64
 
 
-def path(*steps: str) -> str:
+def path(*segments: str) -> str:
     """Quote and join `segments`.
 
     Raises UsageError for an empty, overlong, unprintable or dot segment.
     """
-    for step in steps:
-        readable = step.isprintable() and 0 < len(step) <= NAME_CHARS_MAX
-        if not readable or step in (".", ".."):
-            raise BadWords(
-                f"invalid name {step[:NAME_CHARS_MAX]!r}: expected 1 to {NAME_CHARS_MAX} "
+    for segment in segments:
+        readable = segment.isprintable() and 0 < len(segment) <= NAME_CHARS_MAX
+        if not readable or segment in (".", ".."):
+            raise UsageError(
+                f"invalid name {segment[:NAME_CHARS_MAX]!r}: expected 1 to {NAME_CHARS_MAX} "
                 "printable characters, other than . and .."
             )
-    return "".join(f"/{quote(step, safe='')}" for step in steps)
+    return "".join(f"/{quote(segment, safe='')}" for segment in segments)

@@ -11,7 +11,7 @@ from typing import Annotated, Any, Protocol
 import rich.console
 import typer
 
-from cli.sse import Heard
+from cli.sse import ServerEvent
 
 Data = dict[str, Any]
 
@@ -32,7 +32,7 @@ Renderables = Sequence[rich.console.RenderableType]
 
 
 @dataclass(frozen=True, slots=True)
-class Call:
+class CommonOptions:
     """The values of --json, --name and --api, which every command takes."""
 
     as_json: bool = False
@@ -53,14 +53,14 @@ class Api(Protocol):
 
     async def delete(self, path: str) -> Any: ...
 
-    def events(self, after: int) -> AsyncIterator[Heard]:
+    def events(self, after: int) -> AsyncIterator[ServerEvent]:
         """Stream the events after index `after` until the caller stops iterating."""
 
-    def of(self, cluster: str) -> "Api":
+    def for_cluster(self, cluster: str) -> "Api":
         """Return the API of the named cluster of the same lab; "" means the first."""
 
 
-class Interrupt(Protocol):
+class InterruptCounter(Protocol):
     """The number of times the user has pressed Ctrl-C."""
 
     @property
@@ -74,13 +74,13 @@ class Session(Protocol):
     def api(self) -> Api: ...
 
     @property
-    def call(self) -> Call: ...
+    def options(self) -> CommonOptions: ...
 
     @property
-    def aloud(self) -> rich.console.Console:
+    def stderr(self) -> rich.console.Console:
         """The console for progress and warnings. Results go to `show`."""
 
-    def at(self, cluster: str) -> "Session":
+    def for_cluster(self, cluster: str) -> "Session":
         """Return a session for the named cluster of the same lab; "" means the first."""
 
     def show(self, data: Any, people: Callable[[], Renderables]) -> None:
@@ -89,10 +89,10 @@ class Session(Protocol):
     def now(self) -> float:
         """Return monotonic time in seconds."""
 
-    def wall(self) -> float:
+    def wall_time(self) -> float:
         """Return Unix time in seconds, which is the event log's clock."""
 
-    async def rest(self, seconds: float | None = None) -> None:
+    async def sleep(self, seconds: float | None = None) -> None:
         """Sleep, by default for one poll interval. Ctrl-C ends the sleep early."""
 
     def read(self, file: str) -> str:
@@ -101,26 +101,26 @@ class Session(Protocol):
     def write(self, file: str, text: str, append: bool) -> None:
         """Write or append text to a file. Raises OSError."""
 
-    async def typed(self, prompt: str, complete: Complete) -> str | None:
+    async def read_line(self, prompt: str, complete: Complete) -> str | None:
         """Read a line with history and completion.
 
         Return None at end of input; raise Interrupted on Ctrl-C.
         """
 
-    async def asked(self, question: str) -> str | None:
+    async def ask(self, question: str) -> str | None:
         """Ask a question and read the answer from the terminal or a pipe.
 
         Returns None at end of input and raises Interrupted on Ctrl-C. A piped answer is echoed, so
         the output reads the same either way.
         """
 
-    def meanwhile(self, work: Callable[[], object]) -> None:
+    def run_in_background(self, work: Callable[[], object]) -> None:
         """Run `work` in a thread while the user types, for example to preload modules."""
 
-    async def stoppable(self, work: Coroutine[Any, Any, None]) -> None:
+    async def run_interruptible(self, work: Coroutine[Any, Any, None]) -> None:
         """Run `work`. Ctrl-C cancels only this work, and raises Interrupted."""
 
-    def interrupts(self) -> AbstractContextManager[Interrupt]:
+    def interrupts(self) -> AbstractContextManager[InterruptCounter]:
         """Return a context in which Ctrl-C is counted instead of ending the command."""
 
 
@@ -130,12 +130,12 @@ Command = Callable[[Session], Awaitable[int]]
 class CommandRunner(Protocol):
     """Runs commands: finds the lab, opens a session and exits with the command's code."""
 
-    def run(self, call: Call, command: Command) -> None: ...
+    def run(self, call: CommonOptions, command: Command) -> None: ...
 
-    def choose(self, cluster: str) -> None:
+    def select_cluster(self, cluster: str) -> None:
         """Direct later commands to this cluster of the lab instead of the first."""
 
-    def typed(self, call: Call, question: str) -> str | None:
+    def prompt(self, options: CommonOptions, question: str) -> str | None:
         """Prompt the user. Return None if there is no terminal, or with --json."""
 
 

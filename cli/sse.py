@@ -6,7 +6,7 @@ LINE_BYTES_MAX = 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Heard:
+class ServerEvent:
     """One server-sent event. `id` is empty if the stream gave none."""
 
     event: str
@@ -22,19 +22,21 @@ class EventReader:
     """Splits one connection's bytes into events, dropping keep-alive comments."""
 
     def __init__(self) -> None:
-        self._rest = b""
+        self._buffer = b""
         self._event, self._id = "", ""
         self._data: list[str] = []
 
-    def feed(self, piece: bytes) -> list[Heard]:
+    def feed(self, chunk: bytes) -> list[ServerEvent]:
         # Split on LF only, because a CRLF may be divided between two chunks.
-        *lines, self._rest = (self._rest + piece).split(b"\n")
-        if len(self._rest) > LINE_BYTES_MAX:
+        *lines, self._buffer = (self._buffer + chunk).split(b"\n")
+        if len(self._buffer) > LINE_BYTES_MAX:
             raise StreamTooLong(f"a line of the event stream exceeds {LINE_BYTES_MAX} bytes")
-        heard = (self._line(line.removesuffix(b"\r").decode(errors="replace")) for line in lines)
-        return [event for event in heard if event is not None]
+        events = (
+            self._parse_line(line.removesuffix(b"\r").decode(errors="replace")) for line in lines
+        )
+        return [event for event in events if event is not None]
 
-    def _line(self, line: str) -> Heard | None:
+    def _parse_line(self, line: str) -> ServerEvent | None:
         name, _, value = line.partition(":")
         value = value.removeprefix(" ")
         match name:
@@ -45,11 +47,11 @@ class EventReader:
             case "data":
                 self._data.append(value)
             case "" if not line:
-                return self._end()
+                return self._finish_event()
         return None
 
-    def _end(self) -> Heard | None:
-        event = Heard(self._event or "message", self._id, "\n".join(self._data))
-        told = bool(self._data)
+    def _finish_event(self) -> ServerEvent | None:
+        event = ServerEvent(self._event or "message", self._id, "\n".join(self._data))
+        has_data = bool(self._data)
         self._event, self._data = "", []
-        return event if told else None
+        return event if has_data else None

@@ -3,26 +3,26 @@
 import datetime
 import re
 
-from cli.errors import BadWords
+from cli.errors import UsageError
 
 SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 AGO = re.compile(r"([0-9]{1,9})([smhd])")
 
 
-def clock(at: float) -> str:
+def format_clock(at: float) -> str:
     """Format Unix time as the local time of day, to the millisecond."""
     local = datetime.datetime.fromtimestamp(at, datetime.UTC).astimezone()
     return local.strftime("%H:%M:%S.%f")[:-3]
 
 
-def moment(text: str, now: float) -> float:
+def parse_time(text: str, now: float) -> float:
     """Parse `text` into Unix time. An ISO time without a zone is local time."""
     if ago := AGO.fullmatch(text):
         return now - int(ago[1]) * SECONDS[ago[2]]
     try:
         return datetime.datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError, OSError):
-        raise BadWords(
+        raise UsageError(
             f"invalid time {text!r}: expected an age such as 30s, 10m, 2h or 1d, or an ISO time "
             "such as 2026-03-01T14:30:00"
         ) from None

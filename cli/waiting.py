@@ -3,127 +3,137 @@
 from collections.abc import Callable
 from typing import Any
 
-from cli.errors import Declined, Inconclusive, Interrupted, NoApi, ShellError
+from cli.errors import CliError, Inconclusive, Interrupted, NoApi, RequestRefused
 from cli.paths import path
 from cli.session import Data, Session
 
-LONELY_S = 60.0
+OUTAGE_TIMEOUT_S = 60.0
 """How long a command keeps polling while no coordinator answers."""
 
-WAIT_S = 120.0
+WAIT_TIMEOUT_S = 120.0
 
 
-class VmFailed(ShellError):
+class VmFailed(CliError):
     """The VM will not reach the expected state."""
 
     code = "vm-failed"
 
 
-class GroupFailed(ShellError):
+class GroupFailed(CliError):
     """The group will not reach the expected state."""
 
     code = "group-failed"
 
 
-async def until_vm(session: Session, vm: str, state: str, within_s: float = WAIT_S) -> Data:
+async def wait_for_vm(
+    session: Session, vm: str, state: str, timeout_s: float = WAIT_TIMEOUT_S
+) -> Data:
     """Wait until the VM is in `state` and return its row.
 
     Raises VmFailed if it fails, and Inconclusive on timeout.
     """
-    give_up_at = session.now() + within_s
-    said = ""
+    deadline = session.now() + timeout_s
+    last_line = ""
     while True:
         now: Data = await session.api.get(path("vms", vm))
         if now["state"] == state:
             return now
         if now["state"] == "Failed":
-            raise VmFailed(f"{vm} is Failed instead of {state}{why(now)}: see hvlab events")
-        if session.now() >= give_up_at:
+            raise VmFailed(
+                f"{vm} is Failed instead of {state}{reason_suffix(now)}: see hvlab events"
+            )
+        if session.now() >= deadline:
             raise Inconclusive(
-                f"{vm} is still {now['state']} after {within_s:g} s: check again later"
+                f"{vm} is still {now['state']} after {timeout_s:g} s: check again later"
             )
         line = now.get("reason") or f"{now['state']} on {now.get('node') or 'no node'}"
-        if line != said and not session.call.as_json:
-            said = line
-            session.aloud.print(f"{vm}: {line}", markup=False, highlight=False)
-        await session.rest()
+        if line != last_line and not session.options.as_json:
+            last_line = line
+            session.stderr.print(f"{vm}: {line}", markup=False, highlight=False)
+        await session.sleep()
 
 
-async def until_group(
+async def wait_for_group(
     session: Session,
     group: str,
     state: str,
-    also: Callable[[Data], bool] = lambda row: True,
-    within_s: float = WAIT_S,
+    condition: Callable[[Data], bool] = lambda row: True,
+    timeout_s: float = WAIT_TIMEOUT_S,
 ) -> Data:
     """Wait until the group is in `state` and `condition` is true of its row. Return the row."""
 
-    def is_so(now: Data) -> bool:
-        if now["state"] == state and also(now):
+    def is_done(now: Data) -> bool:
+        if now["state"] == state and condition(now):
             return True
         if now["state"] == "Failed" != state:
-            raise GroupFailed(f"{group} is Failed instead of {state}{why(now)}: see hvlab events")
+            raise GroupFailed(
+                f"{group} is Failed instead of {state}{reason_suffix(now)}: see hvlab events"
+            )
         return False
 
     def what(now: Data) -> str:
         return f"{group} is still {now['state']} on {now['owner']}"
 
-    return await until_row(session, path("groups", group), is_so, what, within_s)
+    return await wait_for_row(session, path("groups", group), is_done, what, timeout_s)
 
 
-async def until_row(
+async def wait_for_row(
     session: Session,
-    where: str,
-    is_so: Callable[[Data], bool],
+    url_path: str,
+    is_done: Callable[[Data], bool],
     what: Callable[[Data], str],
-    within_s: float = WAIT_S,
+    timeout_s: float = WAIT_TIMEOUT_S,
 ) -> Data:
     """Poll `url_path` until `is_done` accepts the row, and return the row.
 
     On timeout, raises Inconclusive with the text from `describe`.
     """
-    give_up_at = session.now() + within_s
+    deadline = session.now() + timeout_s
     while True:
-        now: Data = await session.api.get(where)
-        if is_so(now):
+        now: Data = await session.api.get(url_path)
+        if is_done(now):
             return now
-        if session.now() >= give_up_at:
-            raise Inconclusive(f"{what(now)} after {within_s:g} s{why(now)}: check again later")
-        await session.rest()
+        if session.now() >= deadline:
+            raise Inconclusive(
+                f"{what(now)} after {timeout_s:g} s{reason_suffix(now)}: check again later"
+            )
+        await session.sleep()
 
 
-def why(row: Data) -> str:
+def reason_suffix(row: Data) -> str:
     """Return the row's reason in parentheses, or "" if it has none."""
     return f" ({row['reason'].rstrip('.')})" if row.get("reason") else ""
 
 
-async def until_node(
-    session: Session, node: str, states: tuple[str, ...], within_s: float = WAIT_S
+async def wait_for_node(
+    session: Session, node: str, states: tuple[str, ...], timeout_s: float = WAIT_TIMEOUT_S
 ) -> Data:
     """Wait until the node is in one of `states` and return its row."""
 
     def what(now: Data) -> str:
         return f"{node} is still {now['state']}"
 
-    where = path("nodes", node)
-    return await until_row(session, where, lambda now: now["state"] in states, what, within_s)
+    url_path = path("nodes", node)
+    return await wait_for_row(
+        session, url_path, lambda now: now["state"] in states, what, timeout_s
+    )
 
 
-async def patiently(session: Session, where: str, since: float) -> Any:
+async def get_during_outage(session: Session, url_path: str, since: float) -> Any:
     """GET `url_path`, or return None if no coordinator answers.
 
     Raises NoApi once OUTAGE_TIMEOUT_S have passed since `since`.
     """
     try:
-        return await session.api.get(where)
+        return await session.api.get(url_path)
     except NoApi:
-        if session.now() >= since + LONELY_S:
+        if session.now() >= since + OUTAGE_TIMEOUT_S:
             raise
         return None
 
 
 async def follow(
-    session: Session, where: str, is_over: Callable[[Data], bool], stop: str, what: str
+    session: Session, url_path: str, is_over: Callable[[Data], bool], cancel_path: str, what: str
 ) -> Data:
     """Poll `url_path` until `is_over` accepts the row, and return the row.
 
@@ -131,26 +141,26 @@ async def follow(
     second raises Interrupted and leaves the operation running.
     """
     cancelling = False
-    heard_at = session.now()
+    last_response_at = session.now()
     with session.interrupts() as presses:
         while True:
-            row: Data | None = await patiently(session, where, heard_at)
+            row: Data | None = await get_during_outage(session, url_path, last_response_at)
             if row is not None:
-                heard_at = session.now()
+                last_response_at = session.now()
                 if is_over(row):
                     return row
             if presses.count > 1:
                 raise Interrupted(f"stopped waiting; {what} continues in the background")
             if presses.count and not cancelling:
                 cancelling = True
-                await cancel(session, stop)
-            await session.rest()
+                await cancel(session, cancel_path)
+            await session.sleep()
 
 
-async def cancel(session: Session, stop: str) -> None:
+async def cancel(session: Session, cancel_path: str) -> None:
     """Request cancellation. A refusal is only printed, since the row reports the outcome."""
-    session.aloud.print("Cancelling. Press Ctrl-C again to stop waiting.", markup=False)
+    session.stderr.print("Cancelling. Press Ctrl-C again to stop waiting.", markup=False)
     try:
-        await session.api.post(stop)
-    except (Declined, Inconclusive) as exc:
-        session.aloud.print(str(exc), markup=False, highlight=False, soft_wrap=True)
+        await session.api.post(cancel_path)
+    except (RequestRefused, Inconclusive) as exc:
+        session.stderr.print(str(exc), markup=False, highlight=False, soft_wrap=True)

@@ -32,7 +32,7 @@ class _Parser(argparse.ArgumentParser):
         self.exit(2, f"coordinator: {message}\n")
 
 
-def parser() -> argparse.ArgumentParser:
+def build_parser() -> argparse.ArgumentParser:
     arg_parser = _Parser(
         prog="python -m coordinator",
         description="Run a cluster coordinator: manage membership, VM ownership and migrations, "
@@ -52,13 +52,19 @@ def parser() -> argparse.ArgumentParser:
     add("--leader-name", default="coordinator", help="this coordinator's name, as shown in status")
     add(
         "--listen",
-        type=_address,
+        type=_parse_address,
         action="append",
         required=True,
         metavar="ADDR:PORT",
         help="address for agent connections; repeat for each network; port 0 picks a free port",
     )
-    add("--api", type=_address, required=True, metavar="ADDR:PORT", help="address of the HTTP API")
+    add(
+        "--api",
+        type=_parse_address,
+        required=True,
+        metavar="ADDR:PORT",
+        help="address of the HTTP API",
+    )
     add(
         "--api-name",
         action="append",
@@ -68,7 +74,7 @@ def parser() -> argparse.ArgumentParser:
     )
     add(
         "--network",
-        type=_network,
+        type=_parse_network,
         action="append",
         default=[],
         metavar="NAME=JSON",
@@ -109,60 +115,62 @@ def parser() -> argparse.ArgumentParser:
     )
     add(
         "--ready-fd",
-        type=_open_fd,
+        type=_parse_fd,
         metavar="N",
         help="file descriptor to which a line is written when ready",
     )
     return arg_parser
 
 
-def settings(words: argparse.Namespace) -> Settings:
+def parse_settings(options: argparse.Namespace) -> Settings:
     """Validate the parsed options and return the settings. Raises ValueError."""
-    if not (math.isfinite(words.delay_s) and 0 < words.delay_s <= 60):
+    if not (math.isfinite(options.delay_s) and 0 < options.delay_s <= 60):
         raise ValueError(
-            f"invalid --delay-s {words.delay_s}: expected more than 0 and at most 60 seconds"
+            f"invalid --delay-s {options.delay_s}: expected more than 0 and at most 60 seconds"
         )
-    if not 1 <= words.threshold <= 120:
-        raise ValueError(f"invalid --threshold {words.threshold}: expected 1 to 120")
-    if not 0 <= words.drift_rate <= DRIFT_RATE_MAX:
-        raise ValueError(f"invalid --drift-rate {words.drift_rate}: expected 0 to {DRIFT_RATE_MAX}")
-    names = [network.name for network in words.network]
+    if not 1 <= options.threshold <= 120:
+        raise ValueError(f"invalid --threshold {options.threshold}: expected 1 to 120")
+    if not 0 <= options.drift_rate <= DRIFT_RATE_MAX:
+        raise ValueError(
+            f"invalid --drift-rate {options.drift_rate}: expected 0 to {DRIFT_RATE_MAX}"
+        )
+    names = [network.name for network in options.network]
     if len(set(names)) != len(names):
         raise ValueError("--network names the same network twice: list each once")
-    if (words.store == "etcd") != bool(words.etcd):
-        wrong = "requires" if words.store == "etcd" else "does not use"
+    if (options.store == "etcd") != bool(options.etcd):
+        problem = "requires" if options.store == "etcd" else "does not use"
         raise ValueError(
-            f"--store {words.store} {wrong} --etcd URL: pass both --store etcd and --etcd, or "
+            f"--store {options.store} {problem} --etcd URL: pass both --store etcd and --etcd, or "
             "neither"
         )
-    if words.cluster_prefix:
-        check_prefix(words.cluster_prefix)
+    if options.cluster_prefix:
+        check_prefix(options.cluster_prefix)
     return Settings(
-        state_dir=words.state_dir,
-        lab=words.name,
-        leader=words.leader_name,
-        listen=tuple(words.listen),
-        api=words.api,
-        api_names=tuple(name.lower() for name in words.api_name),
-        networks=tuple(words.network),
-        timing=Timing(words.delay_s, words.threshold, words.drift_rate),
-        ready_fd=words.ready_fd,
-        etcd=tuple(check_endpoint(url) for url in words.etcd),
-        cluster_prefix=words.cluster_prefix,
-        node_folders=tuple(words.node_folder),
+        state_dir=options.state_dir,
+        lab=options.name,
+        leader=options.leader_name,
+        listen=tuple(options.listen),
+        api=options.api,
+        api_names=tuple(name.lower() for name in options.api_name),
+        networks=tuple(options.network),
+        timing=Timing(options.delay_s, options.threshold, options.drift_rate),
+        ready_fd=options.ready_fd,
+        etcd=tuple(check_endpoint(url) for url in options.etcd),
+        cluster_prefix=options.cluster_prefix,
+        node_folders=tuple(options.node_folder),
     )
 
 
-def _address(text: str) -> tuple[str, int]:
+def _parse_address(text: str) -> tuple[str, int]:
     host, colon, port = text.rpartition(":")
-    right = "expected an address and a port, such as 127.0.0.1:3343"
+    expected = "expected an address and a port, such as 127.0.0.1:3343"
     try:
         address = ipaddress.ip_address(host.removeprefix("[").removesuffix("]"))
     except ValueError:
-        raise argparse.ArgumentTypeError(f"invalid IP address in {text!r}: {right}") from None
+        raise argparse.ArgumentTypeError(f"invalid IP address in {text!r}: {expected}") from None
     if not (colon and port.isascii() and port.isdigit() and int(port) <= 65535):
         raise argparse.ArgumentTypeError(
-            f"invalid port in {text!r} (the range is 0 to 65535): {right}"
+            f"invalid port in {text!r} (the range is 0 to 65535): {expected}"
         )
     mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
     if (mapped or address).is_unspecified:
@@ -172,7 +180,7 @@ def _address(text: str) -> tuple[str, int]:
     return str(address), int(port)
 
 
-def _network(text: str) -> Network:
+def _parse_network(text: str) -> Network:
     name, _, given = text.partition("=")
     try:
         match json.loads(given):
@@ -181,8 +189,8 @@ def _network(text: str) -> Network:
                 flags = [rest.pop(flag, False) for flag in ("gateway", "auto_metric")]
                 vms = str(rest.pop("vms", ""))
                 ipaddress.ip_network(vms or subnet)
-                ours = not rest and all(isinstance(flag, bool) for flag in flags)
-                if name and role in ROLES and metric >= 0 and ours:
+                is_valid = not rest and all(isinstance(flag, bool) for flag in flags)
+                if name and role in ROLES and metric >= 0 and is_valid:
                     gateway, auto = map(bool, flags)
                     return Network(NetworkName(name), subnet, role, metric, gateway, auto, vms)
     except ValueError:
@@ -193,7 +201,7 @@ def _network(text: str) -> Network:
     )
 
 
-def _open_fd(text: str) -> int:
+def _parse_fd(text: str) -> int:
     try:
         fd = int(text)
         os.fstat(fd)
@@ -202,9 +210,9 @@ def _open_fd(text: str) -> int:
     return fd
 
 
-def _log_to_stderr(level: str, form: str) -> None:
+def _log_to_stderr(level: str, log_format: str) -> None:
     render: structlog.typing.Processor
-    if form == "json":
+    if log_format == "json":
         render = structlog.processors.JSONRenderer()
     else:
         render = structlog.processors.LogfmtRenderer(key_order=["timestamp", "level", "event"])
@@ -224,17 +232,17 @@ def _log_to_stderr(level: str, form: str) -> None:
 def main(args: Sequence[str] | None = None) -> int:
     os.umask(0o077)
     given = sys.argv[1:] if args is None else list(args)
-    if given[:1] and given[0] in sqlite_backup.WORDS:
+    if given[:1] and given[0] in sqlite_backup.COMMANDS:
         return sqlite_backup.main(given)
-    asked = parser()
-    words = asked.parse_args(given)
+    arg_parser = build_parser()
+    options = arg_parser.parse_args(given)
     try:
-        chosen = settings(words)
+        config = parse_settings(options)
     except ValueError as exc:
-        asked.error(str(exc))
-    _log_to_stderr(words.log_level, words.log_format)
+        arg_parser.error(str(exc))
+    _log_to_stderr(options.log_level, options.log_format)
     try:
-        uvloop.run(run(chosen))
+        uvloop.run(run(config))
     except ClusterError as exc:
         sys.stderr.write(f"coordinator: {exc}\n")
         return 1

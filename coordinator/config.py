@@ -87,10 +87,10 @@ class CoordinatorConfig:
 
         Every leader derives the same token for an attempt.
         """
-        words = f"attempt {cluster} {attempt}".encode()
-        return hmac.new(self.secret, words, hashlib.sha256).hexdigest()
+        payload = f"attempt {cluster} {attempt}".encode()
+        return hmac.new(self.secret, payload, hashlib.sha256).hexdigest()
 
     def cluster_id(self, name: str, term: Term) -> ClusterId:
         """Derive a unique cluster id: terms are unique per store and secrets are unique per lab."""
-        words = f"cluster {name} {term}".encode()
-        return ClusterId(hmac.new(self.secret, words, hashlib.sha256).hexdigest()[:16])
+        payload = f"cluster {name} {term}".encode()
+        return ClusterId(hmac.new(self.secret, payload, hashlib.sha256).hexdigest()[:16])

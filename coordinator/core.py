@@ -13,49 +13,49 @@ from coordinator.config import CoordinatorConfig
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import (
-    Answered,
-    Asked,
+    AgentMessage,
     Event,
     LinkClosed,
     LinkId,
-    Met,
+    NeighboursUpdated,
     RequestId,
+    RequestReceived,
     RowsRead,
-    Said,
     StoreFailed,
     TermTaken,
     Tick,
+    TxnCompleted,
     WorkId,
 )
-from coordinator.groups.reconciler import Tending
+from coordinator.groups.reconciler import VmReconciler
 from coordinator.leadership import hello_checks, leading, staleness
-from coordinator.leadership.db_copy import CopyKeeper
-from coordinator.leadership.db_restore import Revival
-from coordinator.leadership.leading import Leading, Phase
+from coordinator.leadership.db_copy import DbReplicator
+from coordinator.leadership.db_restore import DbRestore
+from coordinator.leadership.leading import Leadership, Phase
 from coordinator.membership import removing, views
 from coordinator.membership.forming import Form
-from coordinator.migration.draining import Draining
+from coordinator.migration.draining import DrainController
 from coordinator.migration.failback import Failback
-from coordinator.migration.orchestrator import Conductor
-from coordinator.networks.network_watch import NetworkWatch
-from coordinator.on_commit import Aftermath, NodeAnswer
+from coordinator.migration.orchestrator import Orchestrator
+from coordinator.networks.network_monitor import NetworkMonitor
+from coordinator.on_commit import CommitHooks, NodeReply
 from coordinator.properties import Configure
 from coordinator.quorum import force
-from coordinator.registration import Reception
+from coordinator.registration import Registration
 from coordinator.requests import Declined, ForceQuorum, Request, Unknown
-from coordinator.status.snapshot import Picture, picture_of
+from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.storage.disks.reconciler import DiskWatch
 from coordinator.store.interface import Result
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import Dropped, Lost, Outcome, Written
+from coordinator.txn.writer import Committed, Dropped, Outcome, TermLost
 from protocol.messages import (
-    CopyKept,
-    CopyOffered,
     FromAgent,
     Hello,
     Pong,
     WitnessChanged,
+    WitnessCopyPart,
+    WitnessCopyWritten,
     WitnessStatus,
 )
 from protocol.names import Term
@@ -69,26 +69,28 @@ class CoordinatorCore:
 
     def __init__(self, config: CoordinatorConfig, now: float) -> None:
         self._context = CoreContext(CoreState(config, now))
-        self._leading = Leading()
-        self._tending = Tending(self._context)
-        self._conductor = Conductor(self._context)
-        self._draining = Draining(self._context)
+        self._leadership = Leadership()
+        self._reconciler = VmReconciler(self._context)
+        self._orchestrator = Orchestrator(self._context)
+        self._draining = DrainController(self._context)
         self._failback = Failback(self._context)
-        self._networks = NetworkWatch(self._context)
-        self._storage = DiskWatch(self._context, self._tending)
-        self._aftermath = Aftermath(self._context, self._tending, self._conductor, self._draining)
-        self._reception = Reception(
-            self._context, self._tending, self._conductor, self._aftermath, self._storage
+        self._networks = NetworkMonitor(self._context)
+        self._storage = DiskWatch(self._context, self._reconciler)
+        self._hooks = CommitHooks(
+            self._context, self._reconciler, self._orchestrator, self._draining
         )
-        self._revival = Revival(self._context, self._reception.greet)
-        self._copies = CopyKeeper()
-        guests = self._conductor.tick, self._tending.all, self._aftermath.waiting.tick
-        moves = self._draining.tick, self._failback.tick
-        self._looks = (*guests, *moves, self._networks.tick, self._storage.tick)
+        self._registration = Registration(
+            self._context, self._reconciler, self._orchestrator, self._hooks, self._storage
+        )
+        self._db_restore = DbRestore(self._context, self._registration.admit)
+        self._db_copies = DbReplicator()
+        vm_tasks = self._orchestrator.tick, self._reconciler.reconcile_all, self._hooks.waiting.tick
+        move_tasks = self._draining.tick, self._failback.tick
+        self._periodic_tasks = (*vm_tasks, *move_tasks, self._networks.tick, self._storage.tick)
         self._ping_at = float("inf")
         self._ping_seq = 0
-        self._resigned: entries.LogEntry | None = None
-        self._store_heard_at = now
+        self._resignation_entry: entries.LogEntry | None = None
+        self._term_confirmed_at = now
         """When the store last confirmed that this coordinator's term is current."""
 
     # ---- Entry points
@@ -96,112 +98,114 @@ class CoordinatorCore:
     def begin(self, now: float) -> tuple[Action, ...]:
         """Start acquiring leadership. Call once, before `handle`."""
         self._context.state.now = now
-        self._leading.take_term(self._context, at_least=1)
-        return self._taken()
+        self._leadership.take_term(self._context, at_least=1)
+        return self._flush()
 
     def handle(self, event: Event, now: float) -> tuple[Action, ...]:
         """Apply one event and return the actions to execute."""
         state = self._context.state
         state.now = max(now, state.now)
         match event:
-            case Said(link, message):
-                self._said(link, message)
+            case AgentMessage(link, message):
+                self._on_message(link, message)
             case Tick():
-                self._time_passed()
-            case Answered(work, result):
-                self._answered(work, result)
-            case Asked(request, body):
-                self._asked(request, body)
+                self._on_tick()
+            case TxnCompleted(work, result):
+                self._on_txn_completed(work, result)
+            case RequestReceived(request, body):
+                self._on_request(request, body)
             case LinkClosed(link):
                 state.agents.forget(link)
-                self._context.look = True
+                self._context.membership_dirty = True
             case TermTaken(work, term):
-                self._leading.term_taken(work, term, self._context)
+                self._leadership.on_term_taken(work, term, self._context)
             case RowsRead(work, rows):
-                self._leading.rows_read(work, rows, self._context)
-                self._gather()
+                self._leadership.on_rows_read(work, rows, self._context)
+                self._try_to_lead()
             case StoreFailed(work):
-                self._leading.store_failed(work, self._context)
-            case Met(neighbours):
+                self._leadership.on_store_failed(work, self._context)
+            case NeighboursUpdated(neighbours):
                 state.neighbours = neighbours
             case _:
                 assert_never(event)
-        return self._taken()
+        return self._flush()
 
     def wake_at(self) -> float:
         """Return the time of the next required Tick, or infinity if none is needed."""
-        if not self._leading.leads:
-            repeat_at = (
-                self._context.writer.wake_at() if self._revival.is_importing else float("inf")
+        if not self._leadership.leads:
+            retry_at = (
+                self._context.writer.wake_at() if self._db_restore.is_importing else float("inf")
             )
-            return min(self._leading.retry_at, self._leading.ask_at, repeat_at)
+            return min(self._leadership.retry_at, self._leadership.ask_at, retry_at)
         return min(self._ping_at, self._context.writer.wake_at())
 
-    def picture(self) -> Picture:
+    def snapshot(self) -> StatusSnapshot:
         """Return a status snapshot that later events do not modify."""
-        return picture_of(self._context.state, self._leading.phase, self._conductor.attempts)
+        return build_snapshot(
+            self._context.state, self._leadership.phase, self._orchestrator.attempts
+        )
 
     @property
     def leads(self) -> bool:
-        return self._leading.leads
+        return self._leadership.leads
 
     @property
-    def is_awaited(self) -> bool:
-        return self._conductor.is_awaited
+    def is_in_switchover(self) -> bool:
+        return self._orchestrator.is_in_switchover
 
     @property
     def deposed(self) -> bool:
         """Whether another coordinator has taken over. A deposed core never leads again."""
-        return self._leading.phase is Phase.DEPOSED
+        return self._leadership.phase is Phase.DEPOSED
 
     @property
     def term(self) -> Term:
         return self._context.state.term
 
-    def _taken(self) -> tuple[Action, ...]:
+    def _flush(self) -> tuple[Action, ...]:
         """Reconcile membership, start the next transaction and return all pending actions."""
-        if self._leading.leads and self._context.look:
-            self._look()
-        self._write()
-        return self._context.taken()
+        if self._leadership.leads and self._context.membership_dirty:
+            self._reconcile_membership()
+        self._run_writer()
+        return self._context.take_actions()
 
     # ---- Store
 
     @property
     def _may_write(self) -> bool:
         """Only a leader may write, except for the transactions of a database restore."""
-        return self._leading.leads or self._revival.is_importing
+        return self._leadership.leads or self._db_restore.is_importing
 
-    def _write(self) -> None:
+    def _run_writer(self) -> None:
         context = self._context
         while not context.writer.idle and self._may_write:
-            works = context.works
-            outcomes, action = context.writer.take(context.state, context.new_work())
+            last_work_id = context.works
+            outcomes, action = context.writer.poll(context.state, context.next_work_id())
             if action is None and not outcomes:
-                context.works = works
+                context.works = last_work_id
                 return
             if action is not None:
-                context.out.append(action)
-            self._came_of(outcomes)
+                context.actions.append(action)
+            self._handle_outcomes(outcomes)
             if action is not None:
                 return
 
-    def _answered(self, work: WorkId, result: Result) -> None:
-        self._leading.term_checked(work, result, self._context)
-        if self._leading.phase is Phase.DEPOSED:
+    def _on_txn_completed(self, work: WorkId, result: Result) -> None:
+        self._leadership.on_term_checked(work, result, self._context)
+        if self._leadership.phase is Phase.DEPOSED:
             self._depose()
         if self._may_write:
-            self._came_of(self._context.writer.answered(work, result, self._context.state))
+            self._handle_outcomes(self._context.writer.on_result(work, result, self._context.state))
 
-    def _came_of(self, outcomes: Sequence[Outcome]) -> None:
+    def _handle_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         state = self._context.state
         for outcome in outcomes:
             match outcome:
-                case Written(plan, write_set):
-                    self._store_heard_at = state.now
-                    self._aftermath.written(plan, write_set)
+                case Committed(plan, write_set):
+                    self._term_confirmed_at = state.now
+                    self._hooks.on_committed(plan, write_set)
                     self._storage.written(plan, write_set)
-                    if self._revival.is_done(plan) or isinstance(plan, removing.RemoveAll):
+                    if self._db_restore.is_done(plan) or isinstance(plan, removing.DestroyCluster):
                         self._resign(None, int(state.term) + 1)  # lead again from the new rows
                         return
                     if isinstance(plan, Form | Configure):
@@ -209,214 +213,222 @@ class CoordinatorCore:
                         # could expire before it.
                         self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
                 case Dropped(plan, why):
-                    self._aftermath.dropped(plan, why)
-                    self._revival.dropped(plan)
+                    self._hooks.on_dropped(plan, why)
+                    self._db_restore.on_dropped(plan)
                     if isinstance(plan, force.Force):
                         self._resign(None, int(state.term) + 1)
                         return
-                case Lost():
-                    self._leading.depose()
+                case TermLost():
+                    self._leadership.depose()
                     self._depose()
                     return
 
     # ---- Leadership
 
-    def _gather(self) -> None:
-        if self._leading.may_look and self._revival.holds_back(self._leading.force is not None):
-            self._leading.ask_at = (
+    def _try_to_lead(self) -> None:
+        if self._leadership.is_gathering and self._db_restore.advance(
+            self._leadership.force is not None
+        ):
+            self._leadership.ask_at = (
                 self._context.state.now + self._context.state.cache.timing.delay_s
             )
             return
-        if not self._leading.gathered(self._context):
+        if not self._leadership.try_to_lead(self._context):
             return
         context, state = self._context, self._context.state
-        state.lead()
-        self._ping_at = self._store_heard_at = state.now
-        log_entries = [entries.leader_began(state.config.leader, state.term)]
-        if self._resigned is not None:
-            log_entries.insert(0, self._resigned)
-            self._resigned = None
-        if self._leading.force is not None:
-            context.writer.put(self._leading.force, urgent=True)
-            self._leading.force = None
+        state.start_leading()
+        self._ping_at = self._term_confirmed_at = state.now
+        log_entries = [entries.leader_elected(state.config.leader, state.term)]
+        if self._resignation_entry is not None:
+            log_entries.insert(0, self._resignation_entry)
+            self._resignation_entry = None
+        if self._leadership.force is not None:
+            context.writer.put(self._leadership.force, urgent=True)
+            self._leadership.force = None
         context.writer.put(LogEvents(tuple(log_entries)))
-        leading.start_above_all(context)
-        self._conductor.resume_all()
+        leading.advance_past_reported(context)
+        self._orchestrator.resume_all()
         for agent in list(state.agents):
-            self._reception.greet(agent)
-        context.look = True
+            self._registration.admit(agent)
+        context.membership_dirty = True
 
     def _resign(self, why: entries.LogEntry | None, at_least: int) -> None:
         """Stop leading and close all links. Agents must reconnect before leadership resumes."""
-        self._resigned = why
-        self._let_go("the coordinator resigned; reconnect")
-        self._leading.check_term(self._context, at_least)
+        self._resignation_entry = why
+        self._step_down("the coordinator resigned; reconnect")
+        self._leadership.check_term(self._context, at_least)
 
     def _depose(self) -> None:
-        self._let_go("another coordinator is the leader")
+        self._step_down("another coordinator is the leader")
 
-    def _let_go(self, reason: str) -> None:
+    def _step_down(self, reason: str) -> None:
         context = self._context
-        for plan, begun in context.writer.clear():
+        for plan, in_flight in context.writer.clear():
             request = plan.request
-            if begun:
+            if in_flight:
                 message = (
                     "The coordinator lost leadership during the request, which may have taken "
                     "effect: check before you retry."
                 )
                 context.answer(request, Unknown(message))
             else:
-                context.answer(request, self._not_now())
-        self._aftermath.give_up_waiting()
-        self._revival.begin_anew()
-        self._copies.forget()
-        self._conductor.attempts.clear()
-        self._tending.begin_anew()
+                context.answer(request, self._no_quorum_error())
+        self._hooks.abandon_requests()
+        self._db_restore.reset()
+        self._db_copies.reset()
+        self._orchestrator.attempts.clear()
+        self._reconciler.reset()
         self._storage.begin_anew()
-        context.out.extend(CloseLink(link, reason) for link in context.state.agents.forget_all())
+        context.actions.extend(
+            CloseLink(link, reason) for link in context.state.agents.forget_all()
+        )
         self._ping_at = float("inf")
 
-    def _not_now(self) -> Declined:
-        phase = Phase.IDLE if self._leading.leads else self._leading.phase
-        message = leading.waiting_for(phase, self._context.state, self._revival.waits)
+    def _no_quorum_error(self) -> Declined:
+        phase = Phase.IDLE if self._leadership.leads else self._leadership.phase
+        message = leading.unavailable_message(
+            phase, self._context.state, self._db_restore.wait_message
+        )
         return Declined(503, "no-quorum", message)
 
-    def _asked(self, request: RequestId, body: Request) -> None:
-        if self._leading.leads:
+    def _on_request(self, request: RequestId, body: Request) -> None:
+        if self._leadership.leads:
             self._context.writer.put(dispatch.plan_for(request, body))
-        elif isinstance(body, ForceQuorum) and self._leading.phase is Phase.GATHERING:
-            refusal = force.why_not_forced(self._context.state, body)
+        elif isinstance(body, ForceQuorum) and self._leadership.phase is Phase.GATHERING:
+            refusal = force.check_force(self._context.state, body)
             if refusal is None:
-                self._leading.force = force.Force(request, body)
-                self._gather()
-            self._context.answer(None if refusal is None else request, refusal or self._not_now())
+                self._leadership.force = force.Force(request, body)
+                self._try_to_lead()
+            self._context.answer(
+                None if refusal is None else request, refusal or self._no_quorum_error()
+            )
         else:
-            self._context.answer(request, self._not_now())
+            self._context.answer(request, self._no_quorum_error())
 
-    def _time_passed(self) -> None:
-        self._leading.retry(self._context)
+    def _on_tick(self) -> None:
+        self._leadership.retry(self._context)
         context, state = self._context, self._context.state
-        if state.now >= self._leading.ask_at:
-            self._gather()
-        if not self._leading.leads or state.now < self._ping_at:
+        if state.now >= self._leadership.ask_at:
+            self._try_to_lead()
+        if not self._leadership.leads or state.now < self._ping_at:
             return
-        self._aftermath.tick()
+        self._hooks.tick()
         timing = state.cache.timing
         self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
         if state.cache.cluster is None:
-            self._revival.holds_back()
+            self._db_restore.advance()
             return
-        if state.now - leading.answering_since(state) > timing.support_s:
+        if state.now - leading.last_quorum_contact(state) > timing.grant_s:
             self._resign(leading.quorum_lost(state), int(state.term) + 1)
             return
         self._ping_seq += 1
-        self._reception.ping(self._ping_seq)
-        context.look = True
-        if state.now - self._store_heard_at >= timing.support_s:
+        self._registration.ping(self._ping_seq)
+        context.membership_dirty = True
+        if state.now - self._term_confirmed_at >= timing.grant_s:
             context.writer.put(leading.CheckTerm())
-        self._leading.witness.keep(context)
-        self._copies.keep(context)
-        for look in self._looks:
-            look()
+        self._leadership.witness.tick(context)
+        self._db_copies.tick(context)
+        for task in self._periodic_tasks:
+            task()
 
-    def _look(self) -> None:
+    def _reconcile_membership(self) -> None:
         """Queue a plan to commit the pending view, propose a new one or adjust the votes."""
         context = self._context
-        context.look = False
+        context.membership_dirty = False
         row = context.state.cache.view
         if row is None:
             return
-        if views.comes_to_hold(context.state):
-            context.writer.put(views.MarkHeld(row.view.number))
-        elif views.wanted(context.state) is not None:
+        if views.can_commit(context.state):
+            context.writer.put(views.CommitView(row.view.number))
+        elif views.next_changes(context.state) is not None:
             context.writer.put(views.ProposeNext())
-        elif (plan := force.revote(context.state)) is not None:
+        elif (plan := force.next_vote_plan(context.state)) is not None:
             context.writer.put(plan)
 
     # ---- Agents
 
-    def _said(self, link: LinkId, message: FromAgent) -> None:
-        if self._leading.phase is Phase.DEPOSED:
-            return self._context.hang_up(link, "another coordinator is the leader")
+    def _on_message(self, link: LinkId, message: FromAgent) -> None:
+        if self._leadership.phase is Phase.DEPOSED:
+            return self._context.close_link(link, "another coordinator is the leader")
         if isinstance(message, Hello):
-            return self._hello(link, message)
-        agent = self._context.state.agents.on(link)
+            return self._on_hello(link, message)
+        agent = self._context.state.agents.by_link(link)
         if agent is None or message.incarnation != agent.incarnation:
             return
         if isinstance(message, WitnessChanged):
-            return self._witness_told(agent, message.witness)
-        if isinstance(message, CopyOffered):
-            self._revival.offered(agent, message)
-            if not self._leading.leads:
-                self._gather()
+            return self._on_witness_changed(agent, message.witness)
+        if isinstance(message, WitnessCopyPart):
+            self._db_restore.on_copy_part(agent, message)
+            if not self._leadership.leads:
+                self._try_to_lead()
             return
-        if isinstance(message, NodeAnswer):
-            return self._aftermath.told(agent, message)
+        if isinstance(message, NodeReply):
+            return self._hooks.on_node_reply(agent, message)
         if (
             not agent.welcomed
-            or not self._leading.leads
+            or not self._leadership.leads
             or message.cluster != self._context.cluster
         ):
             return  # the message is resent, or requested again, once this coordinator leads
         if isinstance(message, Pong):
-            self._pong(agent, message)
-        elif isinstance(message, CopyKept):
-            self._copies.told(self._context, agent, message)
+            self._on_pong(agent, message)
+        elif isinstance(message, WitnessCopyWritten):
+            self._db_copies.on_copy_stored(self._context, agent, message)
         else:
-            self._reception.told(agent, message)
+            self._registration.on_message(agent, message)
 
-    def _witness_told(self, agent: Agent, status: WitnessStatus) -> None:
-        if not hello_checks.witness_can_be(self._context.state, status):
+    def _on_witness_changed(self, agent: Agent, status: WitnessStatus) -> None:
+        if not hello_checks.is_witness_plausible(self._context.state, status):
             return
         agent.witness = status
-        self._context.look = True
-        if self._leading.leads:
+        self._context.membership_dirty = True
+        if self._leadership.leads:
             self._resign_if_stale(agent)
         else:
-            self._gather()
+            self._try_to_lead()
 
     def _resign_if_stale(self, agent: Agent) -> None:
         """Resign if the agent shows that the store is stale and some nodes have not reported
         yet.
         """
         state = self._context.state
-        if not staleness.knows_more(state, agent):
+        if not staleness.is_ahead_of_store(state, agent):
             return
-        staleness.learn_numbers(state)
-        if missing := staleness.unheard(state):
+        staleness.record_highest_numbers(state)
+        if missing := staleness.disconnected_nodes(state):
             self._resign(entries.store_is_stale(missing), int(state.term) + 1)
         else:
-            self._context.writer.put(views.ProposeAgain())
+            self._context.writer.put(views.RenumberView())
 
-    def _pong(self, agent: Agent, pong: Pong) -> None:
+    def _on_pong(self, agent: Agent, pong: Pong) -> None:
         state = self._context.state
-        if pong.term != state.term or not hello_checks.witness_can_be(state, pong.witness):
+        if pong.term != state.term or not hello_checks.is_witness_plausible(state, pong.witness):
             return
-        if agent.pong(pong, state.now):
-            self._context.look = True
+        if agent.on_pong(pong, state.now):
+            self._context.membership_dirty = True
         self._resign_if_stale(agent)
-        if not self._leading.leads:
+        if not self._leadership.leads:
             return
-        self._reception.reported(agent, pong.vms)
+        self._registration.on_vm_reports(agent, pong.vms)
 
-    def _hello(self, link: LinkId, hello: Hello) -> None:
+    def _on_hello(self, link: LinkId, hello: Hello) -> None:
         context, state = self._context, self._context.state
-        if reason := self._reception.why_turned_away(hello, self._leading.leads):
-            return self._reception.turn_away(link, hello, reason)
-        replaced = state.agents.greet(link, hello, state.now)
+        if reason := self._registration.rejection_reason(hello, self._leadership.leads):
+            return self._registration.reject(link, hello, reason)
+        replaced = state.agents.register(link, hello, state.now)
         if replaced is not None:
-            context.out.append(CloseLink(replaced, f"{hello.node} reconnected on another link"))
-        context.look = True
-        if not self._leading.leads:
-            return self._gather()
-        if hello_checks.belongs(state, hello) and hello.highest_term > state.term:
+            context.actions.append(CloseLink(replaced, f"{hello.node} reconnected on another link"))
+        context.membership_dirty = True
+        if not self._leadership.leads:
+            return self._try_to_lead()
+        if hello_checks.is_configured(state, hello) and hello.highest_term > state.term:
             # The term check shows whether another coordinator leads or the store was restored from
             # a backup.
             self._resign(None, int(hello.highest_term) + 1)
             return
-        agent = state.agents.on(link)
+        agent = state.agents.by_link(link)
         assert agent is not None
         self._resign_if_stale(agent)
-        if not self._leading.leads:
+        if not self._leadership.leads:
             return
-        self._reception.greet(agent)
+        self._registration.admit(agent)

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Create, LimitProcessor, Remove, TurnOff, TurnOn
+from coordinator.groups.lifecycle import Create, Remove, SetProcessorCompatibility, TurnOff, TurnOn
 from coordinator.groups.operations import (
     ConfigureGroup,
     ConfigureResource,
-    FailOnPurpose,
+    InjectFailure,
     Relocate,
     hashable,
 )
@@ -17,15 +17,15 @@ from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
 from coordinator.membership.installations import Install
 from coordinator.membership.pauses import Pause, Resume
-from coordinator.membership.removing import RemoveAll
+from coordinator.membership.removing import DestroyCluster
 from coordinator.membership.stopping import Start, Stop
 from coordinator.migration.attempts import Abort, Open
 from coordinator.migration.estimates import Estimate
 from coordinator.migration.limiting import SetLimit
-from coordinator.networks.network_plans import ChangeNetwork, OrderMigration
+from coordinator.networks.network_plans import ChangeNetwork, SetMigrationOrder
 from coordinator.properties import Configure
-from coordinator.quorum.force import NotForced
-from coordinator.quorum.reconfigure import ChangeQuorum, Weigh
+from coordinator.quorum.force import DeclineForce
+from coordinator.quorum.reconfigure import ChangeQuorum, SetNodeWeight
 from coordinator.requests import (
     AddClusterDisk,
     AddSharedVolume,
@@ -85,7 +85,7 @@ from coordinator.storage.volumes.checks import AskCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, RequestPlan
-from coordinator.validation.running import validation_plan
+from coordinator.validation.runner import validation_plan
 
 CANCELLED = "an operator cancelled it"
 
@@ -96,7 +96,7 @@ def plan_for(request: RequestId, body: Request) -> Plan:
         case FormCluster():
             return Form(request, body)
         case RemoveCluster():
-            return RemoveAll(request)
+            return DestroyCluster(request)
         case JoinNode(node, force):
             return Join(request, node, force)
         case SetInstallation():
@@ -124,15 +124,15 @@ def plan_for(request: RequestId, body: Request) -> Plan:
         case SetNetwork():
             return ChangeNetwork(request, body)
         case SetMigrationNetworks():
-            return OrderMigration(request, body)
+            return SetMigrationOrder(request, body)
         case SetQuorum():
             return ChangeQuorum(request, body)
         case SetWeight():
-            return Weigh(request, body)
+            return SetNodeWeight(request, body)
         case LimitNode(node, rate):
             return SetLimit(request, node, rate)
         case ForceQuorum():
-            return NotForced(request)
+            return DeclineForce(request)
         case SetGroup(group, settings):
             return ConfigureGroup(request, group, hashable(settings))
         case SetResource(resource, settings):
@@ -140,17 +140,17 @@ def plan_for(request: RequestId, body: Request) -> Plan:
         case MoveGroup(group, node):
             return Relocate(request, group, node)
         case FailResource(resource):
-            return FailOnPurpose(request, resource)
+            return InjectFailure(request, resource)
         case _:
             return (
-                _of_vm(request, body)
+                _vm_plan(request, body)
                 or validation_plan(request, body)
-                or _of_storage(request, body)
-                or NotYet(request)
+                or _storage_plan(request, body)
+                or Unsupported(request)
             )
 
 
-def _of_vm(request: RequestId, body: Request) -> Plan | None:
+def _vm_plan(request: RequestId, body: Request) -> Plan | None:
     """Return the plan for a VM lifecycle request, or None for any other request."""
     match body:
         case CreateVm():
@@ -168,20 +168,20 @@ def _of_vm(request: RequestId, body: Request) -> Plan | None:
         case StopGroup(vm):
             return TakeOffline(request, vm)
         case SetCompatible(vm, compatible):
-            return LimitProcessor(request, vm, compatible)
+            return SetProcessorCompatibility(request, vm, compatible)
         case _:
             return None
 
 
 @dataclass(frozen=True, slots=True)
-class NotYet(RequestPlan):
+class Unsupported(RequestPlan):
     request: RequestId
 
     def prepare(self, core_state: CoreState) -> Declined:
         return Declined(501, "not-yet", "This version does not support that request.")
 
 
-def _of_storage(request: RequestId, body: Request) -> Plan | None:
+def _storage_plan(request: RequestId, body: Request) -> Plan | None:
     """Return the plan for a storage request, or None for any other request."""
     match body:
         case AddClusterDisk(disk):

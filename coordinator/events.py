@@ -32,7 +32,7 @@ class LinkClosed:
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class AgentMessage:
     """The agent on `link` sent `message`."""
 
     link: LinkId
@@ -48,7 +48,7 @@ class TermTaken:
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class TxnCompleted:
     """The result of a transaction."""
 
     work: WorkId
@@ -72,7 +72,7 @@ class StoreFailed:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class RequestReceived:
     """An operator's request. The core responds with an `Answer` action with the same id."""
 
     request: RequestId
@@ -80,10 +80,20 @@ class Asked:
 
 
 @dataclass(frozen=True, slots=True)
-class Met:
+class NeighboursUpdated:
     """An update of the resources held by this coordinator's other clusters."""
 
     neighbours: Neighbours
 
 
-Event = Tick | LinkClosed | Said | TermTaken | Answered | RowsRead | StoreFailed | Asked | Met
+Event = (
+    Tick
+    | LinkClosed
+    | AgentMessage
+    | TermTaken
+    | TxnCompleted
+    | RowsRead
+    | StoreFailed
+    | RequestReceived
+    | NeighboursUpdated
+)

@@ -8,20 +8,20 @@ from dataclasses import replace
 
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
-from coordinator.leadership.candidacy import Rival
+from coordinator.leadership.candidacy import Candidate
 from coordinator.leadership.leading import Phase
 from coordinator.requests import Declined
-from coordinator.status.snapshot import Picture, picture_of
+from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.store.cache import PREFIXES, StoreCache
-from coordinator.store.interface import TERM_KEY, Row, term_of
+from coordinator.store.interface import TERM_KEY, Row, parse_term
 from coordinator.txn.state import CoreState
 from protocol.messages import Hello, RouteReport
 from protocol.names import Term, View
 
-MIRRORED = (TERM_KEY, *PREFIXES)
+MIRRORED_PREFIXES = (TERM_KEY, *PREFIXES)
 
 
-class Following:
+class FollowerCore:
     """Tracks rows and the election holder; produces status snapshots and redirects."""
 
     def __init__(self, config: CoordinatorConfig) -> None:
@@ -30,30 +30,30 @@ class Following:
         self._revisions: dict[str, int] = {}
         self._term = Term(0)
         self._leader_of_term = ""
-        self._holder: Rival | None = None
+        self._holder: Candidate | None = None
 
-    def begin(self, rows: tuple[Row, ...]) -> None:
+    def reset(self, rows: tuple[Row, ...]) -> None:
         """Replace the mirror with a complete set of rows."""
         self._cache, self._revisions = StoreCache(), {}
         for row in rows:
-            self.learn(row)
+            self.apply_row(row)
 
-    def learn(self, row: Row) -> None:
+    def apply_row(self, row: Row) -> None:
         """Apply one row, unless a newer revision of it is already known."""
         if row.revision < self._revisions.get(row.key, 0):
             return
         self._revisions[row.key] = row.revision
         if row.key == TERM_KEY:
-            self._term = Term(term_of(row))
+            self._term = Term(parse_term(row))
             self._leader_of_term = "" if row.value is None else str(row.value["leader"])
         elif row.key.startswith(PREFIXES):
             self._cache.apply_row(row)
 
-    def led_by(self, holder: Rival | None) -> None:
+    def set_election_holder(self, holder: Candidate | None) -> None:
         self._holder = holder
 
     @property
-    def leader(self) -> Rival | None:
+    def leader(self) -> Candidate | None:
         """The coordinator that both holds the election and took the current term, if any.
 
         Either fact alone may be stale.
@@ -61,7 +61,7 @@ class Following:
         holder = self._holder
         return holder if holder is not None and holder.name == self._leader_of_term else None
 
-    def waiting(self) -> str:
+    def redirect_message(self) -> str:
         """Return a message that explains why this coordinator declines, and where the leader is."""
         leader = self.leader
         if leader is None:
@@ -78,34 +78,36 @@ class Following:
     def refusal(self) -> Declined:
         """Return the response to any request that would change the cluster."""
         if self.leader is None:
-            return Declined(503, "no-leader", self.waiting())
-        return Declined(421, "not-leader", self.waiting())
+            return Declined(503, "no-leader", self.redirect_message())
+        return Declined(421, "not-leader", self.redirect_message())
 
-    def turned_away(self) -> str:
+    def rejection_reason(self) -> str:
         """Return the rejection reason for an agent, which then tries the next coordinator."""
         leader = self.leader
         return "There is no leader yet." if leader is None else f"The leader is {leader.name}."
 
-    def picture(self, now: float) -> Picture:
+    def snapshot(self, now: float) -> StatusSnapshot:
         state = CoreState(self._config, now, self._cache, term=self._term)
-        held = state.held
-        if held is not None:
-            _as_heard(state, held)
+        committed = state.committed_view
+        if committed is not None:
+            _synthesize_agents(state, committed)
         leader = self.leader
-        seen = picture_of(state, Phase.DEPOSED, {})
+        snapshot = build_snapshot(state, Phase.DEPOSED, {})
         status = {
-            **seen.status,
+            **snapshot.status,
             "leader": None if leader is None else leader.name,
             "leader_api": None if leader is None else leader.api or None,
             "followers": [self._config.leader],
         }
         status["leader_api"] = None if leader is None else leader.api
         status["quorum"] = {**status["quorum"], "has_quorum": leader is not None}
-        nodes = tuple({**node, "connected": False, "silent_s": None} for node in seen.nodes)
-        return replace(seen, status=status, nodes=nodes, available=(), waiting=self.waiting())
+        nodes = tuple({**node, "connected": False, "silent_s": None} for node in snapshot.nodes)
+        return replace(
+            snapshot, status=status, nodes=nodes, available=(), waiting=self.redirect_message()
+        )
 
 
-def _as_heard(state: CoreState, view: View) -> None:
+def _synthesize_agents(state: CoreState, view: View) -> None:
     """Synthesize a connected, healthy agent for each member of `view` from the rows."""
     for number, member in enumerate(view.members):
         vms = state.cache.vms.values()
@@ -121,14 +123,14 @@ def _as_heard(state: CoreState, view: View) -> None:
             0 if row is None else row.memory_bytes,
             tracker="map",
         )
-        state.agents.greet(LinkId(number), hello, state.now)
-        agent = state.agents.at(member.node)
+        state.agents.register(LinkId(number), hello, state.now)
+        agent = state.agents.by_node(member.node)
         assert agent is not None, "the agent was just registered"
-        agent.welcomed = agent.ponged = True
+        agent.welcomed = agent.has_reported = True
         agent.acked = view.number
         agent.online = {vm.name: vm.epoch for vm in vms if vm.owner == member.node}
         others = [other for other in view.members if other.node != member.node]
-        agent.hears = frozenset(other.node for other in others)
+        agent.reachable_peers = frozenset(other.node for other in others)
         agent.routes = tuple(
             RouteReport(other.node, network, True)
             for other in others

@@ -9,27 +9,31 @@ from coordinator.txn.state import CoreState
 from protocol.errors import Refused
 from protocol.migration_options import MigrationOptions
 from protocol.names import NodeName, VmName
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
 
 def unknown_vm(state: CoreState, vm: VmName) -> Declined:
-    return Declined(404, "unknown-vm", unknown("VM", vm, state.cache.vms, "specify an existing VM"))
+    return Declined(
+        404, "unknown-vm", unknown_name_message("VM", vm, state.cache.vms, "specify an existing VM")
+    )
 
 
 def unknown_node(state: CoreState, node: NodeName) -> Declined:
-    message = unknown("node", node, state.cache.nodes, "specify a node of this cluster")
+    message = unknown_name_message(
+        "node", node, state.cache.nodes, "specify a node of this cluster"
+    )
     return Declined(404, "unknown-node", message)
 
 
-def taking_part(state: CoreState, node: NodeName) -> list[AttemptRow]:
+def attempts_involving(state: CoreState, node: NodeName) -> list[AttemptRow]:
     """Return the unclosed migrations with `node` as source or target."""
     unclosed = state.cache.unclosed.values()
     return [attempt for attempt in unclosed if node in (attempt.source, attempt.target)]
 
 
-def check_at_rest(vm: VmRow) -> Declined | None:
+def check_vm_idle(vm: VmRow) -> Declined | None:
     """Decline to move, stop or delete a VM during a migration, export or import."""
-    if refusal := check_not_copied(vm):
+    if refusal := check_no_transfer(vm):
         return refusal
     if vm.attempt is None:
         return None
@@ -39,21 +43,21 @@ def check_at_rest(vm: VmRow) -> Declined | None:
     return Declined(409, "vm-busy", message)
 
 
-def check_not_copied(vm: VmRow) -> Declined | None:
+def check_no_transfer(vm: VmRow) -> Declined | None:
     """Decline to change a VM during an export or import."""
     if vm.transfer is None or not vm.transfer.is_open:
         return None
-    how = "imported from" if vm.transfer.inwards else "exported to"
+    direction = "imported from" if vm.transfer.inwards else "exported to"
     message = (
-        f"VM {vm.name} is being {how} {vm.transfer.folder}: cancel the operation or wait for it "
-        "to finish."
+        f"VM {vm.name} is being {direction} {vm.transfer.folder}: cancel the operation or wait "
+        "for it to finish."
     )
     return Declined(409, "vm-busy", message)
 
 
-def check_files_rest(vm: VmRow) -> Declined | None:
+def check_no_storage_move(vm: VmRow) -> Declined | None:
     """Decline to move a VM or its files during a storage migration."""
-    if vm.move is None or not vm.storage_moves:
+    if vm.move is None or not vm.is_moving_storage:
         return None
     message = (
         f"The files of VM {vm.name} are being moved to {vm.move.volume}: cancel the move or wait "
@@ -62,16 +66,16 @@ def check_files_rest(vm: VmRow) -> Declined | None:
     return Declined(409, "vm-storage-moving", message)
 
 
-def source_away(vm: VmRow) -> Declined:
+def source_unreachable(vm: VmRow) -> Declined:
     message = (
         f"Node {vm.owner}, which runs VM {vm.name}, is not connected: wait for it to reconnect."
     )
     return Declined(409, "source-unreachable", message)
 
 
-def check_idle(state: CoreState, node: NodeName) -> Declined | None:
+def check_node_idle(state: CoreState, node: NodeName) -> Declined | None:
     """Decline to take a node out of the cluster while it is part of a migration."""
-    attempts = taking_part(state, node)
+    attempts = attempts_involving(state, node)
     if not attempts:
         return None
     attempt = attempts[0]
@@ -85,7 +89,7 @@ def check_idle(state: CoreState, node: NodeName) -> Declined | None:
 def check_rate(rate_bytes_per_s: int) -> Declined | None:
     """Validate a migration rate limit."""
     try:
-        MigrationOptions(rate_bytes_per_s=rate_bytes_per_s).refuse()
+        MigrationOptions(rate_bytes_per_s=rate_bytes_per_s).validate()
     except Refused as exc:
         return Declined(422, "bad-rate", str(exc))
     return None

@@ -18,7 +18,7 @@ from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
 from protocol.migration_options import DELTA_BYTES_MAX, STREAMS_MAX, ZSTD_LEVELS, Compress
 from protocol.names import Personality, Timing
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
 Value = int | str
 
@@ -35,7 +35,7 @@ class Property:
     meaning: str
     writable: bool = True
     personality: Personality = Personality.R2008
-    words: tuple[str, ...] = ()
+    choices: tuple[str, ...] = ()
     """Allowed values of a string property. If empty, any printable string is allowed."""
 
     @property
@@ -43,12 +43,14 @@ class Property:
         return isinstance(self.default, str)
 
 
-def _one_of(name: str, words: tuple[str, ...], meaning: str) -> Property:
-    longest = max(map(len, words))
-    return Property(name, words[0], 1, longest, "", f"{meaning}: {', '.join(words)}", words=words)
+def _one_of(name: str, choices: tuple[str, ...], meaning: str) -> Property:
+    longest = max(map(len, choices))
+    return Property(
+        name, choices[0], 1, longest, "", f"{meaning}: {', '.join(choices)}", choices=choices
+    )
 
 
-def _fixed(name: str, default: Value, meaning: str) -> Property:
+def _read_only(name: str, default: Value, meaning: str) -> Property:
     return Property(name, default, None, None, "", meaning, writable=False)
 
 
@@ -102,9 +104,9 @@ _TABLE = (
         "",
         "folder in which nodes mount shared volumes",
     ),
-    _fixed("FixQuorum", 0, "1 while quorum is forced"),
-    _fixed("PreventQuorum", 0, "per node: whether it may only join a running cluster"),
-    _fixed("BackupInProgress", 0, "1 while the store is being backed up"),
+    _read_only("FixQuorum", 0, "1 while quorum is forced"),
+    _read_only("PreventQuorum", 0, "per node: whether it may only join a running cluster"),
+    _read_only("BackupInProgress", 0, "1 while the store is being backed up"),
     Property(
         "DynamicQuorum",
         1,
@@ -158,11 +160,11 @@ _TABLE = (
     ),
 )
 
-PACE = frozenset({"samesubnetdelay", "samesubnetthreshold"})
-PATIENCE = frozenset({"quorumarbitrationtimemax", "quorumgracetime"})
+HEARTBEAT_PROPERTIES = frozenset({"samesubnetdelay", "samesubnetthreshold"})
+TIMEOUT_PROPERTIES = frozenset({"quorumarbitrationtimemax", "quorumgracetime"})
 """Lower-case names of the timeouts that agents receive with the heartbeat settings."""
 
-OF_VOLUMES = ("EnableSharedVolumes", "SharedVolumesRoot")
+VOLUME_PROPERTIES = ("EnableSharedVolumes", "SharedVolumesRoot")
 
 PROPERTIES = {entry.name: entry for entry in _TABLE}
 
@@ -199,7 +201,7 @@ def number(cache: StoreCache, name: str) -> int:
     return found
 
 
-def listed(cache: StoreCache) -> tuple[dict[str, Any], ...]:
+def list_properties(cache: StoreCache) -> tuple[dict[str, Any], ...]:
     """Return the properties of this cluster's personality as plain data, in table order."""
     return tuple(
         {
@@ -213,11 +215,11 @@ def listed(cache: StoreCache) -> tuple[dict[str, Any], ...]:
             "meaning": entry.meaning,
         }
         for entry in _TABLE
-        if _has(cache, entry)
+        if _is_supported(cache, entry)
     )
 
 
-def _has(cache: StoreCache, entry: Property) -> bool:
+def _is_supported(cache: StoreCache, entry: Property) -> bool:
     personality = Personality.R2008 if cache.cluster is None else cache.cluster.personality
     return personality.has(entry.personality)
 
@@ -230,89 +232,93 @@ class Configure(RequestPlan):
     settings: tuple[tuple[str, Value], ...]
 
     @property
-    def sets_clocks(self) -> bool:
+    def changes_timing(self) -> bool:
         """Whether a setting changes the timing, which must be sent to the agents."""
-        return not PACE.union(PATIENCE).isdisjoint(name.lower() for name, _ in self.settings)
+        return not HEARTBEAT_PROPERTIES.union(TIMEOUT_PROPERTIES).isdisjoint(
+            name.lower() for name, _ in self.settings
+        )
 
     @property
-    def sets_pace(self) -> bool:
+    def changes_heartbeat(self) -> bool:
         """Whether a setting changes the heartbeat interval or threshold."""
-        return not PACE.isdisjoint(name.lower() for name, _ in self.settings)
+        return not HEARTBEAT_PROPERTIES.isdisjoint(name.lower() for name, _ in self.settings)
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         cluster = core_state.cache.cluster
         if cluster is None:
             message = "There is no cluster to set properties on: form one first."
             return Declined(409, "no-cluster", message)
-        for name, wish in self.settings:
-            checked = checked_setting(core_state.cache, name, wish)
+        for name, new_value in self.settings:
+            checked = validate_setting(core_state.cache, name, new_value)
             if isinstance(checked, Declined):
                 return checked
-            cluster = _with(cluster, *checked)
-        if refusal := core_state.neighbours.why_named(cluster.name):
+            cluster = _with_property(cluster, *checked)
+        if refusal := core_state.neighbours.check_name(cluster.name):
             return refusal
-        if self.sets_pace:
-            lasted_s = max(core_state.cache.calm_s, cluster.timing.outlast_s)
-            cluster = replace(cluster, longest_s=lasted_s)
+        if self.changes_heartbeat:
+            longest_s = max(core_state.cache.quiet_period_s, cluster.timing.grant_expiry_s)
+            cluster = replace(cluster, longest_s=longest_s)
         log_entries: tuple[LogEntry, ...] = ()
         if csv_enabled(cluster) and not csv_enabled(core_state.cache.cluster):
             log_entries = (volumes_enabled(volumes_root(cluster)),)
         return WriteSet(puts=((CLUSTER, cluster.data()),), log_entries=log_entries)
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        names = [_entry(state.cache, name) for name, _ in self.settings]
+        names = [_find_property(state.cache, name) for name, _ in self.settings]
         return {entry.name: value(state.cache, entry.name) for entry in names if entry is not None}
 
 
-def _entry(cache: StoreCache, name: str) -> Property | None:
+def _find_property(cache: StoreCache, name: str) -> Property | None:
     """Look up a property by name, case-insensitively as in Windows."""
-    known = (entry for entry in _TABLE if _has(cache, entry))
+    known = (entry for entry in _TABLE if _is_supported(cache, entry))
     return next((entry for entry in known if entry.name.lower() == name.lower()), None)
 
 
-def checked_setting(cache: StoreCache, name: str, wish: Value) -> tuple[str, Value] | Declined:
+def validate_setting(
+    cache: StoreCache, name: str, new_value: Value
+) -> tuple[str, Value] | Declined:
     """Validate a setting and return its canonical name and value, or a refusal."""
-    entry = _entry(cache, name)
+    entry = _find_property(cache, name)
     if entry is None:
-        return _unknown(cache, name)
+        return _unknown_property(cache, name)
     if not entry.writable:
         message = f"{entry.name} is read-only ({entry.meaning})."
         return Declined(409, "read-only", message)
-    if entry.name in OF_VOLUMES:
-        found = checked_property(cache, entry.name, wish)
+    if entry.name in VOLUME_PROPERTIES:
+        found = checked_property(cache, entry.name, new_value)
         return found if isinstance(found, Declined) else (entry.name, found)
     assert entry.least is not None, entry.name
     assert entry.most is not None, entry.name
-    if entry.words:
-        word = str(wish).lower()
-        if word in entry.words:
-            return entry.name, word
-        wanted = " or ".join((", ".join(entry.words[:-1]), entry.words[-1]))
-        message = f"{entry.name} must be {wanted}, not {wish!r} (5913): nothing was changed."
+    if entry.choices:
+        choice = str(new_value).lower()
+        if choice in entry.choices:
+            return entry.name, choice
+        expected = " or ".join((", ".join(entry.choices[:-1]), entry.choices[-1]))
+        message = f"{entry.name} must be {expected}, not {new_value!r} (5913): nothing was changed."
         return Declined(422, "out-of-range", message)
     if entry.is_text:
-        text = str(wish)
+        text = str(new_value)
         if entry.least <= len(text) <= entry.most and text.isprintable():
             return entry.name, text
-        wanted = f"{entry.least} to {entry.most} printable characters"
-        message = f"{entry.name} must be {wanted} (5913): nothing was changed."
+        expected = f"{entry.least} to {entry.most} printable characters"
+        message = f"{entry.name} must be {expected} (5913): nothing was changed."
         return Declined(422, "out-of-range", message)
-    number_wished = _number(wish)
-    if isinstance(number_wished, int) and entry.least <= number_wished <= entry.most:
-        return entry.name, number_wished
-    wanted = f"{entry.least} to {entry.most} {entry.unit}".rstrip()
-    message = f"{entry.name} must be {wanted}, not {wish!r} (5913): nothing was changed."
+    parsed = _parse_number(new_value)
+    if isinstance(parsed, int) and entry.least <= parsed <= entry.most:
+        return entry.name, parsed
+    expected = f"{entry.least} to {entry.most} {entry.unit}".rstrip()
+    message = f"{entry.name} must be {expected}, not {new_value!r} (5913): nothing was changed."
     return Declined(422, "out-of-range", message)
 
 
-def _number(wish: Value) -> Value:
+def _parse_number(new_value: Value) -> Value:
     """Convert a numeric string to an integer. Return any other value unchanged."""
-    digits = str(wish).strip()
+    digits = str(new_value).strip()
     plain = digits.isascii() and digits.removeprefix("-").isdigit() and len(digits) <= 12
-    return int(digits) if plain else wish
+    return int(digits) if plain else new_value
 
 
-def _unknown(cache: StoreCache, name: str) -> Declined:
+def _unknown_property(cache: StoreCache, name: str) -> Declined:
     later = next((entry for entry in _TABLE if entry.name.lower() == name.lower()), None)
     if later is not None:
         message = (
@@ -320,24 +326,26 @@ def _unknown(cache: StoreCache, name: str) -> Declined:
             "cluster was formed with an earlier one."
         )
         return Declined(404, "unknown-property", message)
-    known = [entry.name for entry in _TABLE if _has(cache, entry)]
-    message = unknown("cluster property", name, known, "list the properties to see their names")
+    known = [entry.name for entry in _TABLE if _is_supported(cache, entry)]
+    message = unknown_name_message(
+        "cluster property", name, known, "list the properties to see their names"
+    )
     return Declined(404, "unknown-property", message)
 
 
-def _with(cluster: ClusterRow, name: str, wish: Value) -> ClusterRow:
+def _with_property(cluster: ClusterRow, name: str, new_value: Value) -> ClusterRow:
     """Return `cluster` with one property set. Timing properties are stored in its `timing`."""
     if name == "Name":
-        return replace(cluster, name=str(wish))
-    timing = _timed(cluster.timing, name, wish)
+        return replace(cluster, name=str(new_value))
+    timing = _updated_timing(cluster.timing, name, new_value)
     if timing is not None:
         return replace(cluster, timing=timing)
-    kept = dict(cluster.properties) | {name: wish}
-    return replace(cluster, properties=tuple(sorted(kept.items())))
+    merged = dict(cluster.properties) | {name: new_value}
+    return replace(cluster, properties=tuple(sorted(merged.items())))
 
 
-def _timed(timing: Timing, name: str, wish: Value) -> Timing | None:
-    match name, wish:
+def _updated_timing(timing: Timing, name: str, new_value: Value) -> Timing | None:
+    match name, new_value:
         case "SameSubnetDelay", int(delay_ms):
             return replace(timing, delay_s=delay_ms / 1000)
         case "SameSubnetThreshold", int(beats):

@@ -6,17 +6,17 @@ from coordinator.actions import Send
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import LinkId
-from coordinator.groups.reconciler import Tending
+from coordinator.groups.reconciler import VmReconciler
 from coordinator.leadership import hello_checks
-from coordinator.migration.orchestrator import Conductor
-from coordinator.on_commit import Aftermath
+from coordinator.migration.orchestrator import Orchestrator
+from coordinator.on_commit import CommitHooks
 from coordinator.storage.disks.reconciler import DiskWatch
 from coordinator.txn.context import CoreContext, LogEvents
 from protocol.messages import (
-    Consented,
+    AttemptAbandoned,
+    CommitRequest,
     Ended,
     FromAgent,
-    GaveUp,
     Hello,
     MoveReport,
     Ping,
@@ -36,54 +36,54 @@ from protocol.messages import (
 from protocol.names import ViewNumber
 
 
-class Reception:
+class Registration:
     """Admits agents and checks the VMs that they report against the rows."""
 
     def __init__(
         self,
         context: CoreContext,
-        tending: Tending,
-        conductor: Conductor,
-        aftermath: Aftermath,
+        reconciler: VmReconciler,
+        orchestrator: Orchestrator,
+        hooks: CommitHooks,
         storage: DiskWatch,
     ) -> None:
         self._context = context
         self._storage = storage
-        self._tending = tending
-        self._conductor = conductor
-        self._aftermath = aftermath
+        self._reconciler = reconciler
+        self._orchestrator = orchestrator
+        self._hooks = hooks
 
-    def why_turned_away(self, hello: Hello, leads: bool) -> str:
+    def rejection_reason(self, hello: Hello, leads: bool) -> str:
         """Return the reason to reject a Hello, or an empty string.
 
         Before this coordinator leads, only the checks that need no rows apply.
         """
         if leads:
-            return hello_checks.why_turned_away(self._context.state, hello)
-        return hello_checks.why_unreachable(hello)
+            return hello_checks.rejection_reason(self._context.state, hello)
+        return hello_checks.endpoint_error(hello)
 
-    def greet(self, agent: Agent) -> None:
+    def admit(self, agent: Agent) -> None:
         """Welcome an agent of this cluster or reject one of another. Unclustered agents wait."""
         context, state, hello = self._context, self._context.state, agent.hello
         cluster = state.cache.cluster
-        if reason := hello_checks.why_turned_away(state, hello):
-            self.turn_away(agent.link, hello, reason)
-        elif cluster is not None and hello_checks.belongs(state, hello):
+        if reason := hello_checks.rejection_reason(state, hello):
+            self.reject(agent.link, hello, reason)
+        elif cluster is not None and hello_checks.is_configured(state, hello):
             agent.welcomed = True
             agent.acked = agent.acked_with_witness = ViewNumber(0)
             context.send(agent, Welcome(cluster.id, state.term, agent.incarnation, cluster.timing))
-            self._aftermath.propose_to(agent)
-            self._conductor.returned(agent)
+            self._hooks.propose_to(agent)
+            self._orchestrator.on_agent_connected(agent)
             for report in hello.vms:
-                self._tending.reported(agent, report)
+                self._reconciler.on_report(agent, report)
 
-    def turn_away(self, link: LinkId, hello: Hello, reason: str) -> None:
-        self._context.out.append(
-            Send(link, hello_checks.turned_away(self._context.state, hello, reason))
+    def reject(self, link: LinkId, hello: Hello, reason: str) -> None:
+        self._context.actions.append(
+            Send(link, hello_checks.rejection_message(self._context.state, hello, reason))
         )
-        self._context.hang_up(link, reason)
+        self._context.close_link(link, reason)
 
-    def reported(self, agent: Agent, reports: Iterable[VmReport]) -> None:
+    def on_vm_reports(self, agent: Agent, reports: Iterable[VmReport]) -> None:
         """Pass the VM reports that differ from the rows to the reconciler."""
         vms = self._context.state.cache.vms
         for report in reports:
@@ -94,7 +94,7 @@ class Reception:
                 or row.owner_incarnation != agent.incarnation
                 or not row.live
             ):
-                self._tending.reported(agent, report)
+                self._reconciler.on_report(agent, report)
 
     def ping(self, seq: int) -> None:
         """Ping all welcomed agents, and resend the newest view to those that have not acked it."""
@@ -105,9 +105,9 @@ class Reception:
                 continue
             context.send(agent, ping)
             if row is not None and agent.acked < row.view.number:
-                self._aftermath.propose_to(agent)
+                self._hooks.propose_to(agent)
 
-    def told(self, agent: Agent, message: FromAgent) -> None:
+    def on_message(self, agent: Agent, message: FromAgent) -> None:
         """Route a message from a welcomed agent to the component that handles it."""
         match message:
             case ViewAcked():
@@ -115,24 +115,24 @@ class Reception:
                     agent.acked = max(agent.acked, message.view)
                     if message.with_witness:
                         agent.acked_with_witness = max(agent.acked_with_witness, message.view)
-                    self._context.look = True
+                    self._context.membership_dirty = True
             case VmStarted():
-                if self._tending.started(agent, message):
+                if self._reconciler.on_started(agent, message):
                     log_entry = entries.group_online(message.vm, agent.node, message.epoch)
                     self._context.writer.put(LogEvents((log_entry,)))
             case VmStopped():
-                self._tending.stopped(agent, message)
+                self._reconciler.on_stopped(agent, message)
             case VmRestored():
-                self._tending.restored(agent, message)
+                self._reconciler.on_restored(agent, message)
             case VmNotSaved():
-                self._tending.not_saved(agent, message)
-            case Reserved() | Progress() | Consented() | GaveUp() | Ended():
-                self._conductor.said(agent, message)
+                self._reconciler.on_save_failed(agent, message)
+            case Reserved() | Progress() | CommitRequest() | AttemptAbandoned() | Ended():
+                self._orchestrator.on_message(agent, message)
             case WritesForecast():
-                self._conductor.sampled(agent, message)
+                self._orchestrator.on_forecast(agent, message)
             case _ if isinstance(message, StorageReport):
                 self._storage.told(agent, message)
             case _ if isinstance(message, TransferReport):
-                self._tending.transfers.told(agent, message)
+                self._reconciler.transfers.on_report(agent, message)
             case _ if isinstance(message, MoveReport):
                 self._storage.moved(agent, message)

@@ -63,7 +63,7 @@ class Lab:
         names = (f"node{number}: {{memory: 1GiB}}" for number in range(1, count + 1))
         self._topology = os.fspath(topology or OF_NODES.format(nodes=", ".join(names)))
         self._options = _options({"fabric": fabric, "relay": relay})
-        self._lent, self._command = _command, _command or Command()
+        self._shared_command, self._command = _command, _command or Command()
         self._api = Api(())
         self.name = f"lab-{secrets.token_hex(4)}"
         """The lab's name, for use while debugging a test: `hvlab status --name NAME`."""
@@ -81,7 +81,7 @@ class Lab:
         try:
             self._start()
         except BaseException:
-            self._end()
+            self._stop()
             raise
         return self
 
@@ -91,13 +91,13 @@ class Lab:
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
-        self._end()
+        self._stop()
 
     async def __aenter__(self) -> Self:
         try:
             await asyncio.to_thread(self._start)
         except BaseException:
-            self._end()
+            self._stop()
             raise
         return self
 
@@ -108,9 +108,9 @@ class Lab:
         trace: TracebackType | None,
     ) -> None:
         try:
-            await asyncio.to_thread(self._end)
+            await asyncio.to_thread(self._stop)
         except asyncio.CancelledError:
-            self._end()  # finish the cleanup even when cancelled, so that nothing is left running
+            self._stop()  # finish the cleanup even when cancelled, so that nothing is left running
             raise
 
     def _start(self) -> None:
@@ -120,13 +120,13 @@ class Lab:
                 file.write(topology)
                 file.flush()
                 topology = file.name
-            told = self._command.ask("up", topology, "--name", self.name, *self._options)
-        self.api, self.nodes = told["api"], tuple(node["name"] for node in told["nodes"])
-        self.logs = Path(told["state_dir"]) / "logs"
-        self._api = Api(one["api"] for one in told["coordinators"])
+            started = self._command.ask("up", topology, "--name", self.name, *self._options)
+        self.api, self.nodes = started["api"], tuple(node["name"] for node in started["nodes"])
+        self.logs = Path(started["state_dir"]) / "logs"
+        self._api = Api(one["api"] for one in started["coordinators"])
 
-    def _end(self) -> None:
-        if self._lent is None:
+    def _stop(self) -> None:
+        if self._shared_command is None:
             self._command.end()
             return
         with contextlib.suppress(LabError):  # it never started, or stops with the command
@@ -174,8 +174,8 @@ class Lab:
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")
         ```
         """
-        asked = {"name": name, "memory": memory, "node": node, "workload": workload, **more}
-        await self._api.post("/vms", {key: x for key, x in asked.items() if x is not None})
+        body = {"name": name, "memory": memory, "node": node, "workload": workload, **more}
+        await self._api.post("/vms", {key: x for key, x in body.items() if x is not None})
         seen = await self.expect(
             lambda cluster: cluster.vms[name].state in ("Online", "Failed"), within_s
         )
@@ -207,15 +207,15 @@ class Lab:
         assert moved.outcome == "completed" and moved.blackout_s < 0.5
         ```
         """
-        asked = how if to is None else {"to": to, **how}
-        begun = await self._api.post(f"/vms/{quote(vm, safe='')}/migrate", asked)
-        number, give_up_at = begun["attempt"], asyncio.get_running_loop().time() + within_s
+        body = how if to is None else {"to": to, **how}
+        started = await self._api.post(f"/vms/{quote(vm, safe='')}/migrate", body)
+        number, deadline = started["attempt"], asyncio.get_running_loop().time() + within_s
         while True:
             with contextlib.suppress(Unreachable):  # the test may have killed the coordinator
                 record = await self._api.get(f"/attempts/{number}")
                 if record["outcome"] is not None and record["ended_at"] is not None:
                     return read(Migration, record)
-            if asyncio.get_running_loop().time() >= give_up_at:
+            if asyncio.get_running_loop().time() >= deadline:
                 raise Inconclusive(
                     f"migration {number} of {vm} is still running after {within_s:g} s"
                 )
@@ -241,7 +241,7 @@ class Lab:
         await lab.expect(lambda cluster: cluster.nodes["node1"].state == "Down", within_s=10)
         ```
         """
-        give_up_at = asyncio.get_running_loop().time() + within_s
+        deadline = asyncio.get_running_loop().time() + within_s
         seen: ClusterState | Unreachable
         while True:
             try:
@@ -251,7 +251,7 @@ class Lab:
             else:
                 if holds(seen):
                     return seen
-            if asyncio.get_running_loop().time() >= give_up_at:
+            if asyncio.get_running_loop().time() >= deadline:
                 raise NotSeen(f"condition not met within {within_s:g} s; last state: {seen}")
             await asyncio.sleep(LOOK_EVERY_S)
 

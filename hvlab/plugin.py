@@ -35,8 +35,8 @@ def pytest_runtest_makereport(
         item.stash[FAILED] = True
         for lab, folders in item.stash.get(USED, []):
             if lab.logs.is_dir():  # otherwise it has stopped, and its logs were saved earlier
-                kept = shutil.copytree(lab.logs, folders.mktemp(lab.name) / "logs")
-                report.sections.append((f"logs of {lab.name}", f"saved in {kept}"))
+                saved = shutil.copytree(lab.logs, folders.mktemp(lab.name) / "logs")
+                report.sections.append((f"logs of {lab.name}", f"saved in {saved}"))
     return report
 
 
@@ -45,8 +45,8 @@ def lab(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, _command: Command
 ) -> Iterator[Lab]:
     """A lab dedicated to this test, which may change or break it freely."""
-    with _made(_wish(request), _command) as lab:
-        _use(request, lab, tmp_path_factory)
+    with _create_lab(_marker_options(request), _command) as lab:
+        _register_lab(request, lab, tmp_path_factory)
         yield lab
 
 
@@ -58,8 +58,8 @@ def cluster(
 
     It is restarted after a failed test, and when a test's marker asks for a different lab.
     """
-    lab = _shared.lab(_wish(request))
-    _use(request, lab, tmp_path_factory)
+    lab = _shared.lab(_marker_options(request))
+    _register_lab(request, lab, tmp_path_factory)
     yield lab
     if request.node.stash.get(FAILED, False):
         _shared.end()
@@ -90,13 +90,16 @@ class Shared:
     def __init__(self, command: Command) -> None:
         self._command = command
         self._lab: Lab | None = None
-        self._wish: Mapping[str, Any] = {}
+        self._options: Mapping[str, Any] = {}
         self._open = contextlib.ExitStack()
 
     def lab(self, wish: Mapping[str, Any]) -> Lab:
-        if self._lab is None or wish != self._wish:
+        if self._lab is None or wish != self._options:
             self.end()
-            self._lab, self._wish = self._open.enter_context(_made(wish, self._command)), wish
+            self._lab, self._options = (
+                self._open.enter_context(_create_lab(wish, self._command)),
+                wish,
+            )
         return self._lab
 
     def end(self) -> None:
@@ -104,7 +107,7 @@ class Shared:
         self._open.close()
 
 
-def _wish(request: pytest.FixtureRequest) -> Mapping[str, Any]:
+def _marker_options(request: pytest.FixtureRequest) -> Mapping[str, Any]:
     """Return the keyword arguments of the test's closest `hvlab` marker."""
     marker = request.node.get_closest_marker("hvlab")
     if marker is not None and marker.args:
@@ -112,12 +115,14 @@ def _wish(request: pytest.FixtureRequest) -> Mapping[str, Any]:
     return {} if marker is None else dict(marker.kwargs)
 
 
-def _made(wish: Mapping[str, Any], command: Command) -> Lab:
+def _create_lab(options: Mapping[str, Any], command: Command) -> Lab:
     try:
-        return Lab(**wish, _command=command)
+        return Lab(**options, _command=command)
     except (TypeError, ValueError) as exc:
         raise pytest.UsageError(f"invalid hvlab marker ({exc}): {MARKER}") from exc
 
 
-def _use(request: pytest.FixtureRequest, lab: Lab, folders: pytest.TempPathFactory) -> None:
+def _register_lab(
+    request: pytest.FixtureRequest, lab: Lab, folders: pytest.TempPathFactory
+) -> None:
     request.node.stash.setdefault(USED, []).append((lab, folders))

@@ -4,14 +4,14 @@ import functools
 
 import typer
 
-from cli.app import FAMILIES as CLI_MODULES
+from cli.app import COMMAND_MODULES as CLI_MODULES
 from cli.app import build
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.io import runner
 from lab.commands.labs import find_api
 from lab.errors import LabError
 
-FAMILIES = {
+COMMAND_MODULES = {
     **CLI_MODULES,
     "lab.commands.labs": ("up", "down", "logs", "schema"),
     "lab.commands.batch": ("batch",),
@@ -31,13 +31,13 @@ FAMILIES = {
 
 
 @functools.cache
-def program(word: str = "") -> typer.Typer:
+def program(command: str = "") -> typer.Typer:
     """Build the program with only the modules of `command`, or with all if it is unknown."""
-    return build(word, FAMILIES)
+    return build(command, COMMAND_MODULES)
 
 
 def main() -> None:
-    runner.main(program, runner.LiveRunner(find_api), (ShellError, LabError))
+    runner.main(program, runner.LiveRunner(find_api), (CliError, LabError))
 
 
 if __name__ == "__main__":

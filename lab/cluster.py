@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Collection
 from dataclasses import dataclass
 from typing import Any
 
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from cli.io.client import Client
 from lab.deploy.form_cluster import form
 from lab.deploy.form_disks import add_disks
@@ -23,11 +23,11 @@ from lab.topology.topology import Topology, parse_topology
 Data = dict[str, Any]
 
 ANY_PORT = Loopback(Ports.any())
-LOOK_EVERY_S = 0.02
-PATIENCE_S = 30.0
+POLL_INTERVAL_S = 0.02
+TIMEOUT_S = 30.0
 
 
-def topology_of(
+def make_topology(
     nodes: int,
     *,
     name: str = "test",
@@ -44,11 +44,11 @@ def topology_of(
     `delay` and `threshold` set the heartbeat timing. `more` holds extra YAML lines, such as
     `coordinators: 2`.
     """
-    words = [f"memory: {memory}"]
-    words += [f"kept: {kept}"] if kept else []
-    words += [f"switches: [{switch}]"] if switch else []
-    words += [f"clock: {clock}"] if clock else []
-    node = f"{{{', '.join(words)}}}"
+    settings = [f"memory: {memory}"]
+    settings += [f"kept: {kept}"] if kept else []
+    settings += [f"switches: [{switch}]"] if switch else []
+    settings += [f"clock: {clock}"] if clock else []
+    node = f"{{{', '.join(settings)}}}"
     names = ", ".join(f"node{number}: {node}" for number in range(1, nodes + 1))
     return parse_topology(
         f"name: {name}\n"
@@ -88,18 +88,18 @@ class Cluster:
         workload: str = "idle",
         fill: str = "random",
         *,
-        within_s: float = PATIENCE_S,
+        within_s: float = TIMEOUT_S,
     ) -> Data:
         """Create a VM and wait until it is Online and, unless it is idle, its guest has made
         progress.
         """
-        asked = {"name": name, "memory": memory, "node": node, "workload": workload, "fill": fill}
-        await self.api.post("/vms", {**asked, "seed": 7})
+        body = {"name": name, "memory": memory, "node": node, "workload": workload, "fill": fill}
+        await self.api.post("/vms", {**body, "seed": 7})
         steps = 0 if workload != "idle" else -1
-        return await self.online(name, steps, within_s=within_s)
+        return await self.wait_online(name, steps, within_s=within_s)
 
-    async def online(
-        self, name: str, steps: int = -1, *, off: str = "", within_s: float = PATIENCE_S
+    async def wait_online(
+        self, name: str, steps: int = -1, *, not_on: str = "", within_s: float = TIMEOUT_S
     ) -> Data:
         """Wait until the VM is Online on a node other than `not_on` and has done more than `steps`
         steps.
@@ -107,7 +107,7 @@ class Cluster:
 
         async def probe() -> Data | None:
             row = await self.vm(name)
-            good = row["state"] == "Online" and row["node"] != off and row["steps"] > steps
+            good = row["state"] == "Online" and row["node"] != not_on and row["steps"] > steps
             return row if good else None
 
         return await until(f"{name} did not come online and make progress", probe, within_s)
@@ -122,7 +122,7 @@ class Cluster:
         async def try_start() -> int | None:
             try:
                 body = await self.api.post(f"/vms/{vm}/migrate", {"to": to, "verify": verify})
-            except Declined as exc:
+            except RequestRefused as exc:
                 if exc.code == "node-unreachable":
                     return None
                 raise
@@ -134,8 +134,8 @@ class Cluster:
         row: Data = await self.api.get(f"/attempts/{number}")
         return row
 
-    async def ended(
-        self, number: int, within_s: float = PATIENCE_S, every_s: float = LOOK_EVERY_S
+    async def wait_ended(
+        self, number: int, within_s: float = TIMEOUT_S, every_s: float = POLL_INTERVAL_S
     ) -> Data:
         """Wait until source and target have both closed the attempt, and return its record."""
 
@@ -145,7 +145,7 @@ class Cluster:
 
         return await until(f"attempt {number} did not end", probe, within_s, every_s)
 
-    async def copying(self, number: int, pages: int = 0) -> Data:
+    async def wait_copying(self, number: int, pages: int = 0) -> Data:
         """Wait until the attempt is copying memory and has sent at least `pages` pages.
 
         Raises LabError if it ends first.
@@ -158,12 +158,12 @@ class Cluster:
                     f"attempt {number} ended before the fault could be injected: {row['reason']}"
                 )
             live = row["live"] or {}
-            going = live.get("step") in ("S5", "S6") and live["pages_sent"] >= pages
-            return row if going else None
+            is_copying = live.get("step") in ("S5", "S6") and live["pages_sent"] >= pages
+            return row if is_copying else None
 
         return await until(f"attempt {number} did not start copying", probe)
 
-    async def until_node(self, name: str, state: str, within_s: float = PATIENCE_S) -> Data:
+    async def wait_for_node(self, name: str, state: str, within_s: float = TIMEOUT_S) -> Data:
         async def probe() -> Data | None:
             row = await self.node(name)
             return row if row["state"] == state else None
@@ -176,7 +176,7 @@ class Cluster:
 
 
 @contextlib.asynccontextmanager
-async def running(
+async def running_cluster(
     topology: Topology,
     home: Home,
     programs: Programs | None = None,
@@ -189,15 +189,15 @@ async def running(
     """
     record = await start_lab(topology, home, fabric, programs or Programs())
     try:
-        api = Client(await leading_api(record), patience_s=10.0)
-        named = record.san.ready["luns"] if record.sans else {}
-        await form(api, topology, lambda _words: None, record.state_dir, named, spares)
+        api = Client(await leading_api(record), timeout_s=10.0)
+        luns = record.san.ready["luns"] if record.sans else {}
+        await form(api, topology, lambda _message: None, record.state_dir, luns, spares)
         cluster = Cluster(record, api)
         for node in topology.members:
             if node not in spares:
-                await cluster.until_node(node, "Up")
+                await cluster.wait_for_node(node, "Up")
         if topology.members:
-            await add_disks(api, topology, named, lambda _words: None)
+            await add_disks(api, topology, luns, lambda _message: None)
         yield cluster
     finally:
         with uninterrupted():

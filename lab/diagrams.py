@@ -12,28 +12,28 @@ from pathlib import Path
 
 from agent.membership.views import Verdict
 from agent.migration import source_states, target_states
-from agent.migration.context import Move, mermaid
+from agent.migration.context import Transition, render_mermaid
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
 from coordinator.leadership.leading import Phase
 from coordinator.migration import machine
 from coordinator.migration.machine import (
     CommitRefused,
+    CommitRequested,
     Deciding,
     DecisionWritten,
-    EndEnded,
-    EndGaveUp,
-    EndLeft,
-    EndReturned,
+    PeerFinished,
+    PeerGaveUp,
+    PeerLeft,
+    PeerReconnected,
+    PeerReport,
     Reconciling,
     Reserving,
     Settled,
-    SourceConsented,
     SourceProgressed,
     TargetReserved,
     TimePassed,
-    Travelling,
-    Word,
+    Transferring,
 )
 from coordinator.store.rows import VIEW, NodeRow, ViewRow, node_key
 from coordinator.txn.state import CoreState
@@ -60,17 +60,17 @@ BLOCK = re.compile(r"(<!-- printed: ([a-z-]+) -->\n)(.*?)(<!-- end -->)", re.DOT
 CLUSTER = ClusterId("c")
 
 
-def in_mermaid(diagram: str) -> str:
+def fenced(diagram: str) -> str:
     return f"```mermaid\n{diagram}```\n"
 
 
-def drawn(moves: Iterable[Move], first: str, last: str) -> str:
+def state_diagram(moves: Iterable[Transition], first: str, last: str) -> str:
     """Render a state diagram.
 
     Conditions go in parentheses, because a second colon ends a Mermaid label.
     """
-    shown = (Move(move.was, _bracketed(move.on), move.now) for move in moves)
-    return in_mermaid(mermaid(shown, first, last))
+    shown = (Transition(move.before, _bracketed(move.on), move.after) for move in moves)
+    return fenced(render_mermaid(shown, first, last))
 
 
 def _bracketed(label: str) -> str:
@@ -81,12 +81,14 @@ def _bracketed(label: str) -> str:
 # ---- The coordinator's attempt states, found by feeding every event to every state
 
 
-def _words() -> tuple[Word, ...]:
+def _side_reports() -> tuple[PeerReport, ...]:
     return (
-        Word(),
-        Word(heard=True),
+        PeerReport(),
+        PeerReport(has_reported=True),
         *(
-            Word(True, AttemptReport(AttemptId(1), VmName("vm"), Epoch(1), True, step, consented))
+            PeerReport(
+                True, AttemptReport(AttemptId(1), VmName("vm"), Epoch(1), True, step, consented)
+            )
             for step in (Step.ROUND, Step.COMMIT)
             for consented in (False, True)
         ),
@@ -96,10 +98,10 @@ def _words() -> tuple[Word, ...]:
 def attempt_states() -> tuple[machine.State, ...]:
     return (
         Reserving(until=1.0),
-        *(Travelling(heard) for heard in (False, True)),
+        *(Transferring(heard) for heard in (False, True)),
         *(
             Reconciling(1.0, source, target, consented)
-            for source, target in itertools.product(_words(), repeat=2)
+            for source, target in itertools.product(_side_reports(), repeat=2)
             for consented in (False, True)
         ),
         *(Deciding(commit) for commit in (True, False)),
@@ -116,32 +118,38 @@ def attempt_events() -> tuple[machine.Event, ...]:
     return (
         TargetReserved(),
         SourceProgressed(),
-        SourceConsented(),
-        *(EndGaveUp(is_source, reason="") for is_source in ends),
-        *(EndLeft(is_source, "") for is_source in ends),
-        *(EndReturned(is_source, word.report) for is_source in ends for word in _words()),
+        CommitRequested(),
+        *(PeerGaveUp(is_source, reason="") for is_source in ends),
+        *(PeerLeft(is_source, "") for is_source in ends),
+        *(
+            PeerReconnected(is_source, side.report)
+            for is_source in ends
+            for side in _side_reports()
+        ),
         *(TimePassed(now) for now in (0.0, 2.0)),
         *(DecisionWritten(decision) for decision in (Decision.COMMITTED, Decision.ABORTED)),
         CommitRefused(""),
-        *(EndEnded(is_source) for is_source in ends),
+        *(PeerFinished(is_source) for is_source in ends),
     )
 
 
-def attempt_moves() -> Iterator[Move]:
+def attempt_transitions() -> Iterator[Transition]:
     """Yield each distinct state transition of `step`, labelled with its event and actions."""
-    seen = set[Move]()
+    seen = set[Transition]()
     for state, event in itertools.product(attempt_states(), attempt_events()):
         after, orders = machine.step(state, event)
         was, now = type(state).__name__, type(after).__name__
         done = " + ".join(type(order).__name__ for order in orders)
-        move = Move(was, f"{type(event).__name__} / {done}" if done else type(event).__name__, now)
+        move = Transition(
+            was, f"{type(event).__name__} / {done}" if done else type(event).__name__, now
+        )
         if was != now and move not in seen:
             seen.add(move)
             yield move
 
 
-def attempt() -> str:
-    lines = drawn(attempt_moves(), "Reserving", "Settled")
+def attempt_diagram() -> str:
+    lines = state_diagram(attempt_transitions(), "Reserving", "Settled")
     ends = "    Settled --> [*] : source and target have finished / WriteClosed\n"
     return lines.replace("    Settled --> [*]\n", f"    [*] --> Reconciling : a new leader\n{ends}")
 
@@ -153,15 +161,15 @@ def _member(name: str) -> Member:
     return Member(NodeName(name), Incarnation(f"{name}-1"), Endpoint((), 3343, 6600))
 
 
-def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) -> CoreState:
+def _core_state(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) -> CoreState:
     """Build the state of a two-node cluster in which node `a` has the given properties."""
-    scene = CoreState(CoordinatorConfig(lab="lab", leader="coordinator"), now=0.0)
+    state = CoreState(CoordinatorConfig(lab="lab", leader="coordinator"), now=0.0)
     votes = VoteConfig(1, ((NodeName("a"), 1), (NodeName("b"), 1)))
     members = (_member("a"), _member("b")) if is_member else (_member("b"),)
     view = View(ViewNumber(1), members, votes)
-    scene.cache.apply(VIEW, 1, ViewRow(view, view, Term(1)).data())
+    state.cache.apply(VIEW, 1, ViewRow(view, view, Term(1)).data())
     node = NodeRow(NodeName("a"), memory_bytes=0, paused=is_paused)
-    scene.cache.apply(node_key(node.name), 1, node.data())
+    state.cache.apply(node_key(node.name), 1, node.data())
     for number, member in enumerate((_member("a"), _member("b")), start=1):
         if member.node == "b" or is_linked:
             hello = Hello(
@@ -175,14 +183,14 @@ def _scene(is_member: bool, is_linked: bool, is_heard: bool, is_paused: bool) ->
                 0,
                 "map",
             )
-            scene.agents.greet(LinkId(number), hello, 0.0)
-    for agent in scene.agents:
+            state.agents.register(LinkId(number), hello, 0.0)
+    for agent in state.agents:
         agent.welcomed = True
-        agent.hears = frozenset({NodeName("a")} if is_heard else ())
-    return scene
+        agent.reachable_peers = frozenset({NodeName("a")} if is_heard else ())
+    return state
 
 
-def node() -> str:
+def node_state_table() -> str:
     """Render a table of a node's state for every combination of conditions."""
     lines = [
         "| in the committed view | control link is up | another member receives its heartbeats | "
@@ -191,8 +199,8 @@ def node() -> str:
     ]
     for member, linked, heard in itertools.product((True, False), repeat=3):
         known = (member, linked, heard)
-        scenes = (_scene(*known, is_paused) for is_paused in (False, True))
-        states = [scene.node_state(NodeName("a")).value for scene in scenes]
+        core_states = (_core_state(*known, is_paused) for is_paused in (False, True))
+        states = [state.node_state(NodeName("a")).value for state in core_states]
         cells = ["yes" if yes else "no" for yes in known] + states
         lines.append(f"| {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"
@@ -201,36 +209,36 @@ def node() -> str:
 # ---- Tables of enum members and their descriptions
 
 
-def sentences(kind: type[Phase] | type[Verdict], title: str) -> str:
+def enum_table(kind: type[Phase] | type[Verdict], title: str) -> str:
     rows = [f"| {member.name} | {member.value} |" for member in kind]
     return "\n".join([f"| {title} | meaning |", "|---|---|", *rows]) + "\n"
 
 
-PICTURES: Mapping[str, Callable[[], str]] = {
-    "source": lambda: drawn(source_states.MOVES, "Connecting", "Done"),
-    "target": lambda: drawn(target_states.MOVES, "Reserving", "Done"),
-    "attempt": attempt,
-    "node": node,
-    "leading": lambda: sentences(Phase, "phase"),
-    "verdicts": lambda: sentences(Verdict, "verdict"),
+DIAGRAMS: Mapping[str, Callable[[], str]] = {
+    "source": lambda: state_diagram(source_states.TRANSITIONS, "Connecting", "Done"),
+    "target": lambda: state_diagram(target_states.TRANSITIONS, "Reserving", "Done"),
+    "attempt": attempt_diagram,
+    "node": node_state_table,
+    "leading": lambda: enum_table(Phase, "phase"),
+    "verdicts": lambda: enum_table(Verdict, "verdict"),
 }
 
 
-def renewed(text: str) -> str:
+def regenerate(text: str) -> str:
     """Return `text` with every generated block regenerated.
 
     Raises KeyError for an unknown block.
     """
-    return BLOCK.sub(lambda block: f"{block[1]}{PICTURES[block[2]]()}{block[4]}", text)
+    return BLOCK.sub(lambda block: f"{block[1]}{DIAGRAMS[block[2]]()}{block[4]}", text)
 
 
 def main() -> None:
     if len(sys.argv) > 1:
         path = Path(sys.argv[1])
-        path.write_text(renewed(path.read_text(encoding="utf-8")), encoding="utf-8")
+        path.write_text(regenerate(path.read_text(encoding="utf-8")), encoding="utf-8")
         return
-    for name, picture in PICTURES.items():
-        sys.stdout.write(f"<!-- printed: {name} -->\n{picture()}<!-- end -->\n\n")
+    for name, render in DIAGRAMS.items():
+        sys.stdout.write(f"<!-- printed: {name} -->\n{render()}<!-- end -->\n\n")
 
 
 if __name__ == "__main__":

@@ -27,7 +27,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from lab.errors import LabError, LabRunning, NoSuchLab, UnknownNode
-from lab.process.procfs import Process, boot_id, runs
+from lab.process.procfs import Process, boot_id, is_running
 
 FORMAT = 1
 
@@ -135,13 +135,13 @@ class LabRecord:
         return witness_path(self.state_dir, name)
 
     def node(self, name: str) -> NodeRecord:
-        return self._named(name, "node", self.nodes)
+        return self._find(name, "node", self.nodes)
 
     def coordinator(self, name: str) -> CoordinatorRecord:
-        return self._named(name, "coordinator", self.coordinators)
+        return self._find(name, "coordinator", self.coordinators)
 
     def store(self, name: str) -> StoreRecord:
-        return self._named(name, "etcd member", self.stores)
+        return self._find(name, "etcd member", self.stores)
 
     @property
     def san(self) -> SanRecord:
@@ -159,7 +159,7 @@ class LabRecord:
         """The SAN's state folder."""
         return self.state_dir / "san"
 
-    def _named(self, name: str, kind: str, programs: Sequence[Program]) -> Program:
+    def _find(self, name: str, kind: str, programs: Sequence[Program]) -> Program:
         for program in programs:
             if program.name == name:
                 return program
@@ -172,7 +172,7 @@ class LabRecord:
 
     def is_running(self) -> bool:
         """Return whether any of its processes is still running. If none is, the lab is stale."""
-        return self.boot_id == boot_id() and any(runs(process) for process in self.processes)
+        return self.boot_id == boot_id() and any(is_running(process) for process in self.processes)
 
     def public(self) -> dict[str, Any]:
         """Return the output of `hvlab up --json`."""
@@ -222,13 +222,13 @@ def write_record(record: LabRecord) -> None:
     """Replace lab.json atomically."""
     data = {"format": FORMAT, **dataclasses.asdict(record), "state_dir": str(record.state_dir)}
     path = record.state_dir / "lab.json"
-    draft = path.with_suffix(".json.new")
-    with draft.open("w", encoding="utf-8") as file:
+    temporary = path.with_suffix(".json.new")
+    with temporary.open("w", encoding="utf-8") as file:
         os.fchmod(file.fileno(), 0o600)
         json.dump(data, file, indent=1)
         file.flush()
         os.fsync(file.fileno())
-    draft.replace(path)
+    temporary.replace(path)
 
 
 def update_record(record: LabRecord, change: Callable[[LabRecord], LabRecord]) -> LabRecord:
@@ -301,7 +301,7 @@ class Home:
         return cls((state if state.is_absolute() else Path.home() / ".local/state") / "hvlab")
 
     @classmethod
-    def of(cls, record: LabRecord) -> "Home":
+    def containing(cls, record: LabRecord) -> "Home":
         """Return the home that contains this lab."""
         return cls(record.state_dir.parent.parent)
 
@@ -333,8 +333,8 @@ class Home:
         known = ", ".join(record.name for record in running)
         if name is None and known:
             raise NoSuchLab(f"several labs are running; choose one with --name: {known}")
-        asked = f"there is no lab {name!r}" if name is not None else "no lab is running"
-        raise NoSuchLab(f"{asked}: {f'running: {known}' if known else 'start one with hvlab up'}")
+        problem = f"there is no lab {name!r}" if name is not None else "no lab is running"
+        raise NoSuchLab(f"{problem}: {f'running: {known}' if known else 'start one with hvlab up'}")
 
     @contextlib.contextmanager
     def starting(self, name: str) -> Iterator[Path]:
@@ -343,10 +343,10 @@ class Home:
         A failed start leaves only its logs.
         """
         folder = self.folder(name)
-        for ours in (self.root, folder.parent, self.root / "locks"):
-            self.private(ours)
+        for directory in (self.root, folder.parent, self.root / "locks"):
+            self.make_private_dir(directory)
         with contextlib.ExitStack() as stack:
-            with self.guarded():
+            with self.lock():
                 if not stack.enter_context(locked(self.start_lock(name), wait=False)):
                     raise LabRunning(
                         f"lab {name!r} is being started by another command: wait for it to finish"
@@ -357,18 +357,18 @@ class Home:
                     f"lab {name!r} is already running: stop it with hvlab down --name {name}, or "
                     "choose another --name"
                 )
-            self.forget(name)
-            self.private(folder)
-            self.private(folder / "logs")
+            self.remove(name)
+            self.make_private_dir(folder)
+            self.make_private_dir(folder / "logs")
             try:
                 yield folder
             except BaseException:
-                self._keep_logs(name)
-                self.forget(name)
+                self._save_logs(name)
+                self.remove(name)
                 raise
 
     @contextlib.contextmanager
-    def guarded(self) -> Iterator[None]:
+    def lock(self) -> Iterator[None]:
         """Hold the lock that serialises the allocation of lab names and addresses."""
         with locked(self.root / "home.lock"):
             yield
@@ -381,21 +381,21 @@ class Home:
     def start_lock(self, name: str) -> Path:
         return self.root / "locks" / f"{name}.lock"
 
-    def forget(self, name: str) -> None:
+    def remove(self, name: str) -> None:
         """Remove a lab's folder. Its processes must have exited."""
         shutil.rmtree(self.folder(name), ignore_errors=True)
 
     def failed_logs(self, name: str) -> Path:
         return self.root / "failed" / name
 
-    def _keep_logs(self, name: str) -> None:
-        kept = self.failed_logs(name)
-        shutil.rmtree(kept, ignore_errors=True)
-        self.private(kept.parent)
+    def _save_logs(self, name: str) -> None:
+        saved = self.failed_logs(name)
+        shutil.rmtree(saved, ignore_errors=True)
+        self.make_private_dir(saved.parent)
         with contextlib.suppress(OSError):
-            (self.folder(name) / "logs").rename(kept)
+            (self.folder(name) / "logs").rename(saved)
 
-    def private(self, folder: Path) -> None:
+    def make_private_dir(self, folder: Path) -> None:
         """Create a folder that only this user can read. Raises LabError on failure."""
         try:
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)

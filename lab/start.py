@@ -2,7 +2,7 @@
 
 import gc
 
-YOUNG_OBJECTS = 200_000
+GC_THRESHOLD = 200_000
 """The garbage collector's generation 0 threshold.
 
 A command's imports allocate about half this many objects, none of them garbage. Scanning them would
@@ -11,7 +11,7 @@ take an eighth of the time until `hvlab shell` shows its prompt.
 
 
 def main() -> None:
-    gc.set_threshold(YOUNG_OBJECTS)
+    gc.set_threshold(GC_THRESHOLD)
     from lab.__main__ import main as run
 
     run()

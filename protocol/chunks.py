@@ -15,7 +15,7 @@ CONTENT_BYTES_MAX = PART_BYTES * PARTS_MAX
 Name = TypeVar("Name")
 
 
-def cut(content: bytes) -> tuple[bytes, ...]:
+def split_content(content: bytes) -> tuple[bytes, ...]:
     """Split `content` into at least one part. Raises ValueError above `CONTENT_BYTES_MAX`."""
     if len(content) > CONTENT_BYTES_MAX:
         raise ValueError(
@@ -25,7 +25,7 @@ def cut(content: bytes) -> tuple[bytes, ...]:
     return tuple(content[start : start + PART_BYTES] for start in starts)
 
 
-class Assembly(Generic[Name]):
+class Reassembler(Generic[Name]):
     """Reassembles one content. Part 0 restarts it; an invalid or out-of-order part resets it."""
 
     def __init__(self) -> None:
@@ -37,16 +37,16 @@ class Assembly(Generic[Name]):
         """Add a part. Return the complete content if it was the last one, otherwise None."""
         if part == 0:
             self._name, self._parts, self._pieces = name, parts, []
-        fits = 0 < len(piece) <= PART_BYTES and 0 < parts <= PARTS_MAX
-        if not fits or (name, parts, part) != (self._name, self._parts, len(self._pieces)):
-            self.forget()
+        is_valid = 0 < len(piece) <= PART_BYTES and 0 < parts <= PARTS_MAX
+        if not is_valid or (name, parts, part) != (self._name, self._parts, len(self._pieces)):
+            self.reset()
             return None
         self._pieces.append(piece)
         if part + 1 < parts:
             return None
         content = b"".join(self._pieces)
-        self.forget()
+        self.reset()
         return content
 
-    def forget(self) -> None:
+    def reset(self) -> None:
         self._name, self._parts, self._pieces = None, 0, []

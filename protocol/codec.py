@@ -19,7 +19,7 @@ import msgpack  # type: ignore[import-untyped]
 
 from protocol.errors import BadFrame, FrameTooBig, FrameTruncated, UnknownMessage, VersionMismatch
 from protocol.messages import Message
-from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Shapes
+from protocol.schema import BYTES_MAX, ITEMS_MAX, STRING_CHARS_MAX, Schema
 
 PROTOCOL_VERSION = 1
 OLDEST_VERSION = max(1, PROTOCOL_VERSION - 1)
@@ -29,7 +29,7 @@ FRAME_BYTES_MAX = 1024 * 1024
 
 LENGTH = struct.Struct(">I")
 
-_PLAIN_FAULTS = (ValueError, OverflowError, msgpack.UnpackException)
+_MSGPACK_ERRORS = (ValueError, OverflowError, msgpack.UnpackException)
 
 
 class Registry:
@@ -39,18 +39,18 @@ class Registry:
         self.kinds = kinds
         self.version = version
         self.oldest = oldest
-        self._spoken = {v: Shapes(v).tagged(kinds) for v in range(oldest, version + 1)}
+        self._by_version = {v: Schema(v).tagged(kinds) for v in range(oldest, version + 1)}
 
     def encode(self, message: object, version: int | None = None) -> bytes:
         """Encode `message` as a datagram. Pass `version` for a peer that needs an older one."""
         version = version or self.version
-        packs, _ = self._shapes(version)
+        packs, _ = self._serializers(version)
         pack = packs.get(type(message))
         if pack is None:
             raise UnknownMessage(f"{type(message).__name__} is not a message")
         try:
             body: bytes = msgpack.packb(pack(message))
-        except _PLAIN_FAULTS as exc:  # e.g. a string with lone surrogates
+        except _MSGPACK_ERRORS as exc:  # e.g. a string with lone surrogates
             raise BadFrame(f"cannot encode {type(message).__name__}: {exc}") from exc
         if len(body) >= FRAME_BYTES_MAX:
             raise FrameTooBig(
@@ -63,10 +63,10 @@ class Registry:
         """Decode a datagram, or a frame without its length prefix."""
         if not data:
             raise FrameTruncated("empty frame")
-        _, unpacks = self._shapes(data[0])
+        _, unpacks = self._serializers(data[0])
         if len(data) > FRAME_BYTES_MAX:
             raise FrameTooBig(f"frame of {len(data)} bytes exceeds the limit of {FRAME_BYTES_MAX}")
-        plain = _unpacked(data[1:])
+        plain = _unpack_untrusted(data[1:])
         if type(plain) is not list or not plain or type(plain[0]) is not str:
             raise BadFrame("expected a list that starts with a message tag")
         unpack = unpacks.get(plain[0])
@@ -74,16 +74,16 @@ class Registry:
             raise UnknownMessage(f"unknown message {plain[0][:40]!r}")
         return unpack(plain)
 
-    def _shapes(self, version: int) -> Any:
-        if shapes := self._spoken.get(version):
-            return shapes
+    def _serializers(self, version: int) -> Any:
+        if serializers := self._by_version.get(version):
+            return serializers
         raise VersionMismatch(
             f"the peer uses protocol version {version}, this side supports {self.oldest} to "
             f"{self.version}: upgrade the older one"
         )
 
 
-def _unpacked(body: bytes) -> Any:
+def _unpack_untrusted(body: bytes) -> Any:
     """Unpack untrusted msgpack, bounding every length before anything is allocated."""
     try:
         return msgpack.unpackb(
@@ -95,7 +95,7 @@ def _unpacked(body: bytes) -> Any:
             max_map_len=0,
             max_ext_len=0,
         )
-    except _PLAIN_FAULTS as exc:
+    except _MSGPACK_ERRORS as exc:
         # The exception text may quote the untrusted bytes, so report only its type.
         raise BadFrame(f"invalid msgpack: {type(exc).__name__}") from exc
 

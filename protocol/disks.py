@@ -41,20 +41,20 @@ def registration_key(
 ) -> RegistrationKey:
     """Return the key that `incarnation` registers. Fencing preempts keys by their 7-byte prefix."""
     assert GENERATION_FIRST <= generation <= GENERATION_LAST, generation
-    life = key_of_life(cluster, incarnation)
-    return RegistrationKey(life + bytes([generation]))
+    prefix = key_prefix(cluster, incarnation)
+    return RegistrationKey(prefix + bytes([generation]))
 
 
-def key_of_life(cluster: ClusterId, incarnation: Incarnation) -> bytes:
+def key_prefix(cluster: ClusterId, incarnation: Incarnation) -> bytes:
     """Return the 7-byte prefix shared by all keys of one incarnation."""
-    words = f"{cluster}\0{incarnation}".encode()
-    return xxhash.xxh64_digest(words)[: KEY_BYTES - 1]
+    identity = f"{cluster}\0{incarnation}".encode()
+    return xxhash.xxh64_digest(identity)[: KEY_BYTES - 1]
 
 
 WITNESS_BYTES_MIN = 9 * 1024 * 1024
 """Minimum size of a witness LUN: room for two records and two database copies."""
 
-WITNESS_PLACE = "lun:"
+WITNESS_LUN_PREFIX = "lun:"
 """Path prefix of a witness on a SAN disk. The disk id follows."""
 
 
@@ -63,8 +63,8 @@ def witness_key(cluster: ClusterId, incarnation: Incarnation) -> RegistrationKey
 
     It is distinct from the keys for other disks, so fencing one does not affect the other.
     """
-    words = f"{cluster}\0{incarnation}\0witness".encode()
-    return RegistrationKey(xxhash.xxh64_digest(words)[: KEY_BYTES - 1] + b"\xff")
+    identity = f"{cluster}\0{incarnation}\0witness".encode()
+    return RegistrationKey(xxhash.xxh64_digest(identity)[: KEY_BYTES - 1] + b"\xff")
 
 
 VALIDATION_KEY = b"VAL"
@@ -78,12 +78,16 @@ def validation_key(node: NodeName) -> RegistrationKey:
 
 
 def witness_path(disk: DiskId) -> str:
-    return WITNESS_PLACE + disk
+    return WITNESS_LUN_PREFIX + disk
 
 
 def witness_disk(path: str) -> DiskId | None:
     """Return the disk id in a witness path, or None if the witness is a folder."""
-    return DiskId(path.removeprefix(WITNESS_PLACE)) if path.startswith(WITNESS_PLACE) else None
+    return (
+        DiskId(path.removeprefix(WITNESS_LUN_PREFIX))
+        if path.startswith(WITNESS_LUN_PREFIX)
+        else None
+    )
 
 
 class DiskRole(enum.Enum):
@@ -125,7 +129,7 @@ class VolumeAccess(enum.Enum):
     OFFLINE = "offline"
 
 
-class FolderTrouble(enum.Enum):
+class RootFolderProblem(enum.Enum):
     """A problem in creating the volume root folder. The values are part of the wire format."""
 
     NONE = ""
@@ -148,7 +152,7 @@ class DiskUse:
 
 
 @dataclass(frozen=True, slots=True)
-class FencedLife:
+class FenceTarget:
     """The keys to preempt: all of `incarnation` up to and including `generation`."""
 
     incarnation: Incarnation

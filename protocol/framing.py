@@ -18,29 +18,29 @@ class FrameReader:
 
     def __init__(self, limit: int = FRAME_BYTES_MAX) -> None:
         self.limit = limit
-        self.fault: ProtocolError | None = None
+        self.error: ProtocolError | None = None
         self._buffer = bytearray()
 
     def feed(self, data: bytes | bytearray | memoryview) -> list[Message]:
         """Return the messages that `data` completes, or raise a pending error if there are none."""
         messages: list[Message] = []
-        if self.fault is None:
+        if self.error is None:
             self._buffer += data
-            self._cut(messages)
-        if self.fault is not None and not messages:
-            raise self.fault
+            self._parse_frames(messages)
+        if self.error is not None and not messages:
+            raise self.error
         return messages
 
     def end(self) -> None:
         """Signal the end of the stream. Raises `FrameTruncated` if it ends inside a frame."""
-        if self._buffer and self.fault is None:
-            self.fault = FrameTruncated(
+        if self._buffer and self.error is None:
+            self.error = FrameTruncated(
                 f"the stream ends {plural(len(self._buffer), 'byte')} into a frame"
             )
-        if self.fault is not None:
-            raise self.fault
+        if self.error is not None:
+            raise self.error
 
-    def _cut(self, messages: list[Message]) -> None:
+    def _parse_frames(self, messages: list[Message]) -> None:
         buffer, start = self._buffer, 0
         try:
             while len(buffer) - start >= LENGTH.size:
@@ -53,6 +53,6 @@ class FrameReader:
                 messages.append(decode(bytes(buffer[start + LENGTH.size : end])))
                 start = end
         except ProtocolError as exc:
-            self.fault = exc
+            self.error = exc
             start = len(buffer)  # discard the unparsable rest
         del buffer[:start]

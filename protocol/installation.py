@@ -42,10 +42,10 @@ class Management(enum.Enum):
     SERVER_MANAGER = "Server Manager"
 
 
-def ways_named(words: str) -> tuple[Management, ...]:
+def parse_management(text: str) -> tuple[Management, ...]:
     """Parse a comma-separated list of management options. Raises ValueError for unknown ones."""
-    found = {Management(word.strip()) for word in words.split(",") if word.strip()}
-    return tuple(way for way in Management if way in found)
+    found = {Management(word.strip()) for word in text.split(",") if word.strip()}
+    return tuple(option for option in Management if option in found)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,15 +60,17 @@ class Installation:
     clustering: bool = True
     managed_by: tuple[Management, ...] = tuple(Management)
 
-    def changed(self, clustering: bool | None, ways: Mapping[Management, bool]) -> "Installation":
+    def with_changes(
+        self, clustering: bool | None, options: Mapping[Management, bool]
+    ) -> "Installation":
         """Return a copy with the feature (None: unchanged) and the given management options set."""
-        on = {way: way in self.managed_by for way in Management} | dict(ways)
+        enabled = {option: option in self.managed_by for option in Management} | dict(options)
         return replace(
             self,
             clustering=self.clustering if clustering is None else clustering,
-            managed_by=tuple(way for way in Management if on[way]),
+            managed_by=tuple(option for option in Management if enabled[option]),
         )
 
 
-READY = Installation()
+DEFAULT_INSTALLATION = Installation()
 """The default for lab nodes, which meets all clustering requirements."""

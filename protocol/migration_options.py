@@ -62,17 +62,17 @@ class MigrationOptions:
     downtime_s: float = 0.0
     encrypted: bool = False
 
-    def refuse(self) -> None:
+    def validate(self) -> None:
         """Raise `Refused` for the first option that is out of range."""
-        for name, least, most in (
+        for name, minimum, maximum in (
             ("streams", 1, STREAMS_MAX),
             ("level", ZSTD_LEVELS[0], ZSTD_LEVELS[-1]),
             ("delta_bytes", 0, DELTA_BYTES_MAX),
             ("downtime_s", 0, 3600),
         ):
             value = getattr(self, name)
-            if not least <= value <= most:
-                raise Refused(f"{name} is {value}; it must be {least} to {most}.")
+            if not minimum <= value <= maximum:
+                raise Refused(f"{name} is {value}; it must be {minimum} to {maximum}.")
         if 0 != self.rate_bytes_per_s < RATE_BYTES_PER_S_MIN:
             raise Refused(
                 f"rate_bytes_per_s is {self.rate_bytes_per_s}; it must be 0 for no limit, or at"
@@ -80,4 +80,4 @@ class MigrationOptions:
             )
 
 
-AS_USUAL = MigrationOptions()
+DEFAULT_MIGRATION_OPTIONS = MigrationOptions()

@@ -84,8 +84,8 @@ class Personality(enum.Enum):
 
     def has(self, other: "Personality") -> bool:
         """Return whether this personality includes the features introduced with `other`."""
-        ages = list(Personality)
-        return ages.index(self) >= ages.index(other)
+        releases = list(Personality)
+        return releases.index(self) >= releases.index(other)
 
 
 class ResourceState(enum.Enum):
@@ -280,8 +280,8 @@ class VmSpec:
     @property
     def volumes(self) -> tuple[VolumeName, ...]:
         """The volumes that it needs, without duplicates."""
-        named = (self.home, *(disk.volume for disk in self.disks))
-        return tuple(dict.fromkeys(volume for volume in named if volume))
+        volumes = (self.home, *(disk.volume for disk in self.disks))
+        return tuple(dict.fromkeys(volume for volume in volumes if volume))
 
 
 @dataclass(frozen=True, slots=True)
@@ -381,16 +381,16 @@ class Timing:
     """How long a node tries to acquire the witness (QuorumArbitrationTimeMax)."""
 
     @property
-    def support_s(self) -> float:
+    def grant_s(self) -> float:
         """The duration of one lease grant (L)."""
         return self.delay_s * self.threshold
 
     @property
-    def outlast_s(self) -> float:
+    def grant_expiry_s(self) -> float:
         """The local wait after which a grant of L has expired on every other clock, despite
         drift.
         """
-        return self.support_s * (1 + self.drift_rate) / (1 - self.drift_rate)
+        return self.grant_s * (1 + self.drift_rate) / (1 - self.drift_rate)
 
     @property
     def witness_hold_s(self) -> float:
@@ -398,4 +398,4 @@ class Timing:
 
         Covers one lease grant and two failed renewals.
         """
-        return self.support_s + 2 * self.delay_s
+        return self.grant_s + 2 * self.delay_s

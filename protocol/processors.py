@@ -28,15 +28,15 @@ class Processor:
 
 def _generations(maker: Maker, *steps: tuple[str, int, int, str]) -> tuple[Processor, ...]:
     """Build successive generations. Each step lists added features, and removed ones with `-`."""
-    has, found = set[str](), []
+    features, processors = set[str](), []
     for name, family, model, changes in steps:
-        for word in changes.split():
-            if word.startswith("-"):
-                has.remove(word[1:])
+        for change in changes.split():
+            if change.startswith("-"):
+                features.remove(change[1:])
             else:
-                has.add(word)
-        found.append(Processor(name, maker, family, model, tuple(sorted(has))))
-    return tuple(found)
+                features.add(change)
+        processors.append(Processor(name, maker, family, model, tuple(sorted(features))))
+    return tuple(processors)
 
 
 PROCESSORS = {
@@ -67,5 +67,5 @@ PROCESSORS = {
 }
 """Processors by name, oldest first for each vendor."""
 
-USUAL = PROCESSORS["Xeon 5500"]
+DEFAULT_PROCESSOR = PROCESSORS["Xeon 5500"]
 """The default for nodes, contemporary with Windows Server 2008 R2."""

@@ -6,13 +6,13 @@ retransmits them. As in TCP, the end of the stream counts as one byte and is ret
 """
 
 from protocol.errors import BadFrame
-from protocol.messages.cables import Carried
+from protocol.messages.tunnel import TunnelData
 
 WINDOW_BYTES = 64 * 1024
 """Maximum unacknowledged bytes per connection and direction."""
 
-PIECE_BYTES = 16 * 1024
-UNTOLD_BYTES_MAX = 1024
+SEGMENT_BYTES = 16 * 1024
+DELAYED_ACK_BYTES_MAX = 1024
 """Acknowledgements ride on the next data, unless more than this many bytes are unacknowledged."""
 
 CLIENTS_MAX = 2048
@@ -21,151 +21,166 @@ CLIENTS_MAX = 2048
 _PORT_BITS = 16
 
 
-def numbered(nth: int, port: int) -> int:
+def make_client_id(nth: int, port: int) -> int:
     """Return the id of the `nth` client. It encodes the VM port that the client connected to."""
     return nth << _PORT_BITS | port
 
 
-def port_of(client: int) -> int:
+def client_port(client: int) -> int:
     return client & (1 << _PORT_BITS) - 1
 
 
-class End:
+class ProxyStream:
     """The state of one client connection at one end of the tunnel."""
 
     def __init__(
         self,
         heard: int = 0,
-        first: int = 0,
+        acked_offset: int = 0,
         unheard: bytes = b"",
         *,
-        has_ended: bool = False,
-        has_heard_all: bool = False,
-        is_deaf: bool = False,
+        is_write_closed: bool = False,
+        has_read_eof: bool = False,
+        is_discarding: bool = False,
     ) -> None:
-        self.heard = heard
+        self.read_offset = heard
         """Number of bytes from the peer that were read here."""
 
-        self.first = first
+        self.acked_offset = acked_offset
         """Stream offset of the first unacknowledged outgoing byte."""
 
-        self.has_ended, self.has_heard_all, self.is_deaf = has_ended, has_heard_all, is_deaf
-        self._unheard = bytearray(unheard)
-        self._sent = first
-        self._told = heard
+        self.is_write_closed, self.has_read_eof, self.is_discarding = (
+            is_write_closed,
+            has_read_eof,
+            is_discarding,
+        )
+        self._unacked = bytearray(unheard)
+        self._sent_offset = acked_offset
+        self._reported_offset = heard
         self._unread = bytearray()
-        self._ends = False
+        self._eof_received = False
 
     # ---- application side
 
     @property
-    def unheard(self) -> bytes:
-        return bytes(self._unheard)
+    def unacked(self) -> bytes:
+        return bytes(self._unacked)
 
     @property
     def room_bytes(self) -> int:
         """Free space in the send window."""
-        return WINDOW_BYTES - len(self._unheard)
+        return WINDOW_BYTES - len(self._unacked)
 
     @property
-    def has_news(self) -> bool:
-        return bool(self._unread) or (self._ends and not self.has_heard_all)
+    def is_readable(self) -> bool:
+        return bool(self._unread) or (self._eof_received and not self.has_read_eof)
 
     @property
     def is_new(self) -> bool:
         """Whether no byte has been read here or acknowledged by the peer."""
-        return not (self.heard or self.first)
+        return not (self.read_offset or self.acked_offset)
 
     @property
-    def is_over(self) -> bool:
+    def is_finished(self) -> bool:
         """Whether both directions have ended and are acknowledged."""
         return (
-            self.has_ended and self.has_heard_all and not self._unheard and self._told == self.heard
+            self.is_write_closed
+            and self.has_read_eof
+            and not self._unacked
+            and self._reported_offset == self.read_offset
         )
 
-    def say(self, data: bytes) -> None:
-        if not self.has_ended:
-            self._unheard += data
+    def write(self, data: bytes) -> None:
+        if not self.is_write_closed:
+            self._unacked += data
 
-    def end(self) -> None:
+    def write_eof(self) -> None:
         """Close the outgoing direction."""
-        if not self.has_ended:
-            self._unheard += b"\0"
-            self.has_ended = True
+        if not self.is_write_closed:
+            self._unacked += b"\0"
+            self.is_write_closed = True
 
-    def leave(self) -> None:
+    def close(self) -> None:
         """Close the outgoing direction, and discard all further incoming data."""
-        self.end()
-        self.is_deaf = True
-        self._hear_out()
+        self.write_eof()
+        self.is_discarding = True
+        self._discard_input()
 
-    def hear(self, most: int) -> bytes | None:
+    def read(self, max_bytes: int) -> bytes | None:
         """Read up to `max_bytes`. Return None if no data is available, and b"" at end of stream."""
         if self._unread:
-            data = bytes(self._unread[:most])
-            del self._unread[:most]
-            self.heard += len(data)
+            data = bytes(self._unread[:max_bytes])
+            del self._unread[:max_bytes]
+            self.read_offset += len(data)
             return data
-        if not self._ends:
+        if not self._eof_received:
             return None
-        if not self.has_heard_all:
-            self.heard += 1
-            self.has_heard_all = True
+        if not self.has_read_eof:
+            self.read_offset += 1
+            self.has_read_eof = True
         return b""
 
-    def _hear_out(self) -> None:
-        while self.hear(WINDOW_BYTES):
+    def _discard_input(self) -> None:
+        while self.read(WINDOW_BYTES):
             pass
 
     # ---- tunnel side
 
-    def cut(self) -> None:
+    def on_disconnect(self) -> None:
         """Discard unread data. The peer retransmits it over the next tunnel."""
         self._unread.clear()
-        self._ends = self.has_heard_all
+        self._eof_received = self.has_read_eof
 
-    def resume(self, heard: int) -> bool:
+    def resume(self, read_offset: int) -> bool:
         """Resume on a new tunnel from the peer's acknowledged offset.
 
         Return False if it is invalid.
         """
-        if not 0 <= heard - self.first <= len(self._unheard):
+        if not 0 <= read_offset - self.acked_offset <= len(self._unacked):
             return False
-        self.cut()
-        self._trim(heard)
-        self._sent, self._told = heard, self.heard
+        self.on_disconnect()
+        self._trim(read_offset)
+        self._sent_offset, self._reported_offset = read_offset, self.read_offset
         return True
 
-    def next(self, client: int) -> Carried | None:
+    def next_segment(self, client: int) -> TunnelData | None:
         """Return the next segment or acknowledgement to send, or None if nothing is due."""
-        start = self._sent - self.first
-        most = min(PIECE_BYTES, WINDOW_BYTES - start)
-        data = bytes(self._unheard[start : start + most])
-        untold = self.heard - self._told
-        if not (data or untold > UNTOLD_BYTES_MAX or (untold and self.has_heard_all)):
+        start = self._sent_offset - self.acked_offset
+        max_bytes = min(SEGMENT_BYTES, WINDOW_BYTES - start)
+        data = bytes(self._unacked[start : start + max_bytes])
+        unreported = self.read_offset - self._reported_offset
+        if not (data or unreported > DELAYED_ACK_BYTES_MAX or (unreported and self.has_read_eof)):
             return None
-        at, self._sent, self._told = self._sent, self._sent + len(data), self.heard
-        is_last = bool(data) and self.has_ended and start + len(data) == len(self._unheard)
-        return Carried(client, at, self.heard, data[:-1] if is_last else data, is_last)
+        at, self._sent_offset, self._reported_offset = (
+            self._sent_offset,
+            self._sent_offset + len(data),
+            self.read_offset,
+        )
+        is_last = bool(data) and self.is_write_closed and start + len(data) == len(self._unacked)
+        return TunnelData(client, at, self.read_offset, data[:-1] if is_last else data, is_last)
 
-    def arrived(self, said: Carried) -> None:
+    def on_segment(self, segment: TunnelData) -> None:
         """Process a segment. Raises BadFrame if it violates the offsets or the window."""
-        if not self.first <= said.heard <= self._sent:
+        if not self.acked_offset <= segment.ack <= self._sent_offset:
             raise BadFrame(
-                f"client {said.client}: acknowledgement is outside the range of sent bytes"
+                f"client {segment.client}: acknowledgement is outside the range of sent bytes"
             )
-        self._trim(said.heard)
-        came = self.heard + len(self._unread) + (self._ends and not self.has_heard_all)
-        is_more = bool(said.data) or said.is_last
-        if said.at != came or (is_more and self._ends):
-            raise BadFrame(f"client {said.client}: expected byte {came}, got {said.at}")
-        if len(self._unread) + len(said.data) > WINDOW_BYTES:
-            raise BadFrame(f"client {said.client}: receive window exceeded")
-        self._unread += said.data
-        self._ends = self._ends or said.is_last
-        if self.is_deaf:
-            self._hear_out()
+        self._trim(segment.ack)
+        expected = (
+            self.read_offset + len(self._unread) + (self._eof_received and not self.has_read_eof)
+        )
+        has_payload = bool(segment.data) or segment.is_last
+        if segment.offset != expected or (has_payload and self._eof_received):
+            raise BadFrame(
+                f"client {segment.client}: expected byte {expected}, got {segment.offset}"
+            )
+        if len(self._unread) + len(segment.data) > WINDOW_BYTES:
+            raise BadFrame(f"client {segment.client}: receive window exceeded")
+        self._unread += segment.data
+        self._eof_received = self._eof_received or segment.is_last
+        if self.is_discarding:
+            self._discard_input()
 
-    def _trim(self, heard: int) -> None:
-        del self._unheard[: heard - self.first]
-        self.first = heard
+    def _trim(self, read_offset: int) -> None:
+        del self._unacked[: read_offset - self.acked_offset]
+        self.acked_offset = read_offset

@@ -32,14 +32,14 @@ BYTES_MAX = 64 * 1024
 ITEMS_MAX = 4096
 """Maximum tuple length. Together with msgpack's nesting limit it bounds the cost of a frame."""
 
-Turn = Callable[[Any], Any]
+Converter = Callable[[Any], Any]
 
 
-class Shape(NamedTuple):
+class Serializer(NamedTuple):
     """Converters for one type: `pack` produces plain data, `unpack` validates and restores it."""
 
-    pack: Turn
-    unpack: Turn
+    pack: Converter
+    unpack: Converter
 
 
 def wire_tag(kind: type) -> str:
@@ -52,14 +52,14 @@ def wire_tag(kind: type) -> str:
     return tag
 
 
-def _misfit(wanted: str, got: object) -> NoReturn:
+def _raise_type_mismatch(expected: str, got: object) -> NoReturn:
     # Report the type only: the value may be long, secret or unprintable.
-    raise BadFrame(f"expected {wanted}, got {type(got).__name__}")
+    raise BadFrame(f"expected {expected}, got {type(got).__name__}")
 
 
 def _int(value: Any) -> Any:
     if type(value) is not int:  # isinstance would accept a bool
-        _misfit("an int", value)
+        _raise_type_mismatch("an int", value)
     if not INT_MIN <= value <= INT_MAX:
         raise BadFrame("expected a signed 64-bit int, got a larger one")
     return value
@@ -75,7 +75,7 @@ def _float(value: Any) -> Any:
     if type(value) is int:
         value = float(_int(value))
     elif type(value) is not float:
-        _misfit("a float", value)
+        _raise_type_mismatch("a float", value)
     if not math.isfinite(value):
         raise BadFrame("expected a finite float, got infinity or NaN")
     return value
@@ -83,7 +83,7 @@ def _float(value: Any) -> Any:
 
 def _str(value: Any) -> Any:
     if type(value) is not str:
-        _misfit("a str", value)
+        _raise_type_mismatch("a str", value)
     if len(value) > STRING_CHARS_MAX:
         raise BadFrame(f"expected at most {STRING_CHARS_MAX} characters, got {len(value)}")
     return value
@@ -91,7 +91,7 @@ def _str(value: Any) -> Any:
 
 def _bytes(value: Any) -> Any:
     if type(value) is not bytes:
-        _misfit("bytes", value)
+        _raise_type_mismatch("bytes", value)
     if len(value) > BYTES_MAX:
         raise BadFrame(f"expected at most {BYTES_MAX} bytes, got {len(value)}")
     return value
@@ -99,17 +99,17 @@ def _bytes(value: Any) -> Any:
 
 def _bool(value: Any) -> Any:
     if value is not True and value is not False:
-        _misfit("a bool", value)
+        _raise_type_mismatch("a bool", value)
     return value
 
 
 def _none(value: Any) -> Any:
     if value is not None:
-        _misfit("None", value)
+        _raise_type_mismatch("None", value)
     return value
 
 
-_PLAIN: dict[Any, Turn] = {
+_PLAIN: dict[Any, Converter] = {
     int: _int,
     float: _float,
     str: _str,
@@ -119,27 +119,27 @@ _PLAIN: dict[Any, Turn] = {
 }
 
 
-def _flag(kind: type[enum.Flag]) -> Shape:
-    every = 0
+def _flag(kind: type[enum.Flag]) -> Serializer:
+    all_flags = 0
     for member in kind:
-        every |= member.value
+        all_flags |= member.value
 
     def pack(value: Any) -> Any:
-        return value.value if type(value) is kind else _misfit(kind.__name__, value)
+        return value.value if type(value) is kind else _raise_type_mismatch(kind.__name__, value)
 
     def unpack(plain: Any) -> Any:
-        if type(plain) is not int or plain & ~every:
+        if type(plain) is not int or plain & ~all_flags:
             raise BadFrame(f"expected a combination of {kind.__name__} flags")
         return kind(plain)
 
-    return Shape(pack, unpack)
+    return Serializer(pack, unpack)
 
 
-def _enum(kind: type[enum.Enum]) -> Shape:
+def _enum(kind: type[enum.Enum]) -> Serializer:
     by_value = {(type(member.value), member.value): member for member in kind}
 
     def pack(value: Any) -> Any:
-        return value.value if type(value) is kind else _misfit(kind.__name__, value)
+        return value.value if type(value) is kind else _raise_type_mismatch(kind.__name__, value)
 
     def unpack(plain: Any) -> Any:
         member = by_value.get((type(plain), plain)) if type(plain) in (str, int) else None
@@ -147,77 +147,77 @@ def _enum(kind: type[enum.Enum]) -> Shape:
             raise BadFrame(f"expected a value of {kind.__name__}")
         return member
 
-    return Shape(pack, unpack)
+    return Serializer(pack, unpack)
 
 
-def _optional(inner: Shape) -> Shape:
+def _optional(inner: Serializer) -> Serializer:
     def pack(value: Any) -> Any:
         return None if value is None else inner.pack(value)
 
     def unpack(plain: Any) -> Any:
         return None if plain is None else inner.unpack(plain)
 
-    return Shape(pack, unpack)
+    return Serializer(pack, unpack)
 
 
-def _sequence(item: Shape) -> Shape:
-    def turn(values: Any, kind: Any, one: Turn) -> list[Any]:
+def _sequence(item: Serializer) -> Serializer:
+    def convert(values: Any, kind: Any, one: Converter) -> list[Any]:
         if type(values) is not kind:
-            _misfit(f"a {kind.__name__}", values)
+            _raise_type_mismatch(f"a {kind.__name__}", values)
         if len(values) > ITEMS_MAX:
             raise BadFrame(f"expected at most {ITEMS_MAX} items, got {len(values)}")
         return [one(value) for value in values]
 
-    return Shape(
-        lambda value: turn(value, tuple, item.pack),
-        lambda plain: tuple(turn(plain, list, item.unpack)),
+    return Serializer(
+        lambda value: convert(value, tuple, item.pack),
+        lambda plain: tuple(convert(plain, list, item.unpack)),
     )
 
 
-def _fixed(items: tuple[Shape, ...]) -> Shape:
-    def turn(values: Any, kind: Any, turns: list[Turn]) -> list[Any]:
-        if type(values) is not kind or len(values) != len(turns):
-            _misfit(f"a {kind.__name__} of {len(turns)}", values)
-        return [one(value) for one, value in zip(turns, values, strict=True)]
+def _fixed(items: tuple[Serializer, ...]) -> Serializer:
+    def convert(values: Any, kind: Any, converters: list[Converter]) -> list[Any]:
+        if type(values) is not kind or len(values) != len(converters):
+            _raise_type_mismatch(f"a {kind.__name__} of {len(converters)}", values)
+        return [one(value) for one, value in zip(converters, values, strict=True)]
 
     packs, unpacks = [item.pack for item in items], [item.unpack for item in items]
-    return Shape(
-        lambda value: turn(value, tuple, packs),
-        lambda plain: tuple(turn(plain, list, unpacks)),
+    return Serializer(
+        lambda value: convert(value, tuple, packs),
+        lambda plain: tuple(convert(plain, list, unpacks)),
     )
 
 
-class Shapes:
+class Schema:
     """Builds and caches the serialisers of one protocol version."""
 
     def __init__(self, version: int) -> None:
         self.version = version
-        self._made: dict[Any, Shape] = {}
+        self._cache: dict[Any, Serializer] = {}
 
-    def of(self, hint: Any) -> Shape:
+    def serializer(self, hint: Any) -> Serializer:
         """Return the serialiser for `hint`. Raises TypeError if the type is not supported."""
-        if hint not in self._made:
-            self._made[hint] = self._make(hint)
-        return self._made[hint]
+        if hint not in self._cache:
+            self._cache[hint] = self._build(hint)
+        return self._cache[hint]
 
-    def tagged(self, kinds: tuple[type, ...]) -> tuple[dict[type, Turn], dict[str, Turn]]:
+    def tagged(self, kinds: tuple[type, ...]) -> tuple[dict[type, Converter], dict[str, Converter]]:
         """Return the packers by class and the unpackers by wire tag for a union of dataclasses."""
         assert len({wire_tag(kind) for kind in kinds}) == len(kinds), (
             "two dataclasses share a wire tag"
         )
-        made = {kind: self._fields(kind, tag=True) for kind in kinds}
+        serializers = {kind: self._fields(kind, tag=True) for kind in kinds}
         return (
-            {kind: shape.pack for kind, shape in made.items()},
-            {wire_tag(kind): shape.unpack for kind, shape in made.items()},
+            {kind: shape.pack for kind, shape in serializers.items()},
+            {wire_tag(kind): shape.unpack for kind, shape in serializers.items()},
         )
 
-    def _make(self, hint: Any) -> Shape:
-        if turn := _PLAIN.get(hint):
-            return Shape(turn, turn)
+    def _build(self, hint: Any) -> Serializer:
+        if convert := _PLAIN.get(hint):
+            return Serializer(convert, convert)
         if isinstance(hint, NewType):
             if hint.__supertype__ is int:
-                return Shape(_number, _number)
-            return self.of(hint.__supertype__)
+                return Serializer(_number, _number)
+            return self.serializer(hint.__supertype__)
         if dataclasses.is_dataclass(hint) and isinstance(hint, type):
             return self._fields(hint, tag=False)
         if isinstance(hint, type) and issubclass(hint, enum.Flag):
@@ -226,36 +226,36 @@ class Shapes:
             return _enum(hint)
         match typing.get_origin(hint), typing.get_args(hint):
             case origin, (item, last) if origin is tuple and last is Ellipsis:
-                return _sequence(self.of(item))
+                return _sequence(self.serializer(item))
             case origin, items if origin is tuple:
-                return _fixed(tuple(self.of(item) for item in items))
+                return _fixed(tuple(self.serializer(item) for item in items))
             case ((types.UnionType | typing.Union), members):
                 return self._union(members)
         raise TypeError(f"{hint} cannot be serialised: see protocol/schema.py for supported types")
 
-    def _union(self, members: tuple[Any, ...]) -> Shape:
+    def _union(self, members: tuple[Any, ...]) -> Serializer:
         kinds = tuple(member for member in members if member is not types.NoneType)
         if len(kinds) == 1:
-            return _optional(self.of(kinds[0]))
+            return _optional(self.serializer(kinds[0]))
         if not all(dataclasses.is_dataclass(kind) for kind in kinds):
             raise TypeError(f"{members}: a union may contain only dataclasses")
         packs, unpacks = self.tagged(kinds)
 
         def pack(value: Any) -> Any:
-            if turn := packs.get(type(value)):
-                return turn(value)
-            return _misfit(" or ".join(unpacks), value)
+            if convert := packs.get(type(value)):
+                return convert(value)
+            return _raise_type_mismatch(" or ".join(unpacks), value)
 
         def unpack(plain: Any) -> Any:
             name = plain[0] if type(plain) is list and plain else None
-            if type(name) is str and (turn := unpacks.get(name)):
-                return turn(plain)
+            if type(name) is str and (convert := unpacks.get(name)):
+                return convert(plain)
             raise BadFrame(f"expected one of {', '.join(unpacks)}")
 
-        shape = Shape(pack, unpack)
+        shape = Serializer(pack, unpack)
         return shape if len(kinds) == len(members) else _optional(shape)
 
-    def _fields(self, kind: Any, tag: bool) -> Shape:
+    def _fields(self, kind: Any, tag: bool) -> Serializer:
         hints = typing.get_type_hints(kind)
         names = [
             field.name
@@ -267,18 +267,18 @@ class Shapes:
             assert field.name in names or has_default, (
                 f"{field.name} was added later and needs a default"
             )
-        packs = [(name, self.of(hints[name]).pack) for name in names]
-        unpacks = [(name, self.of(hints[name]).unpack) for name in names]
+        packs = [(name, self.serializer(hints[name]).pack) for name in names]
+        unpacks = [(name, self.serializer(hints[name]).unpack) for name in names]
         head = [wire_tag(kind)] if tag else []
         skip, length = len(head), len(head) + len(names)
 
         def pack(value: Any) -> Any:
             if type(value) is not kind:
-                _misfit(kind.__name__, value)
+                _raise_type_mismatch(kind.__name__, value)
             plain: list[Any] = head.copy()
             try:
-                for name, turn in packs:
-                    plain.append(turn(getattr(value, name)))
+                for name, convert in packs:
+                    plain.append(convert(getattr(value, name)))
             except BadFrame as exc:
                 raise BadFrame(f"{kind.__name__}.{names[len(plain) - skip]}: {exc}") from None
             return plain
@@ -288,8 +288,8 @@ class Shapes:
                 raise BadFrame(f"expected the {plural(len(names), 'field')} of {kind.__name__}")
             values: dict[str, Any] = {}
             try:
-                for name, turn in unpacks:
-                    values[name] = turn(plain[len(values) + skip])
+                for name, convert in unpacks:
+                    values[name] = convert(plain[len(values) + skip])
             except BadFrame as exc:
                 raise BadFrame(f"{kind.__name__}.{names[len(values)]}: {exc}") from None
             try:
@@ -297,4 +297,4 @@ class Shapes:
             except ValueError as exc:  # validation in __post_init__
                 raise BadFrame(f"{kind.__name__}: {exc}") from None
 
-        return Shape(pack, unpack)
+        return Serializer(pack, unpack)

@@ -4,7 +4,7 @@ import difflib
 from collections.abc import Iterable
 
 
-def nearest(name: str, known: Iterable[str]) -> str | None:
+def closest_match(name: str, known: Iterable[str]) -> str | None:
     """Return the closest match in `known`, ignoring case.
 
     Returns None if nothing is close or there is a tie: node9 is as close to node1 as to node2.
@@ -15,8 +15,8 @@ def nearest(name: str, known: Iterable[str]) -> str | None:
     return by_lower[near[0]] if near and len(ratios) == len(near) else None
 
 
-def unknown(thing: str, name: str, known: Iterable[str], otherwise: str) -> str:
+def unknown_name_message(kind: str, name: str, known: Iterable[str], fallback_hint: str) -> str:
     """Return the error message for an unknown name, with a suggestion or else `fallback_hint`."""
-    near = nearest(name, known)
-    hint = f"did you mean {near!r}?" if near else f"{otherwise}."
-    return f"There is no {thing} {name!r}: {hint}"
+    near = closest_match(name, known)
+    hint = f"did you mean {near!r}?" if near else f"{fallback_hint}."
+    return f"There is no {kind} {name!r}: {hint}"

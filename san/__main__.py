@@ -24,7 +24,7 @@ The CHAP file is JSON with mode 0600: {"name": ..., "secret": ...}. For mutual C
 BLOCK_BYTES = 512
 
 
-def options() -> argparse.Namespace:
+def parse_args() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m san",
         description="Serve disks to a cluster as an iSCSI target.",
@@ -56,26 +56,26 @@ def options() -> argparse.Namespace:
         "--chap-file", type=Path, help="CHAP credentials file (default: no authentication)"
     )
     parser.add_argument("--ready-fd", type=int, help="file descriptor to write the ready line to")
-    chosen = parser.parse_args()
+    args = parser.parse_args()
     try:
-        chosen.portals = [_portal(text) for text in chosen.portal]
-        luns = [_lun(text) for text in chosen.lun]
-        chosen.luns = dict(luns)
-        if len(chosen.luns) < len(luns):
+        args.portals = [_parse_portal(text) for text in args.portal]
+        luns = [_parse_lun(text) for text in args.lun]
+        args.luns = dict(luns)
+        if len(args.luns) < len(luns):
             raise ValueError("two LUNs have the same name: LUN names must be unique")
     except (ValueError, ClusterError) as error:
         parser.error(str(error))
-    return chosen
+    return args
 
 
-def _portal(text: str) -> tuple[str, int]:
+def _parse_portal(text: str) -> tuple[str, int]:
     host, _, port = text.rpartition(":")
     if not host or not (port.isascii() and port.isdigit() and int(port) <= 65535):
         raise ValueError(f"invalid portal {text!r}: expected ADDR:PORT with a port up to 65535")
     return host.strip("[]"), int(port)
 
 
-def _lun(text: str) -> tuple[str, int]:
+def _parse_lun(text: str) -> tuple[str, int]:
     found = re.fullmatch(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})[=:](.+)", text)
     if found is None:
         raise ValueError(f"invalid LUN {text!r}: expected NAME=SIZE, such as data=1GiB")
@@ -88,7 +88,7 @@ def _lun(text: str) -> tuple[str, int]:
 
 
 def main() -> int:
-    chosen = options()
+    args = parse_args()
     structlog.configure(
         logger_factory=structlog.WriteLoggerFactory(sys.stderr),
         wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
@@ -99,9 +99,9 @@ def main() -> int:
     from san.io.program import run
 
     try:
-        run(chosen)
+        run(args)
     except (ClusterError, ValueError) as error:
-        sys.stderr.write(f"san {chosen.name}: {error}\n")
+        sys.stderr.write(f"san {args.name}: {error}\n")
         return 1
     return 0
 

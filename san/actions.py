@@ -5,7 +5,7 @@ from typing import TypeAlias
 
 from protocol.iscsi.pdus import Pdu
 from protocol.iscsi.responses import DataIn
-from san.medium import Deed
+from san.medium import MediumOperation
 from san.nexus import Nexus
 
 
@@ -24,7 +24,7 @@ class SendData:
 
 
 @dataclass(frozen=True, slots=True)
-class Begin:
+class BeginFullFeature:
     """Enter the full feature phase: all later PDUs use these digest settings."""
 
     connection: int
@@ -42,22 +42,22 @@ class Close:
 
 
 @dataclass(frozen=True, slots=True)
-class CarryOut:
+class RunOperation:
     """Run an operation on the medium and report the result, even if the initiator has gone."""
 
     work: int
     connection: int
     lun: int
-    deed: Deed
+    deed: MediumOperation
     nexus: Nexus
 
 
 @dataclass(frozen=True, slots=True)
-class Tell:
+class Log:
     """Write a log entry. `what` is the event name in kebab-case."""
 
     what: str
     about: tuple[tuple[str, object], ...]
 
 
-Action: TypeAlias = Send | SendData | Begin | Close | CarryOut | Tell
+Action: TypeAlias = Send | SendData | BeginFullFeature | Close | RunOperation | Log

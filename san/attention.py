@@ -6,14 +6,14 @@ from san.nexus import Nexus
 RESETS = (POWER_ON, UNIT_RESET)
 
 
-class Attentions:
+class UnitAttentions:
     """A queue of unit attentions for each nexus, without duplicates."""
 
     def __init__(self) -> None:
         self._waiting: dict[Nexus, list[Sense]] = {}
         self._known: set[Nexus] = set()
 
-    def arrived(self, nexus: Nexus) -> None:
+    def on_login(self, nexus: Nexus) -> None:
         """Queue POWER ON for a new nexus, or I_T NEXUS LOSS for one that has logged in before."""
         self.add(nexus, NEXUS_LOSS if nexus in self._known else POWER_ON)
         self._known.add(nexus)
@@ -29,7 +29,7 @@ class Attentions:
         if sense not in waiting:
             waiting.append(sense)
 
-    def is_waiting(self, nexus: Nexus) -> bool:
+    def has_pending(self, nexus: Nexus) -> bool:
         return bool(self._waiting) and nexus in self._waiting
 
     def take(self, nexus: Nexus) -> Sense | None:

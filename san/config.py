@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from protocol.iscsi.chap import Credentials
-from protocol.iscsi.negotiation import Wishes
+from protocol.iscsi.negotiation import Preferences
 
 TARGET_NAME = "iqn.2012-09.lab.hvlab:san"
 PORTAL_GROUP = 1
@@ -13,13 +13,13 @@ the same ISID aborts the old session's tasks, whichever portal they came through
 
 
 @dataclass(frozen=True, slots=True)
-class Chap:
+class ChapConfig:
     """Credentials of the allowed initiators and, for mutual CHAP, of the target."""
 
     initiators: tuple[Credentials, ...]
     target: Credentials | None = None
 
-    def of(self, name: str) -> Credentials | None:
+    def find_initiator(self, name: str) -> Credentials | None:
         return next((known for known in self.initiators if known.name == name), None)
 
 
@@ -32,8 +32,8 @@ class TargetConfig:
 
     name: str = TARGET_NAME
     alias: str = "hvlab san"
-    chap: Chap | None = None
-    wishes: Wishes = field(default_factory=Wishes)
+    chap: ChapConfig | None = None
+    preferences: Preferences = field(default_factory=Preferences)
     queue_depth: int = 128
     sessions_max: int = 256
     login_s: float = 15.0

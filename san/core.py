@@ -8,25 +8,25 @@ from protocol.iscsi.pdus import Pdu
 from protocol.iscsi.requests import LoginRequest
 from protocol.iscsi.responses import LoginResponse, LoginStatus, Reject, RejectReason
 from protocol.iscsi.serial import after
-from san.actions import Action, Begin, Close, Send, Tell
+from san.actions import Action, BeginFullFeature, Close, Log, Send
 from san.config import PORTAL_GROUP, TargetConfig
 from san.discovery import Discovery
 from san.events import (
-    BytesBroke,
     ConnectionLost,
     ConnectionOpened,
-    DeedDone,
-    DeedFailed,
     Event,
+    OperationDone,
+    OperationFailed,
+    ParseFailed,
     PduArrived,
-    TimePassed,
+    Tick,
 )
-from san.login import LoggedIn, Login, LoginStep
+from san.login import Login, LoginResult, LoginStep
 from san.nexus import Nexus
 from san.session import Session
-from san.tasks import Tasks
+from san.tasks import TaskSet
 from san.units import Units
-from san.window import Window
+from san.window import CommandWindow
 
 _DATA_OUT = 0x05
 ANY_ADDRESS = ("0.0.0.0:", "[::]:")
@@ -40,13 +40,13 @@ class Connection:
     address: str
     login: Login
     opened_at: float
-    heard_at: float
+    last_received_at: float
     pinged_at: float | None = None
     session: Session | None = None
-    result: LoggedIn | None = None  # set once the last login request is accepted
+    result: LoginResult | None = None  # set once the last login request is accepted
 
 
-class Core:
+class TargetCore:
     """The target's state machine. The caller must execute the actions of `handle` in order."""
 
     def __init__(self, config: TargetConfig, units: Units, portals: tuple[str, ...]) -> None:
@@ -54,7 +54,7 @@ class Core:
         self.units = units
         self._portals = portals
         self._out: list[Action] = []
-        self._tasks = Tasks(units, self._out)
+        self._tasks = TaskSet(units, self._out)
         self._connections: dict[int, Connection] = {}
         self._sessions: dict[Nexus, Session] = {}
         self._tsih = 0
@@ -64,20 +64,20 @@ class Core:
     def handle(self, event: Event, now: float) -> list[Action]:
         match event:
             case PduArrived(number, pdu):
-                self._arrived(number, pdu, now)
-            case DeedDone(work, data):
-                self._tasks.done(work, data)
-            case DeedFailed(work, failure, block):
-                self._tasks.failed(work, failure, block)
+                self._on_pdu(number, pdu, now)
+            case OperationDone(work, data):
+                self._tasks.on_done(work, data)
+            case OperationFailed(work, failure, block):
+                self._tasks.on_failed(work, failure, block)
             case ConnectionOpened(number, address, challenge):
                 login = Login(self.config, challenge)
                 self._connections[number] = Connection(number, address, login, now, now)
             case ConnectionLost(number):
-                self._lost(number, "the connection was lost")
-            case BytesBroke(number, error):
-                self._broke(number, error)
-            case TimePassed():
-                self._look_after_the_silent(now)
+                self._close_connection(number, "the connection was lost")
+            case ParseFailed(number, error):
+                self._on_protocol_error(number, error)
+            case Tick():
+                self._check_timeouts(now)
         actions = self._out[:]
         self._out.clear()
         return actions
@@ -103,11 +103,11 @@ class Core:
 
     # ---- connections
 
-    def _arrived(self, number: int, pdu: Pdu, now: float) -> None:
+    def _on_pdu(self, number: int, pdu: Pdu, now: float) -> None:
         connection = self._connections.get(number)
         if connection is None:
             return  # closed while the PDU was in flight
-        connection.heard_at = now
+        connection.last_received_at = now
         connection.pinged_at = None
         session = connection.session
         if session is None:
@@ -117,21 +117,21 @@ class Core:
             session.handle(pdu)
         except IscsiError as error:
             session.reject(pdu, RejectReason.PROTOCOL_ERROR)
-            self._lost(number, error.message)
+            self._close_connection(number, error.message)
         else:
             if not session.is_open:
-                self._lost(number, "logged out")
+                self._close_connection(number, "logged out")
 
-    def _broke(self, number: int, error: IscsiError) -> None:
+    def _on_protocol_error(self, number: int, error: IscsiError) -> None:
         connection = self._connections.get(number)
         if connection is None:
             return
         session = connection.session
         if session is not None and isinstance(error, DigestMismatch) and error.header is not None:
             session.send(Reject(RejectReason.DATA_DIGEST, *session.numbers(), data=error.header))
-        self._lost(number, error.message)
+        self._close_connection(number, error.message)
 
-    def _lost(self, number: int, reason: str) -> None:
+    def _close_connection(self, number: int, reason: str) -> None:
         connection = self._connections.pop(number, None)
         if connection is None:
             return
@@ -143,19 +143,19 @@ class Core:
         if self._sessions.get(session.nexus) is session:
             del self._sessions[session.nexus]
         if not session.is_discovery:
-            self._tell("session-ended", session.nexus, reason=reason)
+            self._log("session-ended", session.nexus, reason=reason)
 
-    def _look_after_the_silent(self, now: float) -> None:
+    def _check_timeouts(self, now: float) -> None:
         config = self.config
         for connection in list(self._connections.values()):
             session = connection.session
             if session is None:
                 if now - connection.opened_at > config.login_s and connection.result is None:
-                    self._lost(connection.number, "the login timed out")
+                    self._close_connection(connection.number, "the login timed out")
             elif connection.pinged_at is not None:
                 if now - connection.pinged_at > config.ping_wait_s:
-                    self._lost(connection.number, "the initiator did not answer a ping")
-            elif now - connection.heard_at > config.ping_after_s:
+                    self._close_connection(connection.number, "the initiator did not answer a ping")
+            elif now - connection.last_received_at > config.ping_after_s:
                 connection.pinged_at = now
                 session.ping()
 
@@ -163,24 +163,26 @@ class Core:
 
     def _log_in(self, connection: Connection, pdu: Pdu) -> None:
         if not isinstance(pdu, LoginRequest) or connection.result is not None:
-            self._lost(connection.number, f"unexpected {type(pdu).__name__} during login")
+            self._close_connection(
+                connection.number, f"unexpected {type(pdu).__name__} during login"
+            )
             return
         step = connection.login.step(pdu)
-        refused = self._refusal(connection, pdu, step)
+        refused = self._check_admission(connection, pdu, step)
         if refused is not None:
             step = refused
         if step.failure:
             self._out.append(Send(connection.number, step.response))
             about = (("reason", step.failure), ("connection", connection.number))
-            self._out.append(Tell("login-refused", about))
-            self._lost(connection.number, step.failure)
+            self._out.append(Log("login-refused", about))
+            self._close_connection(connection.number, step.failure)
         elif step.result is None:
             self._out.append(Send(connection.number, step.response))
         else:
             connection.result = step.result
-            self._take_over(connection, step.result, step.response)
+            self._reinstate_session(connection, step.result, step.response)
 
-    def _refusal(
+    def _check_admission(
         self, connection: Connection, pdu: LoginRequest, step: LoginStep
     ) -> LoginStep | None:
         """Return a refusal if the other sessions rule out an otherwise valid login."""
@@ -197,7 +199,9 @@ class Core:
             return refuse(pdu, LoginStatus.OUT_OF_RESOURCES, "too many sessions")
         return None
 
-    def _take_over(self, connection: Connection, result: LoggedIn, response: LoginResponse) -> None:
+    def _reinstate_session(
+        self, connection: Connection, result: LoginResult, response: LoginResponse
+    ) -> None:
         """Open the session once all tasks of the nexus's previous session have ended."""
         if self._connections.get(connection.number) is not connection:
             return  # closed while waiting
@@ -207,10 +211,12 @@ class Core:
             return
         old = self._sessions.get(nexus)
         if old is not None:
-            self._lost(old.connection, "the initiator logged in again")
-        left = self._tasks.of([nexus])
-        if left:
-            self._tasks.abort(left, lambda: self._take_over(connection, result, response))
+            self._close_connection(old.connection, "the initiator logged in again")
+        remaining = self._tasks.find([nexus])
+        if remaining:
+            self._tasks.abort(
+                remaining, lambda: self._reinstate_session(connection, result, response)
+            )
         else:
             self._open(connection, nexus, result, response)
 
@@ -218,10 +224,10 @@ class Core:
         self,
         connection: Connection,
         nexus: Nexus,
-        result: LoggedIn,
+        result: LoginResult,
         response: LoginResponse,
     ) -> None:
-        window = Window(result.exp_cmd_sn, self.config.queue_depth, after(response.stat_sn))
+        window = CommandWindow(result.exp_cmd_sn, self.config.queue_depth, after(response.stat_sn))
         at_any = tuple(
             connection.address if portal.startswith(ANY_ADDRESS) else portal
             for portal in self._portals
@@ -249,12 +255,12 @@ class Core:
         self._out.append(Send(connection.number, final))
         agreed = result.agreed
         digests = (agreed.header_digest, agreed.data_digest)
-        self._out.append(Begin(connection.number, *digests, agreed.receive_bytes_max))
+        self._out.append(BeginFullFeature(connection.number, *digests, agreed.receive_bytes_max))
         if not result.is_discovery:
             self._sessions[nexus] = session
-            self.units.arrived(nexus)
-            self._tell("session-began", nexus, digests=digests)
+            self.units.on_login(nexus)
+            self._log("session-began", nexus, digests=digests)
 
-    def _tell(self, what: str, nexus: Nexus, **about: object) -> None:
-        words = (("initiator", nexus.initiator), ("isid", nexus.isid), *about.items())
-        self._out.append(Tell(what, words))
+    def _log(self, what: str, nexus: Nexus, **about: object) -> None:
+        fields = (("initiator", nexus.initiator), ("isid", nexus.isid), *about.items())
+        self._out.append(Log(what, fields))

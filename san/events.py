@@ -28,7 +28,7 @@ class PduArrived:
 
 
 @dataclass(frozen=True, slots=True)
-class BytesBroke:
+class ParseFailed:
     """The received bytes are corrupt or not valid iSCSI."""
 
     connection: int
@@ -41,7 +41,7 @@ class ConnectionLost:
 
 
 @dataclass(frozen=True, slots=True)
-class DeedDone:
+class OperationDone:
     """A medium operation succeeded. `data` is the result of a read."""
 
     work: int
@@ -49,17 +49,23 @@ class DeedDone:
 
 
 @dataclass(frozen=True, slots=True)
-class DeedFailed:
+class OperationFailed:
     work: int
     failure: Failure
     block: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class TimePassed:
+class Tick:
     """A periodic tick that drives timeouts and pings."""
 
 
 Event: TypeAlias = (
-    ConnectionOpened | PduArrived | BytesBroke | ConnectionLost | DeedDone | DeedFailed | TimePassed
+    ConnectionOpened
+    | PduArrived
+    | ParseFailed
+    | ConnectionLost
+    | OperationDone
+    | OperationFailed
+    | Tick
 )

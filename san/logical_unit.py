@@ -31,16 +31,15 @@ from protocol.scsi.persistent import OUT_BYTES, OutAction, OutParameters
 from protocol.scsi.sense import Sense
 from protocol.scsi.status import Status
 from protocol.scsi.unmapping import read_ranges
-from san.answers import Answer, Work, check_condition
-from san.attention import Attentions
+from san.attention import UnitAttentions
 from san.medium import (
     AbortTasks,
     AwaitAborted,
     CompareMedium,
-    Deed,
     Failure,
     FillMedium,
     FlushMedium,
+    MediumOperation,
     ReadMedium,
     SaveReservations,
     UnmapMedium,
@@ -48,7 +47,8 @@ from san.medium import (
 )
 from san.nexus import Nexus
 from san.reservation_record import ReservationRecord
-from san.reservations import REGISTERING, Change, Reservations, access_of
+from san.reservations import REGISTER_ACTIONS, Change, Reservations, access_of
+from san.results import CommandResult, Work, check_condition
 
 # A session can buffer two writes of this size (`TargetConfig.collected_bytes_max`).
 TRANSFER_BYTES_MAX = 16 << 20
@@ -60,16 +60,16 @@ WRITE_SAME_BYTES_MAX = TRANSFER_BYTES_MAX
 PAGE_BYTES = 4096
 
 # Commands that a pending unit attention does not fail.
-QUIET = (Inquiry, ReportLuns, RequestSense)
-WRITING = (Write, WriteVerified, WriteSame, Unmap)
+ATTENTION_EXEMPT = (Inquiry, ReportLuns, RequestSense)
+WRITE_COMMANDS = (Write, WriteVerified, WriteSame, Unmap)
 
 Buffers = Sequence[Buffer]
-GOOD = Answer(Status.GOOD)
-CONFLICT = Answer(Status.RESERVATION_CONFLICT)
+GOOD = CommandResult(Status.GOOD)
+CONFLICT = CommandResult(Status.RESERVATION_CONFLICT)
 
 
 @dataclass(frozen=True, slots=True)
-class UnitFacts:
+class UnitProperties:
     """A unit's fixed properties. `naa` is its id in hex, the same on every port."""
 
     naa: str
@@ -83,15 +83,15 @@ class UnitFacts:
 class LogicalUnit:
     """Maps SCSI commands to results or medium operations. Performs no I/O."""
 
-    def __init__(self, facts: UnitFacts, record: ReservationRecord | None = None) -> None:
-        self.facts = facts
-        self.reservations = Reservations(record, facts.ports)
-        self.attentions = Attentions()
+    def __init__(self, properties: UnitProperties, record: ReservationRecord | None = None) -> None:
+        self.properties = properties
+        self.reservations = Reservations(record, properties.ports)
+        self.attentions = UnitAttentions()
         self.lost: Failure | None = None
-        self._limits = self._own_limits()
+        self._limits = self._block_limits()
 
-    def _own_limits(self) -> inquiry.BlockLimits:
-        block = self.facts.block_bytes
+    def _block_limits(self) -> inquiry.BlockLimits:
+        block = self.properties.block_bytes
         return inquiry.BlockLimits(
             transfer_max=TRANSFER_BYTES_MAX // block,
             transfer_optimal=(1 << 20) // block,
@@ -103,24 +103,26 @@ class LogicalUnit:
 
     # ---- entry points
 
-    def admit(self, nexus: Nexus, command: Command) -> Answer | None:
+    def admit(self, nexus: Nexus, command: Command) -> CommandResult | None:
         """Check a command before its data is fetched. Return the failure, or None to proceed."""
         if self.lost is not None and (found := self._answer_lost(command)) is not None:
             return found
         attentions = self.attentions
-        if attentions.is_waiting(nexus) and not isinstance(command, QUIET):
-            told = attentions.take(nexus)
-            assert told is not None
-            return check_condition(told)
+        if attentions.has_pending(nexus) and not isinstance(command, ATTENTION_EXEMPT):
+            attention = attentions.take(nexus)
+            assert attention is not None
+            return check_condition(attention)
         if not self.reservations.allows(nexus, access_of(command)):
             return CONFLICT
         try:
-            self._check_place(command)
+            self._check_limits(command)
         except IllegalRequest as error:
             return check_condition(error.sense)
         return None
 
-    def execute(self, nexus: Nexus, command: Command, buffers: Buffers = ()) -> Answer | Work:
+    def execute(
+        self, nexus: Nexus, command: Command, buffers: Buffers = ()
+    ) -> CommandResult | Work:
         """Plan a command whose data is complete.
 
         Admission is rechecked, as the state may have changed.
@@ -136,7 +138,9 @@ class LogicalUnit:
             # The key may have been preempted while its tasks are still running, so wait for them.
             return Work((AwaitAborted(),), CONFLICT)
 
-    def failed(self, deed: Deed, failure: Failure, block: int | None = None) -> Answer:
+    def on_failure(
+        self, operation: MediumOperation, failure: Failure, block: int | None = None
+    ) -> CommandResult:
         """Return the result of a command whose operation failed or has an unknown outcome."""
         match failure:
             case Failure.GONE:
@@ -158,16 +162,16 @@ class LogicalUnit:
 
     # ---- checks for all commands
 
-    def _answer_lost(self, command: Command) -> Answer | None:
+    def _answer_lost(self, command: Command) -> CommandResult | None:
         if self.lost is Failure.GONE:
             if isinstance(command, Inquiry) and command.page is None:
-                return answer(inquiry.StandardInquiry(present=False).write(), command)
+                return data_result(inquiry.StandardInquiry(present=False).write(), command)
             return check_condition(sense.UNIT_NOT_SUPPORTED)
-        if isinstance(command, (*WRITING, SynchronizeCache)):
+        if isinstance(command, (*WRITE_COMMANDS, SynchronizeCache)):
             return check_condition(sense.UNWRITABLE)
         return None
 
-    def _check_place(self, command: Command) -> None:
+    def _check_limits(self, command: Command) -> None:
         match command:
             case Read(lba, blocks) | Write(lba, blocks) | WriteVerified(lba, blocks):
                 self._check_range(lba, blocks)
@@ -177,7 +181,7 @@ class LogicalUnit:
                 self._check_range(lba, blocks)
             case WriteSame(lba, blocks):
                 self._check_range(lba, blocks or 1)
-                count = blocks or self.facts.blocks - lba
+                count = blocks or self.properties.blocks - lba
                 if count > self._limits.write_same_max:
                     raise _too_long(count, self._limits.write_same_max)
             case PersistentReserveOut(parameter_bytes=length) | Unmap(parameter_bytes=length) if (
@@ -187,65 +191,69 @@ class LogicalUnit:
                     sense.PARAMETER_LIST_LENGTH,
                     f"The parameter list of {length} bytes is too long.",
                 )
-        if self.facts.read_only and isinstance(command, WRITING):
+        if self.properties.read_only and isinstance(command, WRITE_COMMANDS):
             raise IllegalRequest(sense.WRITE_PROTECTED, "The unit is read-only.")
 
     def _check_range(self, lba: int, blocks: int) -> None:
-        if lba + blocks > self.facts.blocks:
+        if lba + blocks > self.properties.blocks:
             raise IllegalRequest(
                 sense.LBA_OUT_OF_RANGE,
-                f"Blocks {lba} to {lba + blocks} exceed the unit's size of {self.facts.blocks} "
-                "blocks.",
+                f"Blocks {lba} to {lba + blocks} exceed the unit's size of "
+                f"{self.properties.blocks} blocks.",
             )
 
     # ---- command execution
 
-    def _begin(self, nexus: Nexus, command: Command, buffers: Buffers) -> Answer | Work:
+    def _begin(self, nexus: Nexus, command: Command, buffers: Buffers) -> CommandResult | Work:
         match command:
             case Read(lba, blocks):
                 return Work((ReadMedium(lba, blocks),), GOOD) if blocks else GOOD
             case Write(lba, blocks, fua):
                 self._check_length(buffers, blocks)
                 key = self.reservations.keys.get(nexus, 0)
-                deed = WriteMedium(lba, blocks, buffers, fua, key)
-                return Work((deed,), GOOD) if blocks else GOOD
+                operation = WriteMedium(lba, blocks, buffers, fua, key)
+                return Work((operation,), GOOD) if blocks else GOOD
             case SynchronizeCache():
                 return Work((FlushMedium(),), GOOD)
             case WriteVerified() | WriteSame() | Verify() | Unmap():
-                return self._begin_rare(nexus, command, buffers)
+                return self._begin_uncommon(nexus, command, buffers)
             case PersistentReserveIn(action):
                 data = self.reservations.answer(action)[: command.allocation_bytes]
-                return Work((AwaitAborted(), self._save()), Answer(Status.GOOD, data))
+                return Work((AwaitAborted(), self._save()), CommandResult(Status.GOOD, data))
             case PersistentReserveOut():
                 return self._reserve(nexus, command, buffers)
             case _:
-                return self._tell(nexus, command)
+                return self._answer_query(nexus, command)
 
-    def _begin_rare(
+    def _begin_uncommon(
         self, nexus: Nexus, command: WriteVerified | WriteSame | Verify | Unmap, buffers: Buffers
-    ) -> Answer | Work:
+    ) -> CommandResult | Work:
         key = self.reservations.keys.get(nexus, 0)
-        deeds: tuple[Deed, ...]
+        operations: tuple[MediumOperation, ...]
         match command:
             case WriteVerified(lba, blocks):
                 self._check_length(buffers, blocks)
-                deeds = (
+                operations = (
                     WriteMedium(lba, blocks, buffers, True, key),
                     CompareMedium(lba, blocks, buffers),
                 )
-                return Work(deeds, GOOD) if blocks else GOOD
+                return Work(operations, GOOD) if blocks else GOOD
             case WriteSame(lba, blocks):
-                deeds = (self._same(command, blocks or self.facts.blocks - lba, buffers, key),)
+                operations = (
+                    self._write_same(command, blocks or self.properties.blocks - lba, buffers, key),
+                )
             case Verify(lba, blocks, check):
                 if blocks and check:
                     self._check_length(buffers, 1 if check == 3 else blocks)
-                deeds = (CompareMedium(lba, blocks, buffers if check else ()),)
-                return Work(deeds, GOOD) if blocks else GOOD
+                operations = (CompareMedium(lba, blocks, buffers if check else ()),)
+                return Work(operations, GOOD) if blocks else GOOD
             case Unmap():
-                deeds = self._unmap(command, buffers, key)
-        return Work(deeds, GOOD) if deeds else GOOD
+                operations = self._unmap(command, buffers, key)
+        return Work(operations, GOOD) if operations else GOOD
 
-    def _same(self, command: WriteSame, blocks: int, buffers: Buffers, key: int) -> Deed:
+    def _write_same(
+        self, command: WriteSame, blocks: int, buffers: Buffers, key: int
+    ) -> MediumOperation:
         if command.anchor:
             raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, "ANCHOR is not supported.")
         if not command.no_data:
@@ -255,7 +263,7 @@ class LogicalUnit:
             return UnmapMedium(((command.lba, blocks),), key)
         return FillMedium(command.lba, blocks, pattern, key)
 
-    def _unmap(self, command: Unmap, buffers: Buffers, key: int) -> tuple[Deed, ...]:
+    def _unmap(self, command: Unmap, buffers: Buffers, key: int) -> tuple[MediumOperation, ...]:
         if command.anchor:
             raise IllegalRequest(sense.INVALID_FIELD_IN_CDB, "ANCHOR is not supported.")
         ranges = tuple(pair for pair in read_ranges(b"".join(buffers)) if pair[1])
@@ -269,11 +277,12 @@ class LogicalUnit:
         return (UnmapMedium(ranges, key),) if ranges else ()
 
     def _check_length(self, buffers: Buffers, blocks: int) -> None:
-        came = sum(len(buffer) for buffer in buffers)
-        if came != blocks * self.facts.block_bytes:
+        received = sum(len(buffer) for buffer in buffers)
+        if received != blocks * self.properties.block_bytes:
             raise IllegalRequest(
                 sense.INVALID_FIELD_IN_CDB,
-                f"Received {came} bytes for {blocks} blocks of {self.facts.block_bytes} bytes.",
+                f"Received {received} bytes for {blocks} blocks of {self.properties.block_bytes} "
+                "bytes.",
             )
 
     def _save(self) -> SaveReservations:
@@ -282,7 +291,7 @@ class LogicalUnit:
 
     def _reserve(
         self, nexus: Nexus, command: PersistentReserveOut, buffers: Buffers
-    ) -> Answer | Work:
+    ) -> CommandResult | Work:
         data = b"".join(buffers)
         if len(data) != command.parameter_bytes or len(data) < OUT_BYTES:
             raise IllegalRequest(
@@ -290,35 +299,39 @@ class LogicalUnit:
                 f"Received {len(data)} parameter bytes; {command.parameter_bytes} were announced.",
             )
         change = self.reservations.change(nexus, command, OutParameters.read(data))
-        for other, told in change.attentions:
-            self.attentions.add(other, told)
+        for other, attention in change.attentions:
+            self.attentions.add(other, attention)
         return Work((*self._aborts(command, change), AwaitAborted(), self._save()), GOOD)
 
-    def _aborts(self, command: PersistentReserveOut, change: Change) -> tuple[Deed, ...]:
+    def _aborts(self, command: PersistentReserveOut, change: Change) -> tuple[MediumOperation, ...]:
         return (AbortTasks(change.aborted),) if change.aborted else ()
 
     # ---- informational commands
 
-    def _tell(self, nexus: Nexus, command: Command) -> Answer:
-        facts = self.facts
+    def _answer_query(self, nexus: Nexus, command: Command) -> CommandResult:
+        properties = self.properties
         match command:
             case Inquiry(page=None):
-                return answer(inquiry.StandardInquiry().write(), command)
+                return data_result(inquiry.StandardInquiry().write(), command)
             case Inquiry(page=page):
-                return answer(self._page(nexus, page), command)
+                return data_result(self._page(nexus, page), command)
             case ReadCapacity10():
-                return answer(Capacity(facts.blocks, facts.block_bytes).write10(), command)
+                return data_result(
+                    Capacity(properties.blocks, properties.block_bytes).write10(), command
+                )
             case ReadCapacity16():
-                exponent = max(0, (PAGE_BYTES // facts.block_bytes).bit_length() - 1)
-                capacity = Capacity(facts.blocks, facts.block_bytes, True, exponent)
-                return answer(capacity.write16(), command)
+                exponent = max(0, (PAGE_BYTES // properties.block_bytes).bit_length() - 1)
+                capacity = Capacity(properties.blocks, properties.block_bytes, True, exponent)
+                return data_result(capacity.write16(), command)
             case ModeSense():
-                data = modes.write_modes(command, facts.blocks, facts.block_bytes, facts.read_only)
-                return answer(data, command)
+                data = modes.write_modes(
+                    command, properties.blocks, properties.block_bytes, properties.read_only
+                )
+                return data_result(data, command)
             case RequestSense(descriptor=wants_descriptor):
-                told = self.attentions.take(nexus) or sense.NO_SENSE
+                attention = self.attentions.take(nexus) or sense.NO_SENSE
                 write = sense.descriptor if wants_descriptor else sense.fixed
-                return answer(write(told), command)
+                return data_result(write(attention), command)
             case TestUnitReady() | StartStopUnit():
                 return GOOD
             case _:
@@ -331,10 +344,10 @@ class LogicalUnit:
             case inquiry.SUPPORTED:
                 return inquiry.SupportedPages().write()
             case inquiry.SERIAL:
-                return inquiry.SerialNumber(self.facts.naa).write()
+                return inquiry.SerialNumber(self.properties.naa).write()
             case inquiry.DESIGNATORS:
-                port = f"{self.facts.target},t,0x{nexus.port:04x}"
-                return inquiry.Designators(self.facts.naa, nexus.port, port).write()
+                port = f"{self.properties.target},t,0x{nexus.port:04x}"
+                return inquiry.Designators(self.properties.naa, nexus.port, port).write()
             case inquiry.LIMITS:
                 return self._limits.write()
             case inquiry.CHARACTERISTICS:
@@ -350,20 +363,20 @@ def is_ordered(command: Command) -> bool:
     An unregistered key is no longer reported, so no write under it may still be in flight.
     """
     return isinstance(command, PersistentReserveOut) and (
-        command.action in REGISTERING or command.action is OutAction.CLEAR
+        command.action in REGISTER_ACTIONS or command.action is OutAction.CLEAR
     )
 
 
-def answer(data: bytes, command: Command) -> Answer:
+def data_result(data: bytes, command: Command) -> CommandResult:
     """Return GOOD with `data` truncated to the command's allocation length."""
-    return Answer(Status.GOOD, data[: getattr(command, "allocation_bytes", len(data))])
+    return CommandResult(Status.GOOD, data[: getattr(command, "allocation_bytes", len(data))])
 
 
 def _at(what: Sense, block: int | None) -> Sense:
     return what if block is None else what.at(block)
 
 
-def _too_long(blocks: int, most: int) -> IllegalRequest:
+def _too_long(blocks: int, limit: int) -> IllegalRequest:
     return IllegalRequest(
-        sense.INVALID_FIELD_IN_CDB, f"{blocks} blocks exceed the limit of {most} per command."
+        sense.INVALID_FIELD_IN_CDB, f"{blocks} blocks exceed the limit of {limit} per command."
     )

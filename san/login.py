@@ -16,12 +16,12 @@ from protocol.iscsi.chap import (
     read_challenge,
 )
 from protocol.iscsi.errors import BadChap, IscsiError
-from protocol.iscsi.names import checked_name
-from protocol.iscsi.negotiation import Agreed, Negotiation
+from protocol.iscsi.names import normalize_name
+from protocol.iscsi.negotiation import Negotiation, SessionParameters
 from protocol.iscsi.requests import LoginRequest
 from protocol.iscsi.responses import LoginResponse, LoginStatus
 from protocol.iscsi.serial import after
-from protocol.iscsi.text import TextCollector, read_once, write_text
+from protocol.iscsi.text import TextCollector, unique_pairs, write_text
 from san.config import PORTAL_GROUP, TargetConfig
 
 SECURITY, OPERATIONAL, FULL_FEATURE = 0, 1, 3
@@ -37,7 +37,7 @@ class LoginRefused(Exception):
         self.status = status
 
 
-class Proof(enum.Enum):
+class AuthState(enum.Enum):
     """Progress of the initiator's authentication."""
 
     NOT_BEGUN = "no method has been chosen"
@@ -47,14 +47,14 @@ class Proof(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class LoggedIn:
+class LoginResult:
     """The result of a successful login. `target` is empty for a discovery session."""
 
     initiator: str
     isid: bytes
     cid: int
     target: str
-    agreed: Agreed
+    agreed: SessionParameters
     exp_cmd_sn: int
 
     @property
@@ -67,7 +67,7 @@ class LoginStep:
     """The response to one request, with the result or failure if it was the last."""
 
     response: LoginResponse
-    result: LoggedIn | None = None
+    result: LoginResult | None = None
     failure: str = ""
 
 
@@ -77,12 +77,12 @@ class Login:
     def __init__(self, config: TargetConfig, challenge: bytes) -> None:
         self._config = config
         self._challenge = Challenge(challenge[0], challenge[1:])
-        self._negotiation = Negotiation(config.wishes)
+        self._negotiation = Negotiation(config.preferences)
         self._collector = TextCollector()
         self._first: LoginRequest | None = None
-        self._said: dict[str, str] = {}
+        self._identity: dict[str, str] = {}
         self._stage: int | None = None
-        self._proof = Proof.DONE if config.chap is None else Proof.NOT_BEGUN
+        self._auth_state = AuthState.DONE if config.chap is None else AuthState.NOT_BEGUN
         self._requests = 0
         self._stat_sn = 0
 
@@ -102,24 +102,24 @@ class Login:
         return LoginStep(response, failure=message)
 
     def _step(self, request: LoginRequest) -> LoginStep:
-        self._check_frame(request)
+        self._check_header(request)
         pairs = self._collector.add(request.data, request.more)
         if pairs is None:
             return LoginStep(self._response(request, request.csg, 0, False, b""))
         replies: list[tuple[str, str]] = []
-        if not self._said:
+        if not self._identity:
             replies += self._identify(pairs)
         if request.csg == SECURITY:
-            replies += self._secure(pairs)
+            replies += self._authenticate(pairs)
         else:
-            if self._proof is not Proof.DONE:
+            if self._auth_state is not AuthState.DONE:
                 raise LoginRefused(
                     LoginStatus.AUTHENTICATION_FAILED,
                     "the initiator skipped CHAP, which is required",
                 )
             replies += self._negotiation.take([pair for pair in pairs if pair[0] != "AuthMethod"])
             replies += self._negotiation.declare()
-        ready = self._proof is Proof.DONE or request.csg == OPERATIONAL
+        ready = self._auth_state is AuthState.DONE or request.csg == OPERATIONAL
         transit = request.transit and ready
         response = self._response(
             request, request.csg, request.nsg if transit else 0, transit, write_text(replies)
@@ -129,7 +129,7 @@ class Login:
         self._stage = request.nsg
         return LoginStep(response, self._result() if request.nsg == FULL_FEATURE else None)
 
-    def _check_frame(self, request: LoginRequest) -> None:
+    def _check_header(self, request: LoginRequest) -> None:
         """Validate the request's header."""
         self._requests += 1
         if self._requests > REQUESTS_MAX:
@@ -160,20 +160,20 @@ class Login:
 
     def _identify(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
         """Read the initiator, session type and target from the first request's keys."""
-        said = read_once(pairs)
-        name = said.get("InitiatorName")
+        keys = unique_pairs(pairs)
+        name = keys.get("InitiatorName")
         if name is None:
             raise LoginRefused(LoginStatus.MISSING_PARAMETER, "InitiatorName is missing")
-        kind = said.get("SessionType", "Normal")
+        kind = keys.get("SessionType", "Normal")
         if kind not in ("Normal", "Discovery"):
             raise LoginRefused(LoginStatus.SESSION_TYPE, f"unsupported session type {kind[:40]!r}")
-        target = said.get("TargetName", "")
+        target = keys.get("TargetName", "")
         if kind == "Normal" and not target:
             raise LoginRefused(LoginStatus.MISSING_PARAMETER, "TargetName is missing")
         if target and target.lower() != self._config.name:
             raise LoginRefused(LoginStatus.NOT_FOUND, f"unknown target {target[:80]!r}")
-        self._said = {
-            "InitiatorName": checked_name(name),
+        self._identity = {
+            "InitiatorName": normalize_name(name),
             "TargetName": target.lower() if kind == "Normal" else "",
         }
         if kind == "Discovery":
@@ -183,61 +183,63 @@ class Login:
             ("TargetAlias", self._config.alias),
         ]
 
-    def _secure(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    def _authenticate(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
         """Run one step of the security stage."""
-        said = read_once(pairs)
+        keys = unique_pairs(pairs)
         chap = self._config.chap
-        method = said.get("AuthMethod")
+        method = keys.get("AuthMethod")
         if chap is None:
             if method is None:
                 return []
             if "None" not in method.split(","):
                 raise BadChap(f"AuthMethod={method[:40]}: this target supports only None")
             return [("AuthMethod", "None")]
-        match self._proof:
-            case Proof.NOT_BEGUN if method is not None:
+        match self._auth_state:
+            case AuthState.NOT_BEGUN if method is not None:
                 if "CHAP" not in method.split(","):
                     raise BadChap(f"AuthMethod={method[:40]}: this target requires CHAP")
-                self._proof = Proof.CHAP_CHOSEN
+                self._auth_state = AuthState.CHAP_CHOSEN
                 return [("AuthMethod", "CHAP")]
-            case Proof.CHAP_CHOSEN if "CHAP_A" in said:
-                if ALGORITHM not in said["CHAP_A"].split(","):
-                    raise BadChap(f"CHAP_A={said['CHAP_A'][:40]}: only 5 (MD5) is supported")
-                self._proof = Proof.CHALLENGED
+            case AuthState.CHAP_CHOSEN if "CHAP_A" in keys:
+                if ALGORITHM not in keys["CHAP_A"].split(","):
+                    raise BadChap(f"CHAP_A={keys['CHAP_A'][:40]}: only 5 (MD5) is supported")
+                self._auth_state = AuthState.CHALLENGED
                 return [("CHAP_A", ALGORITHM), *self._challenge.pairs()]
-            case Proof.CHALLENGED if "CHAP_R" in said:
-                return self._judge(said, chap.of(said.get("CHAP_N", "")), chap.target)
-            case Proof.DONE:
+            case AuthState.CHALLENGED if "CHAP_R" in keys:
+                return self._verify_chap(
+                    keys, chap.find_initiator(keys.get("CHAP_N", "")), chap.target
+                )
+            case AuthState.DONE:
                 return []
-        raise BadChap(f"unexpected CHAP message: {self._proof.value}")
+        raise BadChap(f"unexpected CHAP message: {self._auth_state.value}")
 
-    def _judge(
-        self, said: dict[str, str], wanted: Credentials | None, mine: Credentials | None
+    def _verify_chap(
+        self, keys: dict[str, str], expected: Credentials | None, mine: Credentials | None
     ) -> list[tuple[str, str]]:
         """Verify the initiator's CHAP response, and return the target's if it asks for mutual
         CHAP.
         """
         # Check an unknown name against a dummy secret, so that timing does not reveal it.
-        check(self._challenge, wanted or Credentials("", bytes(16)), said)
-        if wanted is None:
+        check(self._challenge, expected or Credentials("", bytes(16)), keys)
+        if expected is None:
             raise BadChap("unknown CHAP name")
-        self._proof = Proof.DONE
-        if "CHAP_I" not in said and "CHAP_C" not in said:
+        self._auth_state = AuthState.DONE
+        if "CHAP_I" not in keys and "CHAP_C" not in keys:
             return []
-        theirs = read_challenge(said)
+        theirs = read_challenge(keys)
         if mine is None:
             raise BadChap("the initiator requests mutual CHAP, but the target has no secret")
-        if theirs.value == self._challenge.value or mine.secret == wanted.secret:
+        if theirs.value == self._challenge.value or mine.secret == expected.secret:
             raise BadChap("mutual CHAP requires a different challenge and secret in each direction")
         return prove(theirs, mine)
 
-    def _result(self) -> LoggedIn:
+    def _result(self) -> LoginResult:
         assert self._first is not None
-        return LoggedIn(
-            self._said["InitiatorName"],
+        return LoginResult(
+            self._identity["InitiatorName"],
             self._first.isid,
             self._first.cid,
-            self._said["TargetName"],
+            self._identity["TargetName"],
             self._negotiation.agreed,
             self._first.cmd_sn,
         )

@@ -88,7 +88,7 @@ class AwaitAborted:
     """
 
 
-Deed = (
+MediumOperation = (
     ReadMedium
     | WriteMedium
     | FillMedium

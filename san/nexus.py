@@ -17,7 +17,7 @@ class Nexus:
         return f"{self.initiator},i,0x{self.isid}"
 
 
-def nexus_of(transport_id: str, port: int) -> Nexus | None:
+def parse_nexus(transport_id: str, port: int) -> Nexus | None:
     """Return the nexus of an initiator port, or None if the name is not an iSCSI port name."""
     name, comma, isid = transport_id.rpartition(",i,0x")
     digits = isid.lower()

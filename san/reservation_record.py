@@ -36,8 +36,8 @@ def write_record(record: ReservationRecord) -> dict[str, Any]:
         "format": FORMAT,
         "number": record.number,
         "persists": record.persists,
-        "registrations": [[*_plain(nexus), key] for nexus, key in record.registrations],
-        "holder": _plain(record.holder) if record.holder else None,
+        "registrations": [[*_encode_nexus(nexus), key] for nexus, key in record.registrations],
+        "holder": _encode_nexus(record.holder) if record.holder else None,
         "kind": record.kind,
     }
 
@@ -79,5 +79,5 @@ def _check(record: ReservationRecord) -> None:
         raise BadRecord("The reservation record has a reservation without registrations.")
 
 
-def _plain(nexus: Nexus) -> list[str | int]:
+def _encode_nexus(nexus: Nexus) -> list[str | int]:
     return [nexus.initiator, nexus.isid, nexus.port]

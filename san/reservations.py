@@ -40,12 +40,12 @@ from protocol.scsi.sense import (
     RESERVATIONS_RELEASED,
     Sense,
 )
-from san.nexus import Nexus, nexus_of
+from san.nexus import Nexus, parse_nexus
 from san.reservation_record import ReservationRecord
 
 # Enough for several paths per node. Each change saves and reports all registrations.
 REGISTRATIONS_MAX = 1024
-REGISTERING = (OutAction.REGISTER, OutAction.REGISTER_AND_IGNORE)
+REGISTER_ACTIONS = (OutAction.REGISTER, OutAction.REGISTER_AND_IGNORE)
 UNIT_SCOPE = 0
 
 
@@ -197,34 +197,34 @@ class Reservations:
                 INVALID_FIELD_IN_CDB, f"Unknown reservation type {command.kind}."
             ) from None
 
-    def _changed(self, registrations: bool = True) -> None:
+    def _record_change(self, registrations: bool = True) -> None:
         self.number += 1
         if registrations:
             self.generation = (self.generation + 1) % (1 << 32)
 
     def _register(self, nexus: Nexus, parameters: OutParameters) -> Change:
         key = parameters.action_key
-        wanted = self._registering(nexus, parameters)
+        wanted = self._nexuses_to_register(nexus, parameters)
         if not key and nexus not in self.keys:
             return Change()
         self.persists = parameters.persists
-        self._changed()
+        self._record_change()
         if key:
             self.keys.update(dict.fromkeys(wanted, key))
             return Change()
-        told: list[tuple[Nexus, Sense]] = []
-        for gone in wanted:
-            told += self._unregister(gone)
-        return Change(tuple(told))
+        attentions: list[tuple[Nexus, Sense]] = []
+        for removed in wanted:
+            attentions += self._unregister(removed)
+        return Change(tuple(attentions))
 
-    def _registering(self, nexus: Nexus, parameters: OutParameters) -> list[Nexus]:
+    def _nexuses_to_register(self, nexus: Nexus, parameters: OutParameters) -> list[Nexus]:
         """Return the nexuses that a REGISTER applies to."""
         initiators = [nexus]
         if parameters.ports is not None:
             if nexus in self.keys:
                 raise _bad_parameters("A registered nexus cannot specify further ports.")
             for port in parameters.ports:
-                other = nexus_of(port, nexus.port)
+                other = parse_nexus(port, nexus.port)
                 if other is None:
                     raise _bad_parameters(f"{port} is not an iSCSI initiator port.")
                 initiators.append(other)
@@ -250,12 +250,12 @@ class Reservations:
         if kind.held_by_all and self.keys:
             return []
         self.holder = self.kind = None
-        return self._tell_registrants(nexus) if kind.for_registrants else []
+        return self._notify_registrants(nexus) if kind.for_registrants else []
 
-    def _tell_registrants(
-        self, but: Nexus, sense: Sense = RESERVATIONS_RELEASED
+    def _notify_registrants(
+        self, excluded: Nexus, sense: Sense = RESERVATIONS_RELEASED
     ) -> list[tuple[Nexus, Sense]]:
-        return [(other, sense) for other in self.keys if other != but]
+        return [(other, sense) for other in self.keys if other != excluded]
 
     def _reserve(self, nexus: Nexus, kind: Kind) -> Change:
         if self.kind is not None:
@@ -264,7 +264,7 @@ class Reservations:
             return Change()
         self.kind = kind
         self.holder = None if kind.held_by_all else nexus
-        self._changed(registrations=False)
+        self._record_change(registrations=False)
         return Change()
 
     def _release(self, nexus: Nexus, kind: Kind) -> Change:
@@ -275,39 +275,43 @@ class Reservations:
                 INVALID_RELEASE, f"The unit is reserved as {self.kind.name}, not {kind.name}."
             )
         self.holder = self.kind = None
-        self._changed(registrations=False)
-        return Change(tuple(self._tell_registrants(nexus)) if kind.for_registrants else ())
+        self._record_change(registrations=False)
+        return Change(tuple(self._notify_registrants(nexus)) if kind.for_registrants else ())
 
     def _clear(self, nexus: Nexus) -> Change:
-        told = self._tell_registrants(nexus, RESERVATIONS_PREEMPTED)
+        attentions = self._notify_registrants(nexus, RESERVATIONS_PREEMPTED)
         self.keys.clear()
         self.holder = self.kind = None
-        self._changed()
-        return Change(tuple(told))
+        self._record_change()
+        return Change(tuple(attentions))
 
     def _preempt(self, nexus: Nexus, key: int, kind: Kind, aborts: bool) -> Change:
         if self._takes_reservation(key):
-            gone = [one for one, its in self.keys.items() if one != nexus and key in (0, its)]
+            removed = [
+                one
+                for one, registered_key in self.keys.items()
+                if one != nexus and key in (0, registered_key)
+            ]
             before = self.kind
-            self._remove(gone)
+            self._remove(removed)
             self.kind = kind
             self.holder = None if kind.held_by_all else nexus
-            told = [(one, REGISTRATIONS_PREEMPTED) for one in gone]
+            attentions = [(one, REGISTRATIONS_PREEMPTED) for one in removed]
             if kind is not before:
-                told += self._tell_registrants(nexus)
+                attentions += self._notify_registrants(nexus)
             held = [nexus] if key and key == self.keys[nexus] else []
-            self._changed()
-            return Change(tuple(told), tuple(gone + held) if aborts else ())
+            self._record_change()
+            return Change(tuple(attentions), tuple(removed + held) if aborts else ())
         if not key:
             raise _bad_parameters("A key of 0 can only preempt an all-registrants reservation.")
-        gone = [one for one, its in self.keys.items() if its == key]
-        if not gone:
+        removed = [one for one, registered_key in self.keys.items() if registered_key == key]
+        if not removed:
             raise ReservationConflict(f"No nexus is registered with key {key:016x}.")
-        told = [(one, REGISTRATIONS_PREEMPTED) for one in gone if one != nexus]
-        for one in gone:
-            told += [pair for pair in self._unregister(one) if pair[0] not in gone]
-        self._changed()
-        return Change(tuple(told), tuple(gone) if aborts else ())
+        attentions = [(one, REGISTRATIONS_PREEMPTED) for one in removed if one != nexus]
+        for one in removed:
+            attentions += [pair for pair in self._unregister(one) if pair[0] not in removed]
+        self._record_change()
+        return Change(tuple(attentions), tuple(removed) if aborts else ())
 
     def _takes_reservation(self, key: int) -> bool:
         """Return whether a PREEMPT of this key targets the reservation holder."""
@@ -317,8 +321,8 @@ class Reservations:
             return not key
         return self.holder is not None and self.keys[self.holder] == key
 
-    def _remove(self, gone: Iterable[Nexus]) -> None:
-        for one in gone:
+    def _remove(self, removed: Iterable[Nexus]) -> None:
+        for one in removed:
             del self.keys[one]
 
 

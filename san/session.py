@@ -7,7 +7,7 @@ from dataclasses import replace
 from protocol.iscsi.digests import Buffer
 from protocol.iscsi.errors import BadPdu
 from protocol.iscsi.names import lun_field, lun_number
-from protocol.iscsi.negotiation import Agreed
+from protocol.iscsi.negotiation import SessionParameters
 from protocol.iscsi.pdus import Pdu
 from protocol.iscsi.requests import (
     NO_TAG,
@@ -23,8 +23,8 @@ from protocol.iscsi.requests import (
 from protocol.iscsi.responses import (
     R2T,
     DataIn,
-    LogoutAnswer,
     LogoutResponse,
+    LogoutResponseCode,
     NopIn,
     Reject,
     RejectReason,
@@ -37,16 +37,16 @@ from protocol.scsi.errors import IllegalRequest
 from protocol.scsi.sense import SERVICE_CRC_ERROR, fixed
 from protocol.scsi.status import Status
 from san.actions import Action, Close, Send, SendData
-from san.answers import Answer, check_condition, refusal
-from san.collection import Collection, LostData
 from san.config import TargetConfig
 from san.discovery import Discovery
 from san.logical_unit import is_ordered
-from san.management import Management
 from san.nexus import Nexus
-from san.tasks import Phase, Task, Tasks
-from san.transfers import pieces
-from san.window import Place, Window
+from san.results import CommandResult, check_condition, illegal_request_result
+from san.task_management import TaskManager
+from san.tasks import Phase, Task, TaskSet
+from san.transfers import split_data_in
+from san.window import CommandWindow, WindowPosition
+from san.write_data import LostData, WriteCollector
 
 # Extra slots for immediate commands, which the window does not count, so a full session can send
 # them.
@@ -62,9 +62,9 @@ class Session:
         config: TargetConfig,
         connection: int,
         nexus: Nexus,
-        agreed: Agreed,
-        window: Window,
-        tasks: Tasks,
+        agreed: SessionParameters,
+        window: CommandWindow,
+        tasks: TaskSet,
         discovery: Discovery,
         out: list[Action],
         is_discovery: bool = False,
@@ -74,7 +74,7 @@ class Session:
         self.agreed = agreed
         self.window = window
         self.is_open = True
-        self.is_leaving = False
+        self.is_logging_out = False
         self.is_discovery = is_discovery
         self.cid = 0
         self._config = config
@@ -82,40 +82,40 @@ class Session:
         self._out = out
         self._by_tag: dict[int, Task] = {}
         self._discovery = discovery
-        self._management = Management(self, tasks)
+        self._management = TaskManager(self, tasks)
         self._transfer_tag = 0
         self._held_bytes = 0
-        self._hungry: deque[Task] = deque()
-        kinds: dict[type, Callable[..., None]] = {
-            NopOut: self._nop,
-            LogoutRequest: self._logout,
-            TextRequest: self._text,
+        self._waiting_for_buffer: deque[Task] = deque()
+        handlers: dict[type, Callable[..., None]] = {
+            NopOut: self._on_nop,
+            LogoutRequest: self._on_logout,
+            TextRequest: self._on_text,
         }
         if not is_discovery:
-            kinds[ScsiCommand] = self._command
-            kinds[DataOut] = self._data
-            kinds[TaskManagementRequest] = self._management.handle
-        self._kinds = kinds
+            handlers[ScsiCommand] = self._on_command
+            handlers[DataOut] = self._on_data_out
+            handlers[TaskManagementRequest] = self._management.handle
+        self._handlers = handlers
 
     # ---- entry points
 
     def handle(self, pdu: Pdu) -> None:
         """Handle one PDU. Raises `BadPdu` if the session cannot continue."""
-        act = self._kinds.get(type(pdu))
-        if act is None:
+        handler = self._handlers.get(type(pdu))
+        if handler is None:
             self.reject(pdu, RejectReason.NOT_SUPPORTED)
-        elif act == self._data:
-            act(pdu)
-        elif not self.is_leaving:
+        elif handler == self._on_data_out:
+            handler(pdu)
+        elif not self.is_logging_out:
             if not pdu.immediate:  # type: ignore[union-attr]  # all remaining types have it
                 place = self.window.take(pdu.cmd_sn)  # type: ignore[union-attr]
-                if place is Place.OUTSIDE:
+                if place is WindowPosition.OUTSIDE:
                     return
-                if place is Place.GAP:
+                if place is WindowPosition.GAP:
                     raise BadPdu(f"CmdSN {pdu.cmd_sn} skips earlier commands")  # type: ignore[union-attr]
-                if act != self._command:
+                if handler != self._on_command:
                     self.window.make_room()
-            act(pdu)
+            handler(pdu)
 
     def place(self, tag: int, transfer_tag: int, offset: int, length: int) -> memoryview | None:
         """Return the receive buffer for an incoming Data-Out segment, if any."""
@@ -140,7 +140,7 @@ class Session:
 
     # ---- commands
 
-    def _command(self, pdu: ScsiCommand) -> None:
+    def _on_command(self, pdu: ScsiCommand) -> None:
         if pdu.task_tag in self._by_tag or pdu.task_tag == NO_TAG:
             self._make_room(pdu.immediate)
             self.reject(pdu, RejectReason.TASK_IN_PROGRESS)
@@ -158,11 +158,11 @@ class Session:
         )
         try:
             if pdu.immediate and len(self._by_tag) >= self._config.queue_depth + IMMEDIATE_MAX:
-                task.result = Answer(Status.TASK_SET_FULL)
+                task.result = CommandResult(Status.TASK_SET_FULL)
             else:
                 task.command = read_command(pdu.cdb)
         except IllegalRequest as error:
-            task.result = refusal(error)
+            task.result = illegal_request_result(error)
         command = task.command
         if command is not None:
             task.is_barrier = pdu.attribute == Attribute.ORDERED or is_ordered(command)
@@ -187,16 +187,16 @@ class Session:
             task.result = units.admit(self.nexus, task.lun, command)
             if task.result is None:
                 task.actual_bytes = data_out_bytes(command, units.block_bytes(task.lun))
-                wanted_bytes = self._fit(task, command, pdu.expected_bytes)
+                wanted_bytes = self._fit_transfer(task, command, pdu.expected_bytes)
             else:
                 task.command = None
-        task.collection = Collection(
+        task.collection = WriteCollector(
             wanted_bytes, pdu.expected_bytes, self.agreed, pdu.data, pdu.final
         )
         self._begin(task)
         self._collect(task)
 
-    def _fit(self, task: Task, command: Command, expected_bytes: int) -> int:
+    def _fit_transfer(self, task: Task, command: Command, expected_bytes: int) -> int:
         """Return the number of bytes to collect.
 
         A write that announces too few is cut to whole blocks.
@@ -210,7 +210,7 @@ class Session:
         task.command = replace(command, blocks=blocks)
         return blocks * block_bytes
 
-    def _data(self, pdu: DataOut) -> None:
+    def _on_data_out(self, pdu: DataOut) -> None:
         task = self._by_tag.get(pdu.task_tag)
         if task is None or task.collection is None:
             return  # the task was aborted while the data was in flight
@@ -229,12 +229,12 @@ class Session:
         if collection.is_complete:
             self._tasks.ready(task)
         elif not collection.is_unsolicited_open:
-            if task.held_bytes or self._hold(task):
-                self._request(task, collection)
+            if task.held_bytes or self._reserve_buffer(task):
+                self._send_r2ts(task, collection)
             else:
-                self._hungry.append(task)
+                self._waiting_for_buffer.append(task)
 
-    def _hold(self, task: Task) -> bool:
+    def _reserve_buffer(self, task: Task) -> bool:
         """Reserve buffer space for the task until it ends. Return False if there is no room."""
         assert task.collection is not None
         wanted = task.collection.wanted_bytes
@@ -244,7 +244,7 @@ class Session:
         self._held_bytes += wanted
         return True
 
-    def _request(self, task: Task, collection: Collection) -> None:
+    def _send_r2ts(self, task: Task, collection: WriteCollector) -> None:
         while True:
             self._transfer_tag = after(self._transfer_tag) % NO_TAG
             wanted = collection.next_request(self._transfer_tag)
@@ -260,13 +260,13 @@ class Session:
         self._by_tag.pop(task.tag, None)
         self._held_bytes -= task.held_bytes
         self._make_room(task.immediate)
-        while task.held_bytes and self._hungry and self.is_open:
-            other = self._hungry[0]
+        while task.held_bytes and self._waiting_for_buffer and self.is_open:
+            other = self._waiting_for_buffer[0]
             if other.collection is not None and other.phase is Phase.COLLECTING:
-                if not self._hold(other):
+                if not self._reserve_buffer(other):
                     break
-                self._request(other, other.collection)
-            self._hungry.popleft()
+                self._send_r2ts(other, other.collection)
+            self._waiting_for_buffer.popleft()
 
     def _make_room(self, immediate: bool) -> None:
         if not immediate:
@@ -274,7 +274,7 @@ class Session:
 
     # ---- responses
 
-    def answer(self, task: Task, answer: Answer) -> None:
+    def answer(self, task: Task, answer: CommandResult) -> None:
         """Send the data and status of an ended task."""
         if not self.is_open:
             return
@@ -295,19 +295,21 @@ class Session:
         good = answer.status is Status.GOOD
         agreed = self.agreed
         if good and 0 < size <= agreed.send_bytes_max and size <= agreed.burst_bytes_max:
-            last = self._last(task, 0, 0, residual, data)
+            last = self._final_data_in(task, 0, 0, residual, data)
             self._out.append(Send(self.connection, last))
             return
-        parts = pieces(task.tag, data, agreed, *numbers)
+        parts = split_data_in(task.tag, data, agreed, *numbers)
         if good and parts:
             end = parts[-1]
-            parts[-1] = self._last(task, end.data_sn, end.offset, residual, end.data)
+            parts[-1] = self._final_data_in(task, end.data_sn, end.offset, residual, end.data)
         if parts:
             self._out.append(SendData(self.connection, tuple(parts)))
         if not (good and parts):
             self._respond(task, answer, residual, len(parts))
 
-    def _last(self, task: Task, data_sn: int, offset: int, residual: int, data: Buffer) -> DataIn:
+    def _final_data_in(
+        self, task: Task, data_sn: int, offset: int, residual: int, data: Buffer
+    ) -> DataIn:
         """Build the last Data-In PDU of a read, which also carries the GOOD status."""
         window = self.window
         return DataIn(
@@ -317,13 +319,13 @@ class Session:
             window.exp_cmd_sn,
             window.max_cmd_sn,
             True,
-            window.answered(),
+            window.next_stat_sn(),
             Status.GOOD,
             residual,
             data=data,
         )
 
-    def _respond(self, task: Task, answer: Answer, residual: int, exp_data_sn: int) -> None:
+    def _respond(self, task: Task, answer: CommandResult, residual: int, exp_data_sn: int) -> None:
         sense = fixed(answer.sense) if answer.sense is not None else b""
         end = (answer.status, 0, exp_data_sn, residual)
         self.send(ScsiResponse(task.tag, *self.numbers(), *end, sense))
@@ -335,7 +337,7 @@ class Session:
     def numbers(self) -> tuple[int, int, int]:
         """Consume a StatSN and return it with ExpCmdSN and MaxCmdSN."""
         window = self.window
-        return window.answered(), window.exp_cmd_sn, window.max_cmd_sn
+        return window.next_stat_sn(), window.exp_cmd_sn, window.max_cmd_sn
 
     def reject(self, pdu: Pdu, reason: RejectReason) -> None:
         self.send(Reject(reason, *self.numbers(), data=pdu.header()[:48]))
@@ -348,31 +350,35 @@ class Session:
 
     # ---- NOP, text and logout
 
-    def _nop(self, pdu: NopOut) -> None:
+    def _on_nop(self, pdu: NopOut) -> None:
         if pdu.task_tag == NO_TAG:
             return  # a reply to our ping, or an ExpStatSN update
         data = pdu.data[: self.agreed.send_bytes_max]
         self.send(NopIn(pdu.task_tag, NO_TAG, *self.numbers(), pdu.lun, data))
 
-    def _text(self, pdu: TextRequest) -> None:
+    def _on_text(self, pdu: TextRequest) -> None:
         answer = self._discovery.answer(pdu, self)
         if answer is None:
             self.reject(pdu, RejectReason.PROTOCOL_ERROR)
         else:
             self.send(answer)
 
-    def _logout(self, pdu: LogoutRequest) -> None:
+    def _on_logout(self, pdu: LogoutRequest) -> None:
         """Handle a logout. It is confirmed once the session's last task has ended."""
         if pdu.reason > max(LogoutReason):
             self.reject(pdu, RejectReason.INVALID_FIELD)
         elif pdu.reason != LogoutReason.CLOSE_SESSION and pdu.cid != self.cid:
-            self.send(LogoutResponse(pdu.task_tag, *self.numbers(), LogoutAnswer.NO_CONNECTION))
+            self.send(
+                LogoutResponse(pdu.task_tag, *self.numbers(), LogoutResponseCode.NO_CONNECTION)
+            )
         elif pdu.reason == LogoutReason.REMOVE_FOR_RECOVERY:
-            self.send(LogoutResponse(pdu.task_tag, *self.numbers(), LogoutAnswer.NO_RECOVERY))
+            self.send(LogoutResponse(pdu.task_tag, *self.numbers(), LogoutResponseCode.NO_RECOVERY))
         else:
-            self.is_leaving = True
-            self._tasks.abort(list(self._by_tag.values()), lambda: self._leave(pdu.task_tag))
+            self.is_logging_out = True
+            self._tasks.abort(
+                list(self._by_tag.values()), lambda: self._finish_logout(pdu.task_tag)
+            )
 
-    def _leave(self, tag: int) -> None:
+    def _finish_logout(self, tag: int) -> None:
         self.send(LogoutResponse(tag, *self.numbers()))
         self.close("the initiator logged out")

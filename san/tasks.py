@@ -12,12 +12,12 @@ from typing import Protocol
 from protocol.iscsi.digests import Buffer
 from protocol.scsi.commands import Command
 from protocol.scsi.status import Status
-from san.actions import Action, CarryOut
-from san.answers import Answer
-from san.collection import Collection
-from san.medium import AbortTasks, AwaitAborted, Deed, Failure
+from san.actions import Action, RunOperation
+from san.medium import AbortTasks, AwaitAborted, Failure, MediumOperation
 from san.nexus import Nexus
+from san.results import CommandResult
 from san.units import Units
+from san.write_data import WriteCollector
 
 
 class Phase(enum.Enum):
@@ -28,13 +28,13 @@ class Phase(enum.Enum):
     ENDED = "completed or dropped"
 
 
-class Asker(Protocol):
+class TaskOwner(Protocol):
     """The session that a task belongs to."""
 
     nexus: Nexus
     connection: int
 
-    def answer(self, task: "Task", answer: Answer) -> None: ...
+    def answer(self, task: "Task", answer: CommandResult) -> None: ...
 
     def forget(self, task: "Task") -> None: ...
 
@@ -43,7 +43,7 @@ class Asker(Protocol):
 class Task:
     """One command of one session."""
 
-    asker: Asker
+    owner: TaskOwner
     lun: int
     tag: int
     cmd_sn: int
@@ -55,13 +55,13 @@ class Task:
     actual_bytes: int = 0
     """A write's length according to its CDB. It may differ from `expected_bytes`."""
     is_barrier: bool = False
-    collection: Collection | None = None
+    collection: WriteCollector | None = None
     phase: Phase = Phase.COLLECTING
     number: int = 0
-    deeds: list[Deed] = field(default_factory=list)
-    result: Answer | None = None
+    deeds: list[MediumOperation] = field(default_factory=list)
+    result: CommandResult | None = None
     aborted: bool = False
-    is_told: bool = False
+    reports_abort: bool = False
     held_bytes: int = 0
 
     @property
@@ -79,15 +79,15 @@ class Wait:
     of: Task | None = None
 
 
-class Tasks:
+class TaskSet:
     """The target's task set. Appends medium operations to `out`."""
 
     def __init__(self, units: Units, out: list[Action]) -> None:
         self.units = units
         self._out = out
         self._all: dict[int, Task] = {}
-        self._lanes: dict[tuple[Asker, int], dict[int, Task]] = {}
-        self._barriers: dict[tuple[Asker, int], int] = {}
+        self._queues: dict[tuple[TaskOwner, int], dict[int, Task]] = {}
+        self._barriers: dict[tuple[TaskOwner, int], int] = {}
         self._waits: list[Wait] = []
         self._count = 0
 
@@ -99,63 +99,63 @@ class Tasks:
         self._count += 1
         task.number = self._count
         self._all[task.number] = task
-        lane = (task.asker, task.lun)
-        self._lanes.setdefault(lane, {})[task.number] = task
+        queue_key = (task.owner, task.lun)
+        self._queues.setdefault(queue_key, {})[task.number] = task
         if task.is_barrier:
-            self._barriers[lane] = self._barriers.get(lane, 0) + 1
+            self._barriers[queue_key] = self._barriers.get(queue_key, 0) + 1
 
     def ready(self, task: Task) -> None:
         """Run a task whose data is complete as soon as ordering allows."""
-        lane = (task.asker, task.lun)
-        if lane in self._barriers:
+        queue_key = (task.owner, task.lun)
+        if queue_key in self._barriers:
             task.phase = Phase.WAITING
-            self._go_on(lane)
+            self._run_waiting(queue_key)
         else:
             self._execute(task)
 
-    def done(self, number: int, data: Buffer | None) -> None:
+    def on_done(self, number: int, data: Buffer | None) -> None:
         task = self._all[number]
         if data is not None and task.result is not None:
-            task.result = Answer(task.result.status, data, task.result.sense)
+            task.result = CommandResult(task.result.status, data, task.result.sense)
         self._step(task)
 
-    def failed(self, number: int, failure: Failure, block: int | None) -> None:
+    def on_failed(self, number: int, failure: Failure, block: int | None) -> None:
         task = self._all[number]
-        answer = self.units.failed(task.lun, task.deeds[0], failure, block)
+        answer = self.units.on_failure(task.lun, task.deeds[0], failure, block)
         self._finish(task, answer)
 
-    def fail(self, task: Task, answer: Answer) -> None:
+    def fail(self, task: Task, answer: CommandResult) -> None:
         """End a task whose data cannot be received, with this result."""
         self._finish(task, answer)
 
-    def of(self, nexuses: Iterable[Nexus] | None = None, lun: int | None = None) -> list[Task]:
+    def find(self, nexuses: Iterable[Nexus] | None = None, lun: int | None = None) -> list[Task]:
         """Return the tasks of these nexuses on this LUN. None matches any."""
         wanted = None if nexuses is None else set(nexuses)
         return [
             task
             for task in self._all.values()
-            if (wanted is None or task.asker.nexus in wanted) and (lun is None or task.lun == lun)
+            if (wanted is None or task.owner.nexus in wanted) and (lun is None or task.lun == lun)
         ]
 
     def abort(
         self,
         tasks: Iterable[Task],
         then: Callable[[], None],
-        told: Callable[[Task], bool] = lambda task: False,
+        should_report: Callable[[Task], bool] = lambda task: False,
         by: Task | None = None,
     ) -> None:
         """Abort these tasks. Call `then` once none of them can access the medium."""
-        left = set()
+        remaining = set()
         for task in list(tasks):
             if task.phase is Phase.ENDED or task is by:
                 continue
-            task.aborted, task.is_told = True, task.is_told or told(task)
+            task.aborted, task.reports_abort = True, task.reports_abort or should_report(task)
             if task.phase is Phase.WORKING:
-                left.add(task.number)
+                remaining.add(task.number)
             else:
                 self._drop(task)
-        if left:
-            self._waits.append(Wait(left, then, by))
+        if remaining:
+            self._waits.append(Wait(remaining, then, by))
         else:
             then()
 
@@ -165,8 +165,8 @@ class Tasks:
             self._finish(task, task.result)
             return
         buffers = task.collection.buffers() if task.collection is not None else ()
-        result = self.units.execute(task.asker.nexus, task.lun, task.command, buffers)
-        if isinstance(result, Answer):
+        result = self.units.execute(task.owner.nexus, task.lun, task.command, buffers)
+        if isinstance(result, CommandResult):
             self._finish(task, result)
             return
         task.result = result.answer
@@ -180,33 +180,35 @@ class Tasks:
             assert task.result is not None
             self._finish(task, task.result)
             return
-        deed = task.deeds[0]
-        if isinstance(deed, AwaitAborted):
+        operation = task.deeds[0]
+        if isinstance(operation, AwaitAborted):
             self._await_aborted(task)
             return
-        if isinstance(deed, AbortTasks):
+        if isinstance(operation, AbortTasks):
             task.phase = Phase.ABORTING
-            nexus = task.asker.nexus
+            nexus = task.owner.nexus
             self.abort(
-                self.of(deed.nexuses, task.lun),
-                lambda: self._aborted_others(task),
-                lambda other: other.asker.nexus != nexus,
+                self.find(operation.nexuses, task.lun),
+                lambda: self._on_others_aborted(task),
+                lambda other: other.owner.nexus != nexus,
                 by=task,
             )
             return
         task.phase = Phase.WORKING
-        asker = task.asker
-        self._out.append(CarryOut(task.number, asker.connection, task.lun, deed, asker.nexus))
+        owner = task.owner
+        self._out.append(
+            RunOperation(task.number, owner.connection, task.lun, operation, owner.nexus)
+        )
 
     def _await_aborted(self, task: Task) -> None:
-        left = {other.number for other in self.of(lun=task.lun) if other.aborted}
-        if left:
+        remaining = {other.number for other in self.find(lun=task.lun) if other.aborted}
+        if remaining:
             task.phase = Phase.ABORTING
-            self._waits.append(Wait(left, lambda: self._aborted_others(task), task))
+            self._waits.append(Wait(remaining, lambda: self._on_others_aborted(task), task))
         else:
             self._step(task)
 
-    def _aborted_others(self, task: Task) -> None:
+    def _on_others_aborted(self, task: Task) -> None:
         if task.phase is Phase.ABORTING:
             self._step(task)
 
@@ -218,39 +220,39 @@ class Tasks:
         else:
             self._perform(task)
 
-    def _finish(self, task: Task, answer: Answer) -> None:
+    def _finish(self, task: Task, answer: CommandResult) -> None:
         if task.aborted:
             self._drop(task)
             return
         self._end(task)
-        task.asker.answer(task, answer)
-        self._ended(task)
+        task.owner.answer(task, answer)
+        self._resume_waiters(task)
 
     def _drop(self, task: Task) -> None:
         """End an aborted task, sending at most a TASK ABORTED status."""
         self._end(task)
-        if task.is_told:
-            task.asker.answer(task, Answer(Status.TASK_ABORTED))
-        self._ended(task)
+        if task.reports_abort:
+            task.owner.answer(task, CommandResult(Status.TASK_ABORTED))
+        self._resume_waiters(task)
 
     def _end(self, task: Task) -> None:
         task.phase = Phase.ENDED
         del self._all[task.number]
-        task.asker.forget(task)
+        task.owner.forget(task)
 
-    def _ended(self, task: Task) -> None:
+    def _resume_waiters(self, task: Task) -> None:
         """Resume the tasks and callbacks that were waiting for this task."""
-        lane = (task.asker, task.lun)
-        tasks = self._lanes[lane]
+        queue_key = (task.owner, task.lun)
+        tasks = self._queues[queue_key]
         del tasks[task.number]
-        if lane in self._barriers:
+        if queue_key in self._barriers:
             if task.is_barrier:
-                self._barriers[lane] -= 1
-                if not self._barriers[lane]:
-                    del self._barriers[lane]
-            self._go_on(lane)
+                self._barriers[queue_key] -= 1
+                if not self._barriers[queue_key]:
+                    del self._barriers[queue_key]
+            self._run_waiting(queue_key)
         elif not tasks:
-            del self._lanes[lane]
+            del self._queues[queue_key]
         if self._waits:
             self._release(task)
 
@@ -265,18 +267,18 @@ class Tasks:
         for wait in free:
             wait.then()
 
-    def _go_on(self, lane: tuple[Asker, int]) -> None:
+    def _run_waiting(self, queue_key: tuple[TaskOwner, int]) -> None:
         """Run waiting tasks up to the first barrier.
 
         A barrier runs only at the head of the queue.
         """
-        tasks = self._lanes.get(lane, {})
-        for place, task in enumerate(list(tasks.values())):
-            if task.is_barrier and (place or task.phase is not Phase.WAITING):
+        tasks = self._queues.get(queue_key, {})
+        for position, task in enumerate(list(tasks.values())):
+            if task.is_barrier and (position or task.phase is not Phase.WAITING):
                 return
             if task.phase is Phase.WAITING:
                 self._execute(task)
             if task.is_barrier:
                 return
         if not tasks:
-            self._lanes.pop(lane, None)
+            self._queues.pop(queue_key, None)

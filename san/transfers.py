@@ -1,12 +1,12 @@
 """Segmentation of read data into Data-In PDUs (RFC 7143 section 11.7)."""
 
 from protocol.iscsi.digests import Buffer
-from protocol.iscsi.negotiation import Agreed
+from protocol.iscsi.negotiation import SessionParameters
 from protocol.iscsi.responses import DataIn
 
 
-def pieces(
-    tag: int, data: Buffer, agreed: Agreed, exp_cmd_sn: int, max_cmd_sn: int
+def split_data_in(
+    tag: int, data: Buffer, agreed: SessionParameters, exp_cmd_sn: int, max_cmd_sn: int
 ) -> list[DataIn]:
     """Split `data` into PDUs without status. The last PDU of each burst is marked final."""
     view, size = memoryview(data), len(data)

@@ -7,10 +7,10 @@ from protocol.scsi import sense
 from protocol.scsi.capacity import write_luns
 from protocol.scsi.commands import Command, Inquiry, ReportLuns, RequestSense
 from protocol.scsi.inquiry import StandardInquiry
-from san.answers import Answer, Work, check_condition
-from san.logical_unit import GOOD, LogicalUnit, answer
-from san.medium import Deed, Failure
+from san.logical_unit import GOOD, LogicalUnit, data_result
+from san.medium import Failure, MediumOperation
 from san.nexus import Nexus
+from san.results import CommandResult, Work, check_condition
 
 SELECT_KNOWN = (0, 2)
 SELECT_WELL_KNOWN = 1
@@ -24,10 +24,10 @@ class Units:
 
     # ---- nexuses
 
-    def arrived(self, nexus: Nexus) -> None:
+    def on_login(self, nexus: Nexus) -> None:
         """Queue each unit's initial unit attention for a new session."""
         for unit in self.units.values():
-            unit.attentions.arrived(nexus)
+            unit.attentions.on_login(nexus)
 
     def reset(self, lun: int) -> None:
         """Queue a reset unit attention for every nexus, including the requester.
@@ -39,7 +39,7 @@ class Units:
             for nexus in unit.attentions.known():
                 unit.attentions.add(nexus, sense.UNIT_RESET)
 
-    def cleared(self, lun: int, victims: Sequence[Nexus]) -> None:
+    def on_commands_cleared(self, lun: int, victims: Sequence[Nexus]) -> None:
         """Notify these nexuses that another one aborted their tasks without a status."""
         unit = self.units.get(lun)
         if unit is not None:
@@ -51,51 +51,53 @@ class Units:
     def block_bytes(self, lun: int) -> int:
         """Return the block size for computing a transfer length, or 0 for an unknown LUN."""
         unit = self.units.get(lun)
-        return 0 if unit is None else unit.facts.block_bytes
+        return 0 if unit is None else unit.properties.block_bytes
 
-    def admit(self, nexus: Nexus, lun: int, command: Command) -> Answer | None:
+    def admit(self, nexus: Nexus, lun: int, command: Command) -> CommandResult | None:
         """Check a command before its data is fetched.
 
         Return an early result, or None to proceed.
         """
         unit = self.units.get(lun)
         if unit is None or isinstance(command, ReportLuns):
-            return self._speak(lun, command)
+            return self._answer_as_target(lun, command)
         return unit.admit(nexus, command)
 
     def execute(
         self, nexus: Nexus, lun: int, command: Command, buffers: Sequence[Buffer] = ()
-    ) -> Answer | Work:
+    ) -> CommandResult | Work:
         """Return the command's result, or the operations that must run first."""
         unit = self.units.get(lun)
         if unit is None or isinstance(command, ReportLuns):
-            return self._speak(lun, command)
+            return self._answer_as_target(lun, command)
         return unit.execute(nexus, command, buffers)
 
-    def failed(self, lun: int, deed: Deed, failure: Failure, block: int | None = None) -> Answer:
+    def on_failure(
+        self, lun: int, operation: MediumOperation, failure: Failure, block: int | None = None
+    ) -> CommandResult:
         """Return the result of a command whose operation failed. Its remaining ones are dropped."""
-        return self.units[lun].failed(deed, failure, block)
+        return self.units[lun].on_failure(operation, failure, block)
 
     # ---- commands that the target answers itself
 
-    def _speak(self, lun: int, command: Command) -> Answer:
+    def _answer_as_target(self, lun: int, command: Command) -> CommandResult:
         match command:
             case ReportLuns(length, select):
-                return self._report(length, select)
+                return self._report_luns(length, select)
             case Inquiry(page=None):
-                return answer(StandardInquiry(present=False).write(), command)
+                return data_result(StandardInquiry(present=False).write(), command)
             case Inquiry():
                 return check_condition(sense.INVALID_FIELD_IN_CDB)
             case RequestSense(descriptor=wants_descriptor):
                 write = sense.descriptor if wants_descriptor else sense.fixed
-                return answer(write(sense.UNIT_NOT_SUPPORTED), command)
+                return data_result(write(sense.UNIT_NOT_SUPPORTED), command)
         return check_condition(sense.UNIT_NOT_SUPPORTED)
 
-    def _report(self, length: int, select: int) -> Answer:
+    def _report_luns(self, length: int, select: int) -> CommandResult:
         if select == SELECT_WELL_KNOWN:
             luns: tuple[int, ...] = ()
         elif select in SELECT_KNOWN:
             luns = tuple(sorted(lun for lun, unit in self.units.items() if unit.lost is None))
         else:
             return check_condition(sense.INVALID_FIELD_IN_CDB)
-        return Answer(GOOD.status, write_luns(luns)[:length])
+        return CommandResult(GOOD.status, write_luns(luns)[:length])

@@ -5,7 +5,7 @@ import enum
 from protocol.iscsi.serial import after, distance, is_within
 
 
-class Place(enum.Enum):
+class WindowPosition(enum.Enum):
     """The position of a CmdSN relative to the window."""
 
     NEXT = "the next expected command"
@@ -13,7 +13,7 @@ class Place(enum.Enum):
     GAP = "an earlier command is missing, and cannot arrive later on a single connection"
 
 
-class Window:
+class CommandWindow:
     """A window of `depth` outstanding commands. It advances by one as each command ends."""
 
     __slots__ = ("exp_cmd_sn", "max_cmd_sn", "stat_sn")
@@ -23,19 +23,19 @@ class Window:
         self.max_cmd_sn = after(exp_cmd_sn, depth - 1)
         self.stat_sn = stat_sn
 
-    def take(self, cmd_sn: int) -> Place:
+    def take(self, cmd_sn: int) -> WindowPosition:
         """Classify a non-immediate command's CmdSN, and consume it if it is the next one."""
         if not is_within(cmd_sn, self.exp_cmd_sn, self.max_cmd_sn):
-            return Place.OUTSIDE
+            return WindowPosition.OUTSIDE
         if distance(self.exp_cmd_sn, cmd_sn):
-            return Place.GAP
+            return WindowPosition.GAP
         self.exp_cmd_sn = after(cmd_sn)
-        return Place.NEXT
+        return WindowPosition.NEXT
 
     def make_room(self) -> None:
         self.max_cmd_sn = after(self.max_cmd_sn)
 
-    def answered(self) -> int:
+    def next_stat_sn(self) -> int:
         """Return the StatSN for the current response, and advance it."""
         stat_sn = self.stat_sn
         self.stat_sn = after(stat_sn)

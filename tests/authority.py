@@ -4,14 +4,16 @@ import ssl
 import subprocess
 from pathlib import Path
 
-from agent.migration.stream.io.tls_certificate import MAKE
+from agent.migration.stream.io.tls_certificate import OPENSSL_COMMAND
 
 
-def vouched_for(folder: Path) -> tuple[Path, ssl.SSLContext]:
+def make_certificate(folder: Path) -> tuple[Path, ssl.SSLContext]:
     """Return the file to trust as CA, and a TLS context for a server on 127.0.0.1."""
-    both = folder / "both.pem"
-    made = subprocess.run([*MAKE, "-addext", "subjectAltName=IP:127.0.0.1"], capture_output=True)
-    both.write_bytes(made.stdout)
-    secret = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    secret.load_cert_chain(both)
-    return both, secret
+    pem_file = folder / "both.pem"
+    result = subprocess.run(
+        [*OPENSSL_COMMAND, "-addext", "subjectAltName=IP:127.0.0.1"], capture_output=True
+    )
+    pem_file.write_bytes(result.stdout)
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(pem_file)
+    return pem_file, context

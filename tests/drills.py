@@ -11,10 +11,10 @@ from agent.policies import DEFAULT_POLICY
 from coordinator import requests
 from coordinator.requests import Accepted, CreateVm, JoinNode, MigrateVm, Response
 from coordinator.store.interface import Txn
-from lab.simulation.cluster import Setting, SimCluster
-from lab.simulation.faults.catalog import cut_between, cut_from_coordinators, cut_off, drop_outbound
+from lab.simulation.cluster import SimCluster, SimConfig
+from lab.simulation.faults.catalog import cut_between, cut_from_coordinators, drop_outbound, isolate
 from lab.simulation.operators import wave_vm
-from lab.simulation.store import Fate
+from lab.simulation.store import Outcome
 from protocol.messages import Heartbeat, HeartbeatAnswer, StartVm
 from protocol.names import (
     AttemptId,
@@ -33,96 +33,96 @@ VM = VmName("vm1")
 SPEC = wave_vm(10)
 
 
-def lab(
+def running_cluster(
     nodes: int = 3, vms: int = 1, spares: int = 0, timing: Timing = Timing(2.0, 3)
 ) -> SimCluster:
     """Return a healthy cluster with `vms` running VMs on node1."""
     names = tuple(f"node{number}" for number in range(1, nodes + spares + 1))
-    cluster = SimCluster(7, Setting(nodes=names[:nodes], spares=names[nodes:], timing=timing))
+    cluster = SimCluster(7, SimConfig(nodes=names[:nodes], spares=names[nodes:], timing=timing))
     cluster.start()
     for number in range(1, vms + 1):
-        cluster.ask(CreateVm(VmName(f"vm{number}"), SPEC, ONE, start=True))
+        cluster.submit(CreateVm(VmName(f"vm{number}"), SPEC, ONE, start=True))
     cluster.run(8.0)
-    all_is_well(cluster, 10.0)
+    assert_recovers(cluster, 10.0)
     return cluster
 
 
-def all_is_well(cluster: SimCluster, within_s: float = 90.0) -> None:
-    complaints = cluster.settle(within_s)
-    assert not complaints, complaints
+def assert_recovers(cluster: SimCluster, within_s: float = 90.0) -> None:
+    problems = cluster.settle(within_s)
+    assert not problems, problems
 
 
 def move(cluster: SimCluster, target: NodeName = TWO, verify: Verify = Verify.OFF) -> None:
-    assert cluster.ask(MigrateVm(VM, target, DEFAULT_POLICY, verify))
+    assert cluster.submit(MigrateVm(VM, target, DEFAULT_POLICY, verify))
 
 
 def migration() -> SimCluster:
-    cluster = lab()
+    cluster = running_cluster()
     move(cluster)
     cluster.run(15.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     assert cluster.checker.vms[VM]["owner"] == TWO
     return cluster
 
 
 def migration_to_an_older_processor() -> SimCluster:
-    cluster = SimCluster(7, Setting(processors=("Xeon 5500", "Xeon 5400")))
+    cluster = SimCluster(7, SimConfig(processors=("Xeon 5500", "Xeon 5400")))
     cluster.start()
-    cluster.ask(CreateVm(VM, SPEC, ONE, start=True))
+    cluster.submit(CreateVm(VM, SPEC, ONE, start=True))
     cluster.run(8.0)
     move(cluster)
     cluster.run(15.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     assert cluster.checker.vms[VM]["owner"] == ONE
     return cluster
 
 
-def slowed_and_cancelled() -> SimCluster:
+def throttled_and_cancelled() -> SimCluster:
     """Cancel a migration once its guest, which writes faster than the link, has been throttled."""
-    cluster = SimCluster(7, Setting())
+    cluster = SimCluster(7, SimConfig())
     cluster.start()
-    cluster.ask(CreateVm(VM, wave_vm(60, pages=64), ONE, start=True))
+    cluster.submit(CreateVm(VM, wave_vm(60, pages=64), ONE, start=True))
     cluster.run(8.0)
-    assert cluster.ask(MigrateVm(VM, TWO, "auto-converge", Verify.OFF))
+    assert cluster.submit(MigrateVm(VM, TWO, "auto-converge", Verify.OFF))
     (worker,) = cluster.machines[ONE].workers
     cluster.world.run_while(lambda: not worker.throttle, cluster.world.now + 60.0, 0.01)
-    cluster.ask(requests.CancelAttempt(AttemptId(1)))
+    cluster.submit(requests.CancelAttempt(AttemptId(1)))
     cluster.run(15.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
 def two_migrations_of_one_node() -> SimCluster:
-    cluster = lab(vms=2)
+    cluster = running_cluster(vms=2)
     move(cluster)
-    cluster.ask(MigrateVm(VmName("vm2"), THREE, DEFAULT_POLICY, Verify.OFF))
+    cluster.submit(MigrateVm(VmName("vm2"), THREE, DEFAULT_POLICY, Verify.OFF))
     cluster.run(15.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
 def stale_start() -> SimCluster:
     """A confused leader orders a start at a stale epoch."""
-    cluster = lab()
+    cluster = running_cluster()
     epoch = Epoch(cluster.checker.vms[VM]["epoch"])
     move(cluster)
     cluster.run(15.5)  # between two pings; a status report would get it stopped at once
     agent = cluster.machines[ONE].agent
     assert agent is not None
     home = ClusterId(str(agent.core.record.cluster))
-    term = Term(cluster.truth.term)
+    term = Term(cluster.store.term)
     agent.feed(events.MessageReceived(StartVm(home, term, agent.incarnation, VM, epoch, SPEC)))
     cluster.run(5.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
-def late_answers() -> SimCluster:
+def delayed_heartbeat_replies() -> SimCluster:
     """Heartbeat replies take five seconds.
 
     Then the node's outbound traffic is dropped while earlier replies still arrive.
     """
-    cluster = lab()
+    cluster = running_cluster()
     late: set[int] = set()
 
     def delay(network: str, sender: str, receiver: str, message: Any) -> bool:
@@ -138,50 +138,50 @@ def late_answers() -> SimCluster:
     cluster.run(20.0)
     cuts = [drop_outbound(cluster, ONE), cut_from_coordinators(cluster, ONE)]
     for cut in cuts:
-        cut.begin()
+        cut.inject()
     cluster.run(60.0)
     for cut in cuts:
-        cut.end()
+        cut.heal()
     cluster.net.drops = None
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
 def owner_cut_off() -> SimCluster:
-    cluster = lab()
-    cut = cut_off(cluster, ONE)
-    cut.begin()
+    cluster = running_cluster()
+    cut = isolate(cluster, ONE)
+    cut.inject()
     cluster.run(40.0)
-    cut.end()
-    all_is_well(cluster)
+    cut.heal()
+    assert_recovers(cluster)
     assert cluster.checker.vms[VM]["owner"] != ONE
     return cluster
 
 
-def _leans_on_node2(cluster: SimCluster) -> list[Any]:
+def _depend_on_node2(cluster: SimCluster) -> list[Any]:
     """Leave node1 connected to node2 alone, and run until its lease depends on that one grant but
     no regroup has finished.
     """
     cuts = [cut_from_coordinators(cluster, ONE), cut_between(cluster, ONE, THREE)]
     for cut in cuts:
-        cut.begin()
-    cluster.run(cluster.setting.timing.support_s + 3.0)
+        cut.inject()
+    cluster.run(cluster.config.timing.grant_s + 3.0)
     return cuts
 
 
-def promiser_restarts() -> SimCluster:
+def grantor_restarts() -> SimCluster:
     """The only peer that grants node1's lease restarts at once, cut off from node1."""
-    return _promiser_comes_back(loses_state=False)
+    return _restart_grantor(loses_state=False)
 
 
-def promiser_loses_its_state() -> SimCluster:
+def grantor_loses_its_state() -> SimCluster:
     """Like `grantor_restarts`, but the peer also loses its state."""
-    return _promiser_comes_back(loses_state=True)
+    return _restart_grantor(loses_state=True)
 
 
-def _promiser_comes_back(loses_state: bool) -> SimCluster:
-    cluster = lab()
-    cuts = _leans_on_node2(cluster)
+def _restart_grantor(loses_state: bool) -> SimCluster:
+    cluster = running_cluster()
+    cuts = _depend_on_node2(cluster)
     # The grant from node3 to node2 must be older than the grant from node2 to node1.
     cluster.net.drops = lambda _, sender, receiver, message: (
         (sender, receiver) == (TWO, THREE) and isinstance(message, Heartbeat)
@@ -192,46 +192,46 @@ def _promiser_comes_back(loses_state: bool) -> SimCluster:
     if loses_state:
         cluster.machines[TWO].disk = NodeRecord()
     cuts.append(cut_between(cluster, ONE, TWO))
-    cuts[-1].begin()
+    cuts[-1].inject()
     cluster.run(0.3)
     cluster.machines[TWO].start()
     cluster.run(60.0)
     for cut in cuts:
-        cut.end()
-    all_is_well(cluster)
+        cut.heal()
+    assert_recovers(cluster)
     return cluster
 
 
-def promiser_loses_the_route() -> SimCluster:
+def grantor_loses_the_route() -> SimCluster:
     """Node2's heartbeats to node1 are lost but its replies are not, so it grants leases to a node
     that it considers down.
     """
-    cluster = lab()
-    cuts = _leans_on_node2(cluster)
+    cluster = running_cluster()
+    cuts = _depend_on_node2(cluster)
     cluster.net.drops = lambda _, sender, receiver, message: (
         (sender, receiver) == (TWO, ONE) and isinstance(message, Heartbeat)
     )
     cluster.run(60.0)
     cluster.net.drops = None
     for cut in cuts:
-        cut.end()
-    all_is_well(cluster)
+        cut.heal()
+    assert_recovers(cluster)
     return cluster
 
 
 def commit_gets_lost() -> SimCluster:
     """For the first ten seconds of a migration, commits are lost on the way to the store."""
-    cluster = lab()
+    cluster = running_cluster()
     until_s = cluster.world.now + 10.0
 
-    def lose(txn: Txn) -> Fate | None:
+    def lose(txn: Txn) -> Outcome | None:
         commits = any(put.value.get("decision") == "committed" for put in txn.puts)
-        return Fate.REQUEST_LOST if commits and cluster.world.now < until_s else None
+        return Outcome.REQUEST_LOST if commits and cluster.world.now < until_s else None
 
-    cluster.coordinators["c1"].store.decree = lose
+    cluster.coordinators["c1"].store.override = lose
     move(cluster)
     cluster.run(30.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
@@ -239,123 +239,123 @@ def old_leader_wakes() -> SimCluster:
     """A leader is frozen with a request pending, another takes over, and the old one resumes and
     writes.
     """
-    cluster = lab()
+    cluster = running_cluster()
     old = cluster.coordinators["c1"]
     old.freeze()
     assert old.process is not None
-    old.process.ask(CreateVm(VmName("late"), SPEC, ONE, start=False), lambda _: None)
+    old.process.submit(CreateVm(VmName("late"), SPEC, ONE, start=False), lambda _: None)
     cluster.coordinators["c2"].start()
     cluster.run(30.0)
     old.thaw()
     cluster.run(30.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
-def target_leaves_while_the_consent_travels() -> SimCluster:
+def target_leaves_during_commit() -> SimCluster:
     """The target dies after the source has sent its commit request, which arrives just as the view
     without the target is committed.
     """
-    cluster = lab(nodes=5)
+    cluster = running_cluster(nodes=5)
     cut = cut_from_coordinators(cluster, ONE)
     windows: list[float] = []
 
     def at_step(step: Step, attempt: AttemptId) -> None:
         if step is Step.LAST_PAGES:
-            cut.begin()
+            cut.inject()
         elif step is Step.COMMIT:
             cluster.world.after(0.0, cluster.machines[TWO].kill)
 
-    def lose_answer(txn: Txn) -> Fate | None:
+    def lose_answer(txn: Txn) -> Outcome | None:
         holds = any(put.key == "view" and put.value["held"] for put in txn.puts)
         if not holds or windows:
             return None
         windows.append(cluster.world.now)
-        cluster.world.after(0.1, cut.end)
-        return Fate.ANSWER_LOST
+        cluster.world.after(0.1, cut.heal)
+        return Outcome.ANSWER_LOST
 
     cluster.on_step.append(at_step)
-    cluster.coordinators["c1"].store.decree = lose_answer
+    cluster.coordinators["c1"].store.override = lose_answer
     move(cluster)
     cluster.run(40.0)
     cluster.machines[TWO].start()
     cluster.run(20.0)
-    all_is_well(cluster)
+    assert_recovers(cluster)
     assert windows, "the scenario did not happen: no view was committed"
     return cluster
 
 
-def two_nodes_join_and_a_promiser_dies() -> SimCluster:
+def grantor_dies_as_nodes_join() -> SimCluster:
     """Node1 is connected to node2 alone.
 
     Two nodes join in quick succession and node2 dies. The other three are a quorum of the new
     votes, and none of them has granted node1 a lease.
     """
-    cluster = lab(spares=2)
-    cuts = _leans_on_node2(cluster)
-    cuts += [cut_between(cluster, ONE, other) for other in cluster.unjoined()]
+    cluster = running_cluster(spares=2)
+    cuts = _depend_on_node2(cluster)
+    cuts += [cut_between(cluster, ONE, other) for other in cluster.unjoined_nodes()]
     for cut in cuts[-2:]:
-        cut.begin()
+        cut.inject()
 
     def joined(response: Response) -> None:
-        if isinstance(response, Accepted) and not cluster.unjoined():
+        if isinstance(response, Accepted) and not cluster.unjoined_nodes():
             cluster.machines[TWO].kill()
 
     for _ in range(600):
-        if spares := cluster.unjoined():
-            cluster.ask(JoinNode(spares[0]), joined)
+        if spares := cluster.unjoined_nodes():
+            cluster.submit(JoinNode(spares[0]), joined)
         cluster.run(0.05)
-    assert not cluster.unjoined(), "the scenario did not happen: a spare node did not join"
+    assert not cluster.unjoined_nodes(), "the scenario did not happen: a spare node did not join"
     for cut in cuts:
-        cut.end()
+        cut.heal()
     cluster.machines[TWO].start()
-    cluster.checker.expected.update(cluster.machines)
-    all_is_well(cluster)
+    cluster.checker.expected_members.update(cluster.machines)
+    assert_recovers(cluster)
     return cluster
 
 
-def restarted_while_it_is_buried() -> SimCluster:
+def restart_during_cleanup() -> SimCluster:
     """A worker crashes, and its VM is stopped and started before its memory is released."""
-    cluster = lab()
+    cluster = running_cluster()
     for _ in range(40):
         owner = cluster.machines[NodeName(cluster.checker.vms[VM]["owner"])].agent
         assert owner is not None
-        assert owner.vms.lose(VM)
-        cluster.ask(requests.StopVm(VM))
+        assert owner.vms.crash_worker(VM)
+        cluster.submit(requests.StopVm(VM))
         cluster.run(0.03)
-        cluster.ask(requests.StartVm(VM))
+        cluster.submit(requests.StartVm(VM))
         cluster.run(3.0)
-        all_is_well(cluster)
+        assert_recovers(cluster)
     return cluster
 
 
-def stopped_while_it_is_forked() -> SimCluster:
+def stop_during_fork() -> SimCluster:
     """A VM is stopped right after its start, before its worker exists."""
-    cluster = lab()
-    cluster.ask(requests.StopVm(VM))
+    cluster = running_cluster()
+    cluster.submit(requests.StopVm(VM))
     cluster.run(5.0)
     for _ in range(20):
-        cluster.ask(requests.StartVm(VM))
+        cluster.submit(requests.StartVm(VM))
         cluster.run(0.02)
-        cluster.ask(requests.StopVm(VM))
+        cluster.submit(requests.StopVm(VM))
         cluster.run(3.0)
-        all_is_well(cluster)
+        assert_recovers(cluster)
     return cluster
 
 
-def clocks_are_turned_down() -> SimCluster:
+def leases_are_shortened() -> SimCluster:
     """Leases are shortened while node2 has a 30 s grant outstanding.
 
     Then node2, node3 and the coordinator restart.
     """
-    cluster = lab(timing=Timing(2.0, 15, grace_s=200.0))
-    cuts = _leans_on_node2(cluster)
-    cluster.ask(requests.SetProperties((("SameSubnetThreshold", 3),)))
+    cluster = running_cluster(timing=Timing(2.0, 15, grace_s=200.0))
+    cuts = _depend_on_node2(cluster)
+    cluster.submit(requests.SetProperties((("SameSubnetThreshold", 3),)))
     others = [cluster.machines[TWO], cluster.machines[THREE]]
     while any(machine.disk.timing.threshold != 3 for machine in others):
         cluster.run(0.01)
     cuts.append(cut_between(cluster, ONE, TWO))
-    cuts[-1].begin()
+    cuts[-1].inject()
     for machine in others:
         machine.kill()
     cluster.coordinators["c1"].kill()
@@ -365,6 +365,6 @@ def clocks_are_turned_down() -> SimCluster:
         machine.start()
     cluster.run(40.0)
     for cut in cuts:
-        cut.end()
-    all_is_well(cluster)
+        cut.heal()
+    assert_recovers(cluster)
     return cluster

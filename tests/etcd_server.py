@@ -7,9 +7,9 @@ from pathlib import Path
 
 import uvloop
 
-from lab.deploy.etcd import Member, argv, members, until_healthy
+from lab.deploy.etcd import Member, allocate_members, argv, until_healthy
 
-PATIENCE_S = 30.0
+START_TIMEOUT_S = 30.0
 
 
 class Etcd:
@@ -17,7 +17,7 @@ class Etcd:
 
     def __init__(self, folder: Path, count: int) -> None:
         self.folder = folder
-        self.members = members(count, "127.93.4.1")
+        self.members = allocate_members(count, "127.93.4.1")
         self.processes: list[subprocess.Popen[bytes]] = []
 
     @property
@@ -28,14 +28,14 @@ class Etcd:
         for member in self.members:
             self.processes.append(self._spawn(member))
         for url in self.urls:
-            uvloop.run(until_healthy(url, PATIENCE_S))
+            uvloop.run(until_healthy(url, START_TIMEOUT_S))
 
     def _spawn(self, member: Member) -> "subprocess.Popen[bytes]":
-        words = argv(member, self.members, self.folder / member.name, "test")
+        command = argv(member, self.members, self.folder / member.name, "test")
         with (self.folder / f"{member.name}.log").open("ab") as log:
-            return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
-    def end(self) -> None:
+    def stop(self) -> None:
         for process in self.processes:
             process.kill()
             process.wait()
@@ -48,4 +48,4 @@ def running_etcd(folder: Path, count: int = 1) -> Iterator[Etcd]:
         etcd.start()
         yield etcd
     finally:
-        etcd.end()
+        etcd.stop()

@@ -15,10 +15,10 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.matrix import playing
+from lab.matrix import cell_runner
 from lab.matrix.cells import CELLS, Cell
+from lab.scenarios.execution import run_simulated
 from lab.scenarios.expectations import Verdict
-from lab.scenarios.playing import simulated
 from lab.simulation.runners import rare_seeds, seeds, storage_seeds
 from tests import mutants
 
@@ -28,58 +28,58 @@ SEARCH_MAX_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
-class Story:
+class Case:
     """One run to try. `run` returns a failure message, or ""."""
 
     kind: str
     name: str
-    play: Callable[[], str]
+    run: Callable[[], str]
 
 
 @dataclass(frozen=True, slots=True)
-class Catch:
+class Detection:
     """The case that detected a mutant, the number of cases and CPU time that took, and its
     message.
     """
 
-    story: Story
-    stories: int
+    case: Case
+    cases_run: int
     took_s: float
-    why: str
+    message: str
 
 
-def scenario(name: str) -> Story:
-    def play() -> str:
+def scenario(name: str) -> Case:
+    def run() -> str:
         try:
-            judged = simulated(SCENARIOS / name).played.judged
-        except AssertionError as objection:  # an assertion in the product itself
-            return str(objection).splitlines()[0]
-        return "; ".join(one.found for one in judged if one.verdict is Verdict.FAIL)
+            judged = run_simulated(SCENARIOS / name).result.expectations
+        except AssertionError as error:  # an assertion in the product itself
+            return str(error).splitlines()[0]
+        return "; ".join(one.observed for one in judged if one.verdict is Verdict.FAIL)
 
-    return Story("scenario", name, play)
-
-
-def cell(one: Cell) -> Story:
-    def play() -> str:
-        played = playing.play(one)
-        return played.why if played.verdict is playing.Verdict.BROKEN else ""
-
-    return Story("matrix", str(one), play)
+    return Case("scenario", name, run)
 
 
-def seed(number: int) -> Story:
-    return Story("chaos", f"seed {number}", lambda: seeds.play(number).trouble)
+def cell(one: Cell) -> Case:
+    def run() -> str:
+        played = cell_runner.run_cell(one)
+        return played.reason if played.verdict is cell_runner.Verdict.BROKEN else ""
+
+    return Case("matrix", str(one), run)
 
 
-def storage_seed(number: int) -> Story:
-    return Story("storage", f"seed {number}", lambda: storage_seeds.play(number).trouble)
+def seed(number: int) -> Case:
+    return Case("chaos", f"seed {number}", lambda: seeds.run_seed(number).failure)
 
 
-def rare_seed(number: int) -> Story:
-    return Story("rare sequence", f"seed {number}", lambda: rare_seeds.play(number).trouble)
+def storage_seed(number: int) -> Case:
+    return Case("storage", f"seed {number}", lambda: storage_seeds.run_seed(number).failure)
 
 
-def stories() -> Iterator[Story]:
+def rare_seed(number: int) -> Case:
+    return Case("rare sequence", f"seed {number}", lambda: rare_seeds.run_seed(number).failure)
+
+
+def cases() -> Iterator[Case]:
     """Yield cases of each kind in turn.
 
     Scenarios and cells are shuffled, so the order has no bias.
@@ -93,21 +93,21 @@ def stories() -> Iterator[Story]:
         if at < len(names):
             yield scenario(names[at])
         yield cell(one)
-        yield seed(seeds.LONG_LIVES + at)
+        yield seed(seeds.LONG_SEED_COUNT + at)
         yield storage_seed(at)
         yield rare_seed(at)
 
 
-def hunt(mutant: Mutant, within_s: float = SEARCH_MAX_S) -> Catch | None:
+def hunt(mutant: Mutant, within_s: float = SEARCH_MAX_S) -> Detection | None:
     """Return the first case that detects `mutant`, or None after `within_s` seconds of CPU time."""
     began = time.process_time()
     with mutant():
-        for number, story in enumerate(stories(), start=1):
-            why = story.play()
+        for number, case in enumerate(cases(), start=1):
+            message = case.run()
             took_s = time.process_time() - began
-            if why:
-                said = [line for line in why.splitlines() if not line.startswith("(at ")]
-                return Catch(story, number, took_s, said[-1].strip())
+            if message:
+                lines = [line for line in message.splitlines() if not line.startswith("(at ")]
+                return Detection(case, number, took_s, lines[-1].strip())
             if took_s > within_s:
                 return None
     return None
@@ -117,10 +117,10 @@ def all_mutants() -> dict[str, Mutant]:
     """Return the mutants by name, in source order, without helpers and partial mutants."""
     made = vars(mutants).items()
     own = {name: one for name, one in made if getattr(one, "__module__", "") == mutants.__name__}
-    return {name: one for name, one in own.items() if one not in NO_MUTANTS}
+    return {name: one for name, one in own.items() if one not in HELPERS}
 
 
-NO_MUTANTS = (mutants.instead, mutants.decide_an_abort_by_a_read, mutants.tell_what_was_read)
+HELPERS = (mutants.instead, mutants.decide_an_abort_by_a_read, mutants.tell_what_was_read)
 
 
 def main(names: list[str]) -> None:
@@ -130,9 +130,9 @@ def main(names: list[str]) -> None:
         if found is None:
             print(f"| {name} | not detected | | {SEARCH_MAX_S:.0f} s |", flush=True)
         else:
-            where = f"{found.story.kind}: {found.story.name}"
-            print(f"| {name} | {where} | {found.stories} | {found.took_s:.1f} s |", flush=True)
-            print(f"    {found.why[:160]}", file=sys.stderr, flush=True)
+            where = f"{found.case.kind}: {found.case.name}"
+            print(f"| {name} | {where} | {found.cases_run} | {found.took_s:.1f} s |", flush=True)
+            print(f"    {found.message[:160]}", file=sys.stderr, flush=True)
 
 
 if __name__ == "__main__":

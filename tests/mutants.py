@@ -12,14 +12,14 @@ from agent import core as agent_core
 from agent.membership import heartbeat, restart_wait
 from agent.membership import views as agent_views
 from agent.migration import source
-from agent.migration.context import LeaderHeard
-from agent.migration.source_states import Deciding
+from agent.migration.context import LeaderConnected
+from agent.migration.source_states import AwaitingDecision
 from agent.vm import registry
 from agent.witness import voter as witness
 from coordinator.groups import processors
 from coordinator.membership import views
 from coordinator.migration import attempts as coordinator_attempts
-from coordinator.migration.orchestrator import Conductor
+from coordinator.migration.orchestrator import Orchestrator
 from coordinator.quorum import majority
 from coordinator.storage.disks import fencing
 from coordinator.store import interface as store
@@ -49,77 +49,79 @@ def instead(owner: Any, name: str, make: Callable[[Any], Any]) -> Iterator[None]
 def drop_a_dirty_page() -> contextlib.AbstractContextManager[None]:
     """Each dirty scan misses one page, but never the registers, which would be noticed at once."""
 
-    def broken(protect: Any) -> Any:
-        def forgetful(worker: Any) -> int:
+    def mutate(protect: Any) -> Any:
+        def mutated(worker: Any) -> int:
             mask: int = protect(worker)
             rest = mask & ~1
             return mask & ~(rest & -rest)
 
-        return forgetful
+        return mutated
 
-    return instead(simmigration, "protect", broken)
+    return instead(simmigration, "take_dirty", mutate)
 
 
 def copy_before_protecting() -> contextlib.AbstractContextManager[None]:
     """Pages written during a round count as sent."""
 
-    def broken(go_on: Any) -> Any:
-        def late(self: Any, number: int, todo: Any, done: int, began: float, verify: Any) -> None:
+    def mutate(go_on: Any) -> Any:
+        def mutated(
+            self: Any, number: int, todo: Any, done: int, began: float, verify: Any
+        ) -> None:
             if done >= len(todo) and verify is None:
                 self.worker.advance()
                 self.worker.dirty = 0
             go_on(self, number, todo, done, began, verify)
 
-        return late
+        return mutated
 
-    return instead(simmigration.SourceStreams, "_go_on", broken)
+    return instead(simmigration.SourceStreams, "_send_next_chunk", mutate)
 
 
 def skip_the_epoch_check() -> contextlib.AbstractContextManager[None]:
     """An agent obeys any start order, even at a stale epoch."""
 
-    def broken(start: Any) -> Any:
-        def credulous(self: Any, vm: Any, *rest: Any) -> Any:
+    def mutate(start: Any) -> Any:
+        def mutated(self: Any, vm: Any, *rest: Any) -> Any:
             self.seen.pop(vm, None)
             return start(self, vm, *rest)
 
-        return credulous
+        return mutated
 
-    return instead(registry.Vms, "start", broken)
+    return instead(registry.VmRegistry, "start", mutate)
 
 
 def resume_the_source_after_the_commit() -> contextlib.AbstractContextManager[None]:
     """The source treats every decision as an abort."""
 
-    def broken(step: Any) -> Any:
-        def deaf(state: Any, event: Any, *rest: Any) -> Any:
-            if isinstance(state, Deciding) and isinstance(event, Decided):
+    def mutate(step: Any) -> Any:
+        def mutated(state: Any, event: Any, *rest: Any) -> Any:
+            if isinstance(state, AwaitingDecision) and isinstance(event, Decided):
                 event = replace(event, decision=Decision.ABORTED)
             return step(state, event, *rest)
 
-        return deaf
+        return mutated
 
-    return instead(source, "step", broken)
+    return instead(source, "step", mutate)
 
 
 def keep_the_throttle() -> contextlib.AbstractContextManager[None]:
     """The guest stays throttled after its attempt ends."""
-    return instead(source, "unthrottled", lambda _: lambda state, order: ())
+    return instead(source, "clear_throttle", lambda _: lambda state, order: ())
 
 
 def count_the_lease_from_the_answer() -> contextlib.AbstractContextManager[None]:
     """A lease counts from when the reply arrived, not from when the heartbeat was sent."""
 
-    def broken(hear_answer: Any) -> Any:
-        def generous(self: Any, network: Any, answer: Any, now: float) -> bool:
+    def mutate(hear_answer: Any) -> Any:
+        def mutated(self: Any, network: Any, answer: Any, now: float) -> bool:
             route = self._routes.get((answer.sender, network))
             if route is not None and answer.seq in route.sent:
                 route.sent[answer.seq] = now
             return bool(hear_answer(self, network, answer, now))
 
-        return generous
+        return mutated
 
-    return instead(heartbeat.Heartbeats, "hear_answer", broken)
+    return instead(heartbeat.Heartbeats, "on_answer", mutate)
 
 
 def let_a_worker_outlive_its_lease() -> contextlib.AbstractContextManager[None]:
@@ -130,33 +132,33 @@ def let_a_worker_outlive_its_lease() -> contextlib.AbstractContextManager[None]:
 def let_a_restarted_peer_support_at_once() -> contextlib.AbstractContextManager[None]:
     """A new incarnation does not wait for the lease grants of the previous one to expire."""
 
-    def broken(init: Any) -> Any:
-        def forgetful(self: Any, *args: Any) -> None:
+    def mutate(init: Any) -> Any:
+        def mutated(self: Any, *args: Any) -> None:
             init(self, *args)
             self.waits_until_s = float("-inf")
 
-        return forgetful
+        return mutated
 
-    return instead(agent_views.Views, "__init__", broken)
+    return instead(agent_views.Views, "__init__", mutate)
 
 
 def take_a_lost_state_for_a_first_life() -> contextlib.AbstractContextManager[None]:
     """A node without a cluster record assumes that it has never granted a lease."""
 
-    def broken(propose: Any) -> Any:
-        def trusting(self: Any, term: Any, view: Any, promises: Any, brand_new: bool) -> Any:
+    def mutate(propose: Any) -> Any:
+        def mutated(self: Any, term: Any, view: Any, promises: Any, brand_new: bool) -> Any:
             if brand_new:
                 self.waits_until_s = float("-inf")
             return propose(self, term, view, promises, brand_new)
 
-        return trusting
+        return mutated
 
-    return instead(agent_views.Views, "propose", broken)
+    return instead(agent_views.Views, "propose", mutate)
 
 
 def acknowledge_a_view_before_promises_ran_out() -> contextlib.AbstractContextManager[None]:
     """A node acknowledges a view without waiting for its grants to excluded nodes to expire."""
-    return instead(heartbeat.Promises, "ran_out_at", lambda _: lambda self, keep: float("-inf"))
+    return instead(heartbeat.LeaseGrants, "last_expiry", lambda _: lambda self, keep: float("-inf"))
 
 
 def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
@@ -164,8 +166,8 @@ def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
     failed.
     """
 
-    def broken(answered: Any) -> Any:
-        def hasty(self: Any, work: Any, result: Any, scene: Any) -> Any:
+    def mutate(answered: Any) -> Any:
+        def mutated(self: Any, work: Any, result: Any, scene: Any) -> Any:
             writing = self._writing
             outcomes = answered(self, work, result, scene)
             if (
@@ -177,26 +179,26 @@ def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
                 self._believed_open = writing.plan.attempt
             return outcomes
 
-        return hasty
+        return mutated
 
-    return instead(TxnWriter, "answered", broken)
+    return instead(TxnWriter, "on_result", mutate)
 
 
 def tell_what_was_read() -> contextlib.AbstractContextManager[None]:
     """Second half of `abort_by_a_read`: both ends are notified of the assumed abort."""
 
-    def broken(tick: Any) -> Any:
-        def hasty(self: Any) -> None:
+    def mutate(tick: Any) -> Any:
+        def mutated(self: Any) -> None:
             tick(self)
             attempt = getattr(self._context.writer, "_believed_open", None)
             row = None if attempt is None else self._context.state.cache.attempts.get(attempt)
             if row is not None and row.decision is Decision.OPEN:
                 for is_source in (True, False):
-                    self._tell_decided(row, is_source, Decision.ABORTED)
+                    self._send_decision(row, is_source, Decision.ABORTED)
 
-        return hasty
+        return mutated
 
-    return instead(Conductor, "tick", broken)
+    return instead(Orchestrator, "tick", mutate)
 
 
 @contextlib.contextmanager
@@ -208,86 +210,86 @@ def abort_by_a_read() -> Iterator[None]:
 def skip_the_term_guard() -> contextlib.AbstractContextManager[None]:
     """The store compares rows but not the term."""
 
-    def broken(refusal: Any) -> Any:
+    def mutate(refusal: Any) -> Any:
         return lambda txn, term, rows: refusal(replace(txn, term=term or 1), term or 1, rows)
 
-    return instead(store, "refusal", broken)
+    return instead(store, "check_txn", mutate)
 
 
 def commit_without_comparing_the_view() -> contextlib.AbstractContextManager[None]:
     """The commit does not check that the target's incarnation is still in the view."""
 
-    def broken(draft: Any) -> Any:
-        def blind(self: Any, scene: Any) -> Any:
+    def mutate(draft: Any) -> Any:
+        def mutated(self: Any, scene: Any) -> Any:
             with instead(type(scene), "may_own", lambda _: lambda *_args: True):
                 made = draft(self, scene)
             if isinstance(made, WriteSet):
                 made = replace(made, read_set=tuple(k for k in made.read_set if k != VIEW))
             return made
 
-        return blind
+        return mutated
 
-    return instead(coordinator_attempts.Commit, "prepare", broken)
+    return instead(coordinator_attempts.Commit, "prepare", mutate)
 
 
 def admit_two_migrations() -> contextlib.AbstractContextManager[None]:
     """The limit on concurrent migrations per node is ignored."""
     from coordinator.migration import options
 
-    return instead(options, "places", lambda _: lambda book: 99)
+    return instead(options, "slots_per_node", lambda _: lambda book: 99)
 
 
 def forget_processors() -> contextlib.AbstractContextManager[None]:
     """Processor compatibility is not checked for running guests."""
-    return instead(processors, "can_go_on", lambda _: lambda given, host: True)
+    return instead(processors, "is_compatible", lambda _: lambda given, host: True)
 
 
 def decide_on_after_changed_votes() -> contextlib.AbstractContextManager[None]:
     """The next view does not wait for leases under the previous vote configuration to expire."""
     calm = property(lambda scene: 0.0, lambda scene, until: None)
-    return instead(CoreState, "calm_until", lambda _: calm)
+    return instead(CoreState, "quiet_until", lambda _: calm)
 
 
 def tell_of_a_death_after_the_end() -> contextlib.AbstractContextManager[None]:
     """A worker's crash is reported even if its VM was destroyed meanwhile."""
 
-    def broken(ended: Any) -> Any:
-        def talkative(self: Any, vm: Any, word: Any) -> None:
+    def mutate(ended: Any) -> Any:
+        def mutated(self: Any, vm: Any, event: Any) -> None:
             vm.is_unwanted = False
-            ended(self, vm, word)
+            ended(self, vm, event)
 
-        return talkative
+        return mutated
 
-    return instead(simvms.SimVms, "_ended", broken)
+    return instead(simvms.SimVms, "_on_ended", mutate)
 
 
 def leave_a_fork_to_itself() -> contextlib.AbstractContextManager[None]:
     """A VM is reported as destroyed while its worker is still being forked."""
 
-    def broken(end: Any) -> Any:
-        def hasty(self: Any, vm: Any, word: Any) -> None:
+    def mutate(end: Any) -> Any:
+        def mutated(self: Any, vm: Any, event: Any) -> None:
             if vm.worker is None:
                 vm.is_ending = True
-                self._ended(vm, word)
+                self._on_ended(vm, event)
             else:
-                end(self, vm, word)
+                end(self, vm, event)
 
-        return hasty
+        return mutated
 
-    return instead(simvms.SimVms, "_end", broken)
+    return instead(simvms.SimVms, "_end", mutate)
 
 
 def take_a_witness_at_once() -> contextlib.AbstractContextManager[None]:
     """A node takes the witness without waiting for the previous holder's grants to expire."""
 
-    def broken(take_s: Any) -> Any:
-        def hasty(self: Any) -> float:
+    def mutate(take_s: Any) -> Any:
+        def mutated(self: Any) -> float:
             at_s: float = take_s(self)
             return float("-inf") if at_s < float("inf") else at_s
 
-        return hasty
+        return mutated
 
-    return instead(witness.Carrier, "_take_s", broken)
+    return instead(witness.WitnessVoter, "_acquire_at_s", mutate)
 
 
 @contextlib.contextmanager
@@ -298,8 +300,8 @@ def forget_what_the_witness_remembers() -> Iterator[None]:
         return view is not None and view.votes.witness_votes > 0
 
     with (
-        instead(witness, "is_carried_in", lambda _: counts),
-        instead(witness, "is_as_new", lambda _: lambda view, record: True),
+        instead(witness, "may_vote_in", lambda _: counts),
+        instead(witness, "is_up_to_date", lambda _: lambda view, record: True),
     ):
         yield
 
@@ -307,14 +309,14 @@ def forget_what_the_witness_remembers() -> Iterator[None]:
 def count_the_witness_twice() -> contextlib.AbstractContextManager[None]:
     """The coordinator counts the witness's vote twice."""
 
-    def broken(votes_of: Any) -> Any:
-        def generous(config: Any, nodes: Any, witness: bool = False) -> int:
+    def mutate(votes_of: Any) -> Any:
+        def mutated(config: Any, nodes: Any, witness: bool = False) -> int:
             counted: int = votes_of(config, nodes, witness)
             return counted + (config.witness_votes if witness else 0)
 
-        return generous
+        return mutated
 
-    return instead(majority, "votes_of", broken)
+    return instead(majority, "count_votes", mutate)
 
 
 def ask_the_new_votes_only() -> contextlib.AbstractContextManager[None]:
@@ -325,15 +327,17 @@ def ask_the_new_votes_only() -> contextlib.AbstractContextManager[None]:
 def forget_longer_promises() -> contextlib.AbstractContextManager[None]:
     """After leases are shortened, a node forgets its longer outstanding grants."""
 
-    def broken(retimed: Any) -> Any:
+    def mutate(retimed: Any) -> Any:
         return lambda self, record, timing, now: replace(record, timing=timing, outlast_s=0.0)
 
-    return instead(restart_wait.Pledges, "retimed", broken)
+    return instead(restart_wait.RestartWait, "apply_timing", mutate)
 
 
 def keep_guests_without_quorum_for_good() -> contextlib.AbstractContextManager[None]:
     """The grace period never expires."""
-    return instead(agent_core.AgentCore, "_off_s", lambda _: lambda self: float("inf"))
+    return instead(
+        agent_core.AgentCore, "_turn_off_deadline_s", lambda _: lambda self: float("inf")
+    )
 
 
 def take_half_for_a_quorum() -> contextlib.AbstractContextManager[None]:
@@ -350,40 +354,40 @@ def consent_before_the_target_has_it() -> contextlib.AbstractContextManager[None
     target.
     """
 
-    def broken(last_pages_sent: Any) -> Any:
-        def hasty(state: Any, sent: Any, order: Any, here: Any) -> Any:
+    def mutate(last_pages_sent: Any) -> Any:
+        def mutated(state: Any, sent: Any, order: Any, here: Any) -> Any:
             after, actions = last_pages_sent(state, sent, order, here)
-            if isinstance(after, Deciding):
+            if isinstance(after, AwaitingDecision):
                 return after, actions
-            deciding, consented = source.consent(after.switchover, order, here)
+            deciding, consented = source.request_commit(after.switchover, order, here)
             return deciding, (*actions, *consented)
 
-        return hasty
+        return mutated
 
-    return instead(source, "last_pages_sent", broken)
+    return instead(source, "on_last_pages_sent", mutate)
 
 
 def guess_what_was_decided() -> contextlib.AbstractContextManager[None]:
     """After a leader change the source resumes its guest, although it has requested the commit."""
 
-    def broken(step: Any) -> Any:
-        def impatient(state: Any, event: Any, order: Any, here: Any, now: float) -> Any:
-            if isinstance(state, Deciding) and isinstance(event, LeaderHeard):
-                return source._give_up(state, "No decision arrived.", order, here)  # type: ignore[arg-type]
+    def mutate(step: Any) -> Any:
+        def mutated(state: Any, event: Any, order: Any, here: Any, now: float) -> Any:
+            if isinstance(state, AwaitingDecision) and isinstance(event, LeaderConnected):
+                return source._abort(state, "No decision arrived.", order, here)  # type: ignore[arg-type]
             return step(state, event, order, here, now)
 
-        return impatient
+        return mutated
 
-    return instead(source, "step", broken)
+    return instead(source, "step", mutate)
 
 
 def answer_before_it_is_safe() -> contextlib.AbstractContextManager[None]:
     """A disk acknowledges a forced write while it is only in the cache."""
 
-    def broken(write: Any) -> Any:
+    def mutate(write: Any) -> Any:
         return lambda lba, blocks, buffers, _fua, key: write(lba, blocks, buffers, False, key)
 
-    return instead(logical_unit, "WriteMedium", broken)
+    return instead(logical_unit, "WriteMedium", mutate)
 
 
 def give_a_disk_away_without_a_fence() -> contextlib.AbstractContextManager[None]:

@@ -14,7 +14,7 @@ import typer
 
 from lab import diagrams
 from lab.__main__ import program
-from lab.checker import judge, record
+from lab.checker import invariants, record
 from protocol import errors
 from protocol.messages import Message
 
@@ -51,7 +51,7 @@ def row_of(text: str, name: str) -> str:
 def test_the_diagrams_are_those_of_the_code() -> None:
     text = ARCHITECTURE.read_text()
 
-    assert text == diagrams.renewed(text), (
+    assert text == diagrams.regenerate(text), (
         "run: python -m lab.diagrams docs/concepts/architecture.md"
     )
 
@@ -59,7 +59,7 @@ def test_the_diagrams_are_those_of_the_code() -> None:
 def test_every_diagram_of_the_code_is_shown() -> None:
     shown = [block[2] for block in diagrams.BLOCK.finditer(ARCHITECTURE.read_text())]
 
-    assert sorted(shown) == sorted(diagrams.PICTURES)
+    assert sorted(shown) == sorted(diagrams.DIAGRAMS)
 
 
 @pytest.mark.parametrize("package", ["protocol", "agent", "coordinator", "lab", "hvlab"])
@@ -155,7 +155,7 @@ def test_every_line_of_a_record_has_a_row_with_all_its_fields(kind: type[record.
 def test_every_invariant_that_is_judged_is_explained() -> None:
     text = CHECKER.read_text()
 
-    assert not [one.id for one in judge.INVARIANTS if not re.search(rf"\b{one.id}\b", text)]
+    assert not [one.id for one in invariants.INVARIANTS if not re.search(rf"\b{one.id}\b", text)]
 
 
 # ---- README.md

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.scenarios.playing import simulated
+from lab.scenarios.execution import run_simulated
 
 FOLDERS = sorted(path.parent for path in (Path(__file__).parent / "scenarios").rglob("script"))
 LINES_MAX = 40
@@ -14,14 +14,14 @@ LINES_MAX = 40
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_the_scenario_ends_as_it_promises(folder: Path) -> None:
     """With UPDATE=1, rewrite log.expect. Review the diff before committing it."""
-    played = simulated(folder).played
+    played = run_simulated(folder).result
     log = played.log
     expected = folder / "log.expect"
     if os.environ.get("UPDATE"):
         expected.write_text(log)
 
     assert log == expected.read_text()
-    assert [one for one in played.judged if one.is_off] == []
+    assert [one for one in played.expectations if one.is_unmet] == []
     assert len(log.splitlines()) <= LINES_MAX
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from lab.simulation.runners.chaos import CELLS
-from lab.simulation.runners.seeds import LONG_LIVES, Report, play, play_all
+from lab.simulation.runners.seeds import LONG_SEED_COUNT, Report, run_seed, run_seeds
 
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
@@ -18,7 +18,7 @@ import sys
 from lab.simulation.runners.seeds import play
 print(play(int(sys.argv[1])).fingerprint)
 """
-SEEDS = range(LONG_LIVES, LONG_LIVES + 500)
+SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + 500)
 """Short runs; `make sim` also runs all the long ones."""
 
 LONG_SEEDS = range(10)
@@ -26,33 +26,33 @@ EMPTY_MAX = 4
 """Coverage cells that may stay empty by chance: some steps last only milliseconds."""
 
 
-def story_of(report: Report) -> str:
-    last_words = "\n".join(report.log[-30:])
-    return f"{last_words}\n{report.trouble}\nreplay: hvlab sim --seed {report.seed}"
+def format_failure(report: Report) -> str:
+    log_tail = "\n".join(report.log[-30:])
+    return f"{log_tail}\n{report.failure}\nreplay: hvlab sim --seed {report.seed}"
 
 
 @pytest.fixture(scope="module")
 def reports() -> list[Report]:
-    return sorted(play_all([*SEEDS, *LONG_SEEDS]), key=lambda report: report.seed)
+    return sorted(run_seeds([*SEEDS, *LONG_SEEDS]), key=lambda report: report.seed)
 
 
 @pytest.mark.slow
 def test_no_seed_breaks_a_promise(reports: list[Report]) -> None:
-    broken = [report for report in reports if report.trouble]
+    broken = [report for report in reports if report.failure]
 
-    assert not broken, f"{[report.seed for report in broken]}\n{story_of(broken[0])}"
+    assert not broken, f"{[report.seed for report in broken]}\n{format_failure(broken[0])}"
     assert len(reports) == len(SEEDS) + len(LONG_SEEDS)
 
 
 @pytest.mark.slow
 def test_every_seed_was_hurt_enough_to_prove_something(reports: list[Report]) -> None:
-    vague = [
-        f"seed {report.seed}: {report.faults} faults, {report.past_pause} switchovers"
+    inconclusive = [
+        f"seed {report.seed}: {report.faults} faults, {report.switchovers} switchovers"
         for report in reports
         if not report.is_conclusive
     ]
 
-    assert not vague
+    assert not inconclusive
 
 
 @pytest.mark.slow
@@ -65,7 +65,7 @@ def test_every_fault_took_effect_at_every_step_of_a_migration(reports: list[Repo
 
 def fingerprint(seed: int, hash_seed: str) -> str:
     """Return the hash of a seed's log, computed in a new process."""
-    told = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", PRINT_FINGERPRINT, str(seed)],
         cwd=ROOT,
         env={**os.environ, "PYTHONHASHSEED": hash_seed},
@@ -73,16 +73,16 @@ def fingerprint(seed: int, hash_seed: str) -> str:
         text=True,
         check=True,
     )
-    return told.stdout.strip()
+    return result.stdout.strip()
 
 
 @pytest.mark.slow
 def test_a_seed_tells_the_same_story_under_every_hash_seed() -> None:
-    for seed in (3, LONG_LIVES + 3):
+    for seed in (3, LONG_SEED_COUNT + 3):
         stories = {fingerprint(seed, hash_seed) for hash_seed in ("0", "1", "77")}
 
         assert len(stories) == 1
 
 
 def test_different_seeds_tell_different_stories() -> None:
-    assert play(LONG_LIVES + 1).fingerprint != play(LONG_LIVES + 2).fingerprint
+    assert run_seed(LONG_SEED_COUNT + 1).fingerprint != run_seed(LONG_SEED_COUNT + 2).fingerprint

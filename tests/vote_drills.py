@@ -6,20 +6,20 @@ Each depends on one safety rule and raises `Violation` if that rule is broken.
 from coordinator import requests
 from coordinator.requests import CreateVm
 from coordinator.store.interface import Row
-from lab.simulation.cluster import DISK, Setting, SimCluster
+from lab.simulation.cluster import DISK_WITNESS, SimCluster, SimConfig
 from lab.simulation.faults.catalog import Cut, cut_from_coordinators
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.runners.partitions import apart
-from lab.simulation.witness import way_to
+from lab.simulation.runners.partitions import cuts_between
+from lab.simulation.witness import witness_path
 from protocol.names import NodeName, QuorumMode, Timing
-from tests.drills import ONE, SPEC, THREE, TWO, VM, all_is_well
+from tests.drills import ONE, SPEC, THREE, TWO, VM, assert_recovers
 
 
 def split(cluster: SimCluster, *groups: list[str]) -> Cut:
     """Partition the hosts into `groups`, and return the active cut."""
-    pairs = sorted(apart(*groups))
+    pairs = sorted(cuts_between(*groups))
     cut = Cut(cluster, tuple((net, *pair) for net in cluster.networks for pair in pairs))
-    cut.begin()
+    cut.inject()
     return cut
 
 
@@ -27,11 +27,11 @@ def voting_lab(nodes: int, mode: QuorumMode, grace_s: float = 200.0) -> SimClust
     """Return a healthy cluster in which node1 has the VM, and the witness if `mode` has one."""
     names = tuple(f"node{number}" for number in range(1, nodes + 1))
     timing = Timing(1.0, 5, grace_s=grace_s)
-    cluster = SimCluster(7, Setting(nodes=names, mode=mode, timing=timing))
+    cluster = SimCluster(7, SimConfig(nodes=names, mode=mode, timing=timing))
     cluster.start()
-    cluster.ask(CreateVm(VM, SPEC, ONE, start=True))
+    cluster.submit(CreateVm(VM, SPEC, ONE, start=True))
     cluster.run(25.0)
-    all_is_well(cluster, 10.0)
+    assert_recovers(cluster, 10.0)
     return cluster
 
 
@@ -43,8 +43,8 @@ def holder_on_the_other_side() -> SimCluster:
     cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
     cut = split(cluster, ["node1", "node2"], ["node3", "node4", "c1"])
     cluster.run(40.0)
-    cut.end()
-    all_is_well(cluster)
+    cut.heal()
+    assert_recovers(cluster)
     return cluster
 
 
@@ -54,19 +54,19 @@ def holder_of_an_older_view() -> SimCluster:
     Then it is the only node that reaches the witness.
     """
     cluster = voting_lab(2, QuorumMode.NODE_AND_SHARE)
-    cuts = [split(cluster, ["node1"], ["node2", "c1"]), Cut(cluster, (way_to(ONE),))]
-    cuts[1].begin()
+    cuts = [split(cluster, ["node1"], ["node2", "c1"]), Cut(cluster, (witness_path(ONE),))]
+    cuts[1].inject()
     cluster.run(40.0)
     assert cluster.checker.vms[VM]["owner"] == TWO, (
         "the scenario did not happen: the VM did not fail over"
     )
     cluster.machines[TWO].kill()
-    cuts.pop().end()
+    cuts.pop().heal()
     cluster.run(60.0)
     for cut in cuts:
-        cut.end()
+        cut.heal()
     cluster.machines[TWO].start()
-    all_is_well(cluster)
+    assert_recovers(cluster)
     return cluster
 
 
@@ -75,12 +75,12 @@ def holder_alone_with_the_coordinator() -> SimCluster:
     cluster = voting_lab(4, QuorumMode.NODE_AND_DISK)
     cut = split(cluster, ["node1", "c1"], ["node2", "node3", "node4"])
     cluster.run(40.0)
-    cut.end()
-    all_is_well(cluster)
+    cut.heal()
+    assert_recovers(cluster)
     return cluster
 
 
-def votes_change_before_few() -> SimCluster:
+def quorum_changes_during_partition() -> SimCluster:
     """Three of four nodes are cut from the coordinator while the quorum mode changes to
     disk-only.
     """
@@ -90,20 +90,20 @@ def votes_change_before_few() -> SimCluster:
     def proposed(row: Row) -> None:
         if row.value is not None and not row.value["held"] and not cuts[0].before:
             for cut in cuts:
-                cut.begin()
+                cut.inject()
                 cut.before += 1
-            forget()
+            unsubscribe()
 
-    forget = cluster.truth.on_change("view", proposed)
-    cluster.ask(requests.SetQuorum(QuorumMode.DISK_ONLY, DISK))
+    unsubscribe = cluster.store.on_change("view", proposed)
+    cluster.submit(requests.SetQuorum(QuorumMode.DISK_ONLY, DISK_WITNESS))
     cluster.run(30.0)
     for cut in cuts:
-        cut.end()
-    all_is_well(cluster)
+        cut.heal()
+    assert_recovers(cluster)
     return cluster
 
 
-def grace_time_is_over() -> SimCluster:
+def grace_period_expires() -> SimCluster:
     """A node without a lease must have ended its guests when the grace period expires."""
     cluster = voting_lab(3, QuorumMode.NODE_MAJORITY, grace_s=10.0)
     cut = split(cluster, ["node1"], ["node2", "node3", "c1"])
@@ -111,6 +111,6 @@ def grace_time_is_over() -> SimCluster:
     left = [worker.vm for worker in cluster.machines[ONE].workers]
     if left:
         raise Violation("L9", f"{left} are still on node1 after the grace period")
-    cut.end()
-    all_is_well(cluster)
+    cut.heal()
+    assert_recovers(cluster)
     return cluster

@@ -9,32 +9,32 @@ from collections.abc import Sequence
 import numpy as np
 import numpy.typing as npt
 
-Numbers = npt.NDArray[np.float64]
+FloatArray = npt.NDArray[np.float64]
 
 RATES_PER_S = np.geomspace(0.003, 3000.0, 37)
 """Candidate write rates per page. A fit uses only a few of them."""
 
 _STEPS_MAX = 200
-_TINY = 1e-9
+_EPSILON = 1e-9
 
 
-def classes(seconds: Sequence[float], pages: Sequence[float]) -> tuple[Numbers, Numbers]:
+def fit_classes(seconds: Sequence[float], pages: Sequence[float]) -> tuple[FloatArray, FloatArray]:
     """Return the rates and sizes of the classes that best fit the sampled windows.
 
     The model for the pages written in t seconds is the sum of size * (1 - exp(-rate * t)).
     """
-    times, seen = np.asarray(seconds, float), np.asarray(pages, float)
-    if not len(times) or seen.max(initial=0.0) <= 0:
+    times, observed = np.asarray(seconds, float), np.asarray(pages, float)
+    if not len(times) or observed.max(initial=0.0) <= 0:
         return np.empty(0), np.empty(0)
     # Minimise the relative error, so that short windows count as much as long ones.
-    weight = 1.0 / np.maximum(seen, 1.0)
+    weight = 1.0 / np.maximum(observed, 1.0)
     parts = -np.expm1(-np.outer(times, RATES_PER_S))
-    sizes = _least_squares(parts * weight[:, None], seen * weight)
-    found = sizes > _TINY
+    sizes = _nonnegative_least_squares(parts * weight[:, None], observed * weight)
+    found = sizes > _EPSILON
     return RATES_PER_S[found], sizes[found]
 
 
-def _least_squares(a: Numbers, b: Numbers) -> Numbers:
+def _nonnegative_least_squares(a: FloatArray, b: FloatArray) -> FloatArray:
     """Minimise |ax - b| subject to x >= 0 (Lawson and Hanson, 1974)."""
     columns = a.shape[1]
     x, used = np.zeros(columns), np.zeros(columns, bool)
@@ -42,19 +42,19 @@ def _least_squares(a: Numbers, b: Numbers) -> Numbers:
         slope = a.T @ (b - a @ x)
         slope[used] = -np.inf
         best = int(np.argmax(slope))
-        if slope[best] <= _TINY:
+        if slope[best] <= _EPSILON:
             break
         used[best] = True
         while True:
             trial = np.zeros(columns)
             trial[used] = np.linalg.lstsq(a[:, used], b, rcond=None)[0]
-            falls = used & (trial <= _TINY)
-            if not falls.any():
+            negative = used & (trial <= _EPSILON)
+            if not negative.any():
                 x = trial
                 break
-            share = x[falls] / np.maximum(x[falls] - trial[falls], _TINY)
+            share = x[negative] / np.maximum(x[negative] - trial[negative], _EPSILON)
             x = x + min(1.0, float(share.min())) * (trial - x)
-            used &= x > _TINY
+            used &= x > _EPSILON
             x[~used] = 0.0
             if not used.any():
                 break

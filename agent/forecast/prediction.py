@@ -7,15 +7,22 @@ limits follow from the policy's stop rules alone (Akoush et al., MASCOTS 2010).
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from agent.forecast.rounds import EVERYWHERE, GAP_S, Load, Played, Speed, play
-from agent.forecast.working_set import Curve
+from agent.forecast.rounds import (
+    GAP_S,
+    UNIFORM_POSITIONS,
+    Load,
+    SimulatedMigration,
+    Speed,
+    simulate,
+)
+from agent.forecast.working_set import WorkingSetCurve
 from agent.policies import Policy, Seen
 from agent.policies.basic import PostCopyAfter, Windows2008R2
-from protocol.messages import Figure, Forecast, Savings, Spread, WayAhead, Window
+from protocol.messages import Figure, Forecast, PathEstimate, Savings, Spread, Window
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
 
-HEADERS = 0.005
+HEADER_OVERHEAD = 0.005
 """Protocol overhead as a fraction of the page data."""
 
 CORNERS = (
@@ -43,7 +50,7 @@ class Sample:
     zero_share: float = 0.0
     packed_share: float = 1.0
     packed_bytes_per_s: float = 0.0
-    places: tuple[float, ...] = EVERYWHERE
+    places: tuple[float, ...] = UNIFORM_POSITIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,30 +63,33 @@ class Outcome:
     blackout_s: float
 
 
-def predict(sample: Sample, way: WayAhead, name: str, policy: Policy, seen: Seen) -> Forecast:
+def predict(sample: Sample, path: PathEstimate, name: str, policy: Policy, seen: Seen) -> Forecast:
     """Return the likely outcome, with the minimum and maximum over all corner cases.
 
     `seen` is the policy's input before the first round. Raises `Refused` if the policy fails.
     """
-    curves = {which: Curve.of(sample.windows, sample.pages, which) for which in _WHICH}
-    travel = seen.travel
-    plays: list[Played] = []
-    found: list[Outcome] = []
-    for written, fast in CORNERS:
-        speed = Speed(wire_speed(sample, way, travel, fast), _of(way.pass_s, _SLOW[fast]))
-        load = load_of(sample, travel, way.savings, fast)
-        plays.append(play(load, speed, curves[written], policy, seen))
-        found.append(_outcome(plays[-1], way, _SLOW[fast]))
-    limit = _limit(
-        load_of(sample, travel, way.savings, "least"),
+    curves = {bound: WorkingSetCurve.fit(sample.windows, sample.pages, bound) for bound in _BOUNDS}
+    options = seen.travel
+    simulations: list[SimulatedMigration] = []
+    outcomes: list[Outcome] = []
+    for write_bound, speed_bound in CORNERS:
+        speed = Speed(
+            wire_speed(sample, path, options, speed_bound),
+            _bound(path.pass_s, _INVERSE_BOUND[speed_bound]),
+        )
+        load = estimate_load(sample, options, path.savings, speed_bound)
+        simulations.append(simulate(load, speed, curves[write_bound], policy, seen))
+        outcomes.append(_summarize(simulations[-1], path, _INVERSE_BOUND[speed_bound]))
+    limit = _worst_case(
+        estimate_load(sample, options, path.savings, "least"),
         sample,
-        way,
-        _passes_max(policy, seen),
-        travel,
+        path,
+        _max_rounds(policy, seen),
+        options,
     )
     names = ("rounds", "wire_bytes", "total_s", "blackout_s")
-    rounds, wire, total, blackout = (_figure(name, found, limit) for name in names)
-    likely = plays[0]
+    rounds, wire, total, blackout = (_figure(name, outcomes, limit) for name in names)
+    likely = simulations[0]
     return Forecast(
         name,
         rounds,
@@ -92,7 +102,7 @@ def predict(sample: Sample, way: WayAhead, name: str, policy: Policy, seen: Seen
     )
 
 
-def _passes_max(policy: Policy, seen: Seen) -> int:
+def _max_rounds(policy: Policy, seen: Seen) -> int:
     """Return the maximum number of pre-copy rounds under `policy`, for any guest."""
     match policy:
         case Windows2008R2():
@@ -102,67 +112,74 @@ def _passes_max(policy: Policy, seen: Seen) -> int:
     return seen.bound_rounds
 
 
-_WHICH = ("likely", "least", "most")
-_SLOW = {"likely": "likely", "least": "most", "most": "least"}
+_BOUNDS = ("likely", "least", "most")
+_INVERSE_BOUND = {"likely": "likely", "least": "most", "most": "least"}
 """Maps a bound on speed to the matching bound on durations: fastest goes with shortest."""
 
 
-def load_of(sample: Sample, travel: MigrationOptions, savings: Savings | None, fast: str) -> Load:
+def estimate_load(
+    sample: Sample, options: MigrationOptions, savings: Savings | None, speed_bound: str
+) -> Load:
     """Return the data to transfer. The slowest network is paired with the smallest savings."""
-    packs, slow = travel.compress is not Compress.OFF, _SLOW[fast]
-    packed = min(sample.packed_share, 1.0) if packs else 1.0
+    compresses, time_bound = options.compress is not Compress.OFF, _INVERSE_BOUND[speed_bound]
+    packed = min(sample.packed_share, 1.0) if compresses else 1.0
     kept, changed, page_s = 0.0, 1.0, 0.0
     if savings is not None:
-        if packs and savings.packed_share is not None:
-            packed = _of(savings.packed_share, slow)
-        kept, changed = _of(savings.kept_share, fast), _of(savings.delta_share, slow)
-        page_s = _of(savings.page_s, slow)
+        if compresses and savings.packed_share is not None:
+            packed = _bound(savings.packed_share, time_bound)
+        kept, changed = (
+            _bound(savings.kept_share, speed_bound),
+            _bound(savings.delta_share, time_bound),
+        )
+        page_s = _bound(savings.page_s, time_bound)
     zeros = round(sample.pages * sample.zero_share)
     first, later = packed * (1 - kept), packed * changed
-    return Load(sample.pages, zeros, first, travel.marking, sample.places, later, page_s)
+    return Load(sample.pages, zeros, first, options.marking, sample.places, later, page_s)
 
 
-def wire_speed(sample: Sample, way: WayAhead, travel: MigrationOptions, fast: str) -> float:
+def wire_speed(
+    sample: Sample, path: PathEstimate, options: MigrationOptions, speed_bound: str
+) -> float:
     """Return the wire throughput in bytes/s, limited by network, rate limit and compression."""
-    speed = _of(way.wire_bytes_per_s, fast)
-    if travel.rate_bytes_per_s:
-        speed = min(speed, float(travel.rate_bytes_per_s))
-    if travel.compress is not Compress.OFF and sample.packed_bytes_per_s:
-        fed = sample.packed_bytes_per_s * sample.packed_share * travel.streams
-        speed = min(speed, fed)
+    speed = _bound(path.wire_bytes_per_s, speed_bound)
+    if options.rate_bytes_per_s:
+        speed = min(speed, float(options.rate_bytes_per_s))
+    if options.compress is not Compress.OFF and sample.packed_bytes_per_s:
+        compressor_rate = sample.packed_bytes_per_s * sample.packed_share * options.streams
+        speed = min(speed, compressor_rate)
     return max(speed, 1.0)
 
 
-def _of(spread: Spread, which: str) -> float:
-    return float(getattr(spread, which))
+def _bound(spread: Spread, bound: str) -> float:
+    return float(getattr(spread, bound))
 
 
-def _outcome(played: Played, way: WayAhead, slow: str) -> Outcome:
-    switch_s = _of(way.switch_s, slow)
-    blackout_s = switch_s if played.pulls else switch_s + played.last_s
-    total_s = _of(way.setup_s, slow) + played.copying_s + played.last_s + switch_s
-    return Outcome(float(len(played.rounds)), float(played.wire_bytes), total_s, blackout_s)
+def _summarize(simulation: SimulatedMigration, path: PathEstimate, time_bound: str) -> Outcome:
+    switch_s = _bound(path.switch_s, time_bound)
+    blackout_s = switch_s if simulation.is_postcopy else switch_s + simulation.last_s
+    total_s = _bound(path.setup_s, time_bound) + simulation.copying_s + simulation.last_s + switch_s
+    return Outcome(float(len(simulation.rounds)), float(simulation.wire_bytes), total_s, blackout_s)
 
 
-def _limit(
-    load: Load, sample: Sample, way: WayAhead, passes_max: int, travel: MigrationOptions
+def _worst_case(
+    load: Load, sample: Sample, path: PathEstimate, max_rounds: int, options: MigrationOptions
 ) -> Outcome:
     """Return the worst case under the stop rules: every round sends every page at minimum speed."""
-    passes = passes_max + 1
+    rounds = max_rounds + 1
     all_bytes = load.pages * PAGE_BYTES * load.later_share
     first = (load.pages - load.zero_pages) * PAGE_BYTES * load.share
-    speed = wire_speed(sample, way, travel, "least")
-    wire_bytes = first + (passes - 1) * all_bytes
-    switch_s = way.switch_s.most
-    walk_s = way.pass_s.most + load.pages * load.page_s
+    speed = wire_speed(sample, path, options, "least")
+    wire_bytes = first + (rounds - 1) * all_bytes
+    switch_s = path.switch_s.most
+    walk_s = path.pass_s.most + load.pages * load.page_s
     last_s = walk_s + all_bytes / speed
-    total_s = way.setup_s.most + passes * (walk_s + GAP_S) + wire_bytes / speed
-    return Outcome(float(passes), wire_bytes, total_s + switch_s, switch_s + last_s)
+    total_s = path.setup_s.most + rounds * (walk_s + GAP_S) + wire_bytes / speed
+    return Outcome(float(rounds), wire_bytes, total_s + switch_s, switch_s + last_s)
 
 
-def _figure(name: str, found: Sequence[Outcome], limit: Outcome) -> Figure:
-    values = [float(getattr(outcome, name)) for outcome in found]
+def _figure(name: str, outcomes: Sequence[Outcome], limit: Outcome) -> Figure:
+    values = [float(getattr(outcome, name)) for outcome in outcomes]
     least, most = min(values), max(values)
     if name == "wire_bytes":  # each batch of pages has a header
-        most *= 1 + HEADERS
+        most *= 1 + HEADER_OVERHEAD
     return Figure(values[0], least, most, max(float(getattr(limit, name)), most))

@@ -14,23 +14,23 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from agent.forecast.mixture import Numbers
-from agent.forecast.working_set import Curve
+from agent.forecast.mixture import FloatArray
+from agent.forecast.working_set import WorkingSetCurve
 from agent.policies import Another, Failed, Policy, PostCopy, Seen, ask
 from protocol.errors import Refused
 from protocol.messages import RoundRecord
 from protocol.migration_options import Marking
 from protocol.names import PAGE_BYTES
 
-STEADY = 4
+STEADY_ROUNDS = 4
 """This many similar rounds count as a steady state."""
 
 GAP_S = 0.001
 """The time between rounds, during which the guest keeps writing."""
 
-EVERYWHERE = tuple((place + 0.5) / 12 for place in range(12))
-_MOMENTS = np.array(EVERYWHERE)
-_TURNS = 24
+UNIFORM_POSITIONS = tuple((place + 0.5) / 12 for place in range(12))
+_SAMPLE_POINTS = np.array(UNIFORM_POSITIONS)
+_BISECTION_STEPS = 24
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class Load:
     zero_pages: int
     share: float
     marking: Marking
-    places: tuple[float, ...] = EVERYWHERE
+    places: tuple[float, ...] = UNIFORM_POSITIONS
     later_share: float = 1.0
     page_s: float = 0.0
 
@@ -60,12 +60,12 @@ class Speed:
 
 
 @dataclass(frozen=True, slots=True)
-class Played:
+class SimulatedMigration:
     """The simulated rounds. The last is the stop-and-copy round, or the post-copy phase."""
 
     rounds: tuple[RoundRecord, ...]
     reason: str
-    pulls: bool = False
+    is_postcopy: bool = False
     bounded: bool = False
 
     @property
@@ -81,47 +81,53 @@ class Played:
         return self.rounds[-1].seconds
 
 
-def play(load: Load, speed: Speed, curve: Curve, policy: Policy, seen: Seen) -> Played:
+def simulate(
+    load: Load, speed: Speed, curve: WorkingSetCurve, policy: Policy, seen: Seen
+) -> SimulatedMigration:
     """Simulate rounds until the policy stops, then the final one. Raises `Refused` if it fails."""
-    dirt = Dirt(load, curve)
-    decision, before = ask(policy, seen), None
+    model = DirtyModel(load, curve)
+    decision, previous = ask(policy, seen), None
     while isinstance(decision, Another):
-        if before is not None and _is_like(before, decision) and _is_steady(seen.rounds):
+        if (
+            previous is not None
+            and _has_same_limits(previous, decision)
+            and _is_steady(seen.rounds)
+        ):
             record = replace(seen.rounds[-1], round=len(seen.rounds))
         else:
-            record = dirt.travel(len(seen.rounds), speed, decision)
-        before = decision
+            record = model.run_round(len(seen.rounds), speed, decision)
+        previous = decision
         seen = replace(seen, rounds=(*seen.rounds, record))
         decision = ask(policy, seen)
-        dirt.wait(GAP_S, record.throttle)
+        model.wait(GAP_S, record.throttle)
     if isinstance(decision, Failed):
         raise Refused(decision.reason)
     bounded = len(seen.rounds) >= seen.bound_rounds or seen.copied_s >= seen.bound_s
-    last = dirt.rest(len(seen.rounds), speed)
-    pulls = isinstance(decision, PostCopy)
-    return Played((*seen.rounds, last), decision.reason, pulls, bounded)
+    last = model.run_final_round(len(seen.rounds), speed)
+    is_postcopy = isinstance(decision, PostCopy)
+    return SimulatedMigration((*seen.rounds, last), decision.reason, is_postcopy, bounded)
 
 
-def _is_like(one: Another, other: Another) -> bool:
+def _has_same_limits(one: Another, other: Another) -> bool:
     return (one.rate_bytes_per_s, one.throttle) == (other.rate_bytes_per_s, other.throttle)
 
 
 def _is_steady(rounds: Sequence[RoundRecord]) -> bool:
     """Return whether recent rounds are so alike that the last one can be reused."""
-    if len(rounds) < STEADY:
+    if len(rounds) < STEADY_ROUNDS:
         return False
-    pages = [record.dirty_pages_at_end for record in rounds[-STEADY:]]
+    pages = [record.dirty_pages_at_end for record in rounds[-STEADY_ROUNDS:]]
     return max(pages) - min(pages) <= 0.002 * max(pages)
 
 
-class Dirt:
+class DirtyModel:
     """The expected set of dirty pages. Times are guest time, which slows down under throttling."""
 
-    def __init__(self, load: Load, curve: Curve) -> None:
+    def __init__(self, load: Load, curve: WorkingSetCurve) -> None:
         self._load = load
         self._curve = curve
         self._window_s: float | None = None  # in guest time; None before the first round
-        self._shares: Numbers = np.ones(len(curve.rates))
+        self._shares: FloatArray = np.ones(len(curve.rates))
         """The dirty fraction of each class. Used only if dirty bits are cleared on send."""
 
     @property
@@ -139,25 +145,25 @@ class Dirt:
         clean = np.exp(-self._curve.rates * seconds * (1 - throttle))
         self._shares = 1 - (1 - self._shares) * clean
 
-    def travel(self, number: int, speed: Speed, asked: Another) -> RoundRecord:
+    def run_round(self, number: int, speed: Speed, decision: Another) -> RoundRecord:
         """Simulate one round with the guest running."""
-        speed = _limited(speed, asked)
-        pace = 1 - asked.throttle
+        speed = _apply_rate_limit(speed, decision)
+        pace = 1 - decision.throttle
         first = self._window_s is None
         zeros = self._load.zero_pages if first else 0
         pages = self.pages
         page_s = self._page_s(speed)
         seconds = speed.pass_s + max(0.0, pages - zeros) * page_s
-        left = 0.0
+        deferred = 0.0
         if self._load.marking is Marking.PEEK:
-            seconds, left = self._without_left(pages - zeros, speed.pass_s, page_s, pace)
-        sent = max(0.0, pages - left)
+            seconds, deferred = self._solve_deferral(pages - zeros, speed.pass_s, page_s, pace)
+        sent = max(0.0, pages - deferred)
         wire_bytes = self._wire_bytes(sent - zeros)
-        self._after(seconds * pace)
-        told = (number, sent, zeros, wire_bytes, seconds)
-        return self._record(*told, self.pages, left, asked.throttle)
+        self._end_round(seconds * pace)
+        totals = (number, sent, zeros, wire_bytes, seconds)
+        return self._record(*totals, self.pages, deferred, decision.throttle)
 
-    def rest(self, number: int, speed: Speed) -> RoundRecord:
+    def run_final_round(self, number: int, speed: Speed) -> RoundRecord:
         """Simulate the final round, during which no pages are dirtied."""
         pages = self.pages
         seconds = speed.pass_s + pages * self._page_s(speed)
@@ -182,7 +188,7 @@ class Dirt:
         wire_bytes: float,
         seconds: float,
         dirty: float,
-        left: float,
+        deferred: float,
         throttle: float,
     ) -> RoundRecord:
         return RoundRecord(
@@ -192,52 +198,52 @@ class Dirt:
             round(wire_bytes),
             seconds,
             round(dirty),
-            left_pages=round(left),
+            left_pages=round(deferred),
             throttle=throttle,
         )
 
-    def _without_left(
+    def _solve_deferral(
         self, pages: float, pass_s: float, page_s: float, pace: float
     ) -> tuple[float, float]:
         """Return the round's duration and the number of deferred pages.
 
         A longer round defers more pages, so there is a single fixed point, found by bisection.
         """
-        least, most = pass_s, pass_s + max(0.0, pages) * page_s
-        seconds, left = most, 0.0
-        for _ in range(_TURNS):
-            seconds = (least + most) / 2
-            left = min(self._written_before_sent(seconds * pace), max(0.0, pages))
-            if pass_s + (pages - left) * page_s > seconds:
-                least = seconds
+        low, high = pass_s, pass_s + max(0.0, pages) * page_s
+        seconds, deferred = high, 0.0
+        for _ in range(_BISECTION_STEPS):
+            seconds = (low + high) / 2
+            deferred = min(self._written_before_sent(seconds * pace), max(0.0, pages))
+            if pass_s + (pages - deferred) * page_s > seconds:
+                low = seconds
             else:
-                most = seconds
-            if most - least < 1e-3 * most + 1e-6:
+                high = seconds
+            if high - low < 1e-3 * high + 1e-6:
                 break
-        return seconds, left
+        return seconds, deferred
 
     def _written_before_sent(self, seconds: float) -> float:
         """Return how many of the pages to send are rewritten before the round reaches them."""
-        u, moments = self._curve.unique, seconds * _MOMENTS
+        u, moments = self._curve.unique, seconds * _SAMPLE_POINTS
         if self._window_s is None:
             return float(u(seconds * np.array(self._load.places)).mean())
         both = u(self._window_s) + u(moments) - u(self._window_s + moments)
         return float(np.maximum(both, 0.0).mean())
 
-    def _after(self, seconds: float) -> None:
+    def _end_round(self, seconds: float) -> None:
         """Update the dirty set after a round that took `seconds` of guest time."""
         if self._window_s is None:
             after = np.outer(self._curve.rates * seconds, 1 - np.array(self._load.places))
             self._window_s, self._shares = seconds, -np.expm1(-after).mean(axis=1)
             return
         self._window_s = seconds
-        turns = np.maximum(self._curve.rates * seconds, 1e-12)
-        written = -np.expm1(-turns)
-        rewritten = 1 - written / turns
+        writes = np.maximum(self._curve.rates * seconds, 1e-12)
+        written = -np.expm1(-writes)
+        rewritten = 1 - written / writes
         self._shares = self._shares * rewritten + (1 - self._shares) * written
 
 
-def _limited(speed: Speed, asked: Another) -> Speed:
-    if not asked.rate_bytes_per_s:
+def _apply_rate_limit(speed: Speed, decision: Another) -> Speed:
+    if not decision.rate_bytes_per_s:
         return speed
-    return Speed(min(speed.wire_bytes_per_s, asked.rate_bytes_per_s), speed.pass_s)
+    return Speed(min(speed.wire_bytes_per_s, decision.rate_bytes_per_s), speed.pass_s)

@@ -5,15 +5,15 @@ distributions.py dirty memory, ledger.py and database.py use a disk, and service
 clients.
 """
 
-from agent.guests.factory import guest_of
-from agent.guests.pages import MAGIC, PAGE_WORDS, Marks, Pages, advanced, mixed
+from agent.guests.factory import create_guest
+from agent.guests.pages import MAGIC, PAGE_WORDS, DirtyFlags, Pages, advance_state, splitmix64
 from agent.guests.workloads import (
     Guest,
-    RegistersLost,
+    InvalidRegisters,
     rate_bytes_per_s,
-    set_pages,
     unit_bytes,
     validate_workload,
+    working_set_pages,
 )
 from agent.guests.writers import MAX_STEP_PAGES, Idle, Writer, check_wave
 from protocol.workload import WORKLOADS
@@ -23,18 +23,18 @@ __all__ = (
     "MAX_STEP_PAGES",
     "PAGE_WORDS",
     "WORKLOADS",
+    "DirtyFlags",
     "Guest",
     "Idle",
-    "Marks",
+    "InvalidRegisters",
     "Pages",
-    "RegistersLost",
     "Writer",
-    "advanced",
+    "advance_state",
     "check_wave",
-    "guest_of",
-    "mixed",
+    "create_guest",
     "rate_bytes_per_s",
-    "set_pages",
+    "splitmix64",
     "unit_bytes",
     "validate_workload",
+    "working_set_pages",
 )

@@ -6,7 +6,7 @@ import numpy as np
 import xxhash
 
 from agent.guests.disk_queue import Bytes
-from agent.guests.pages import MASK, Pages, mixed
+from agent.guests.pages import MASK, Pages, splitmix64
 
 # Word offsets in a block. The last word is the checksum of all the others.
 _KIND, _OWNER, _SEQUENCE, _EPOCH, _LINK = range(5)
@@ -17,36 +17,38 @@ RECORD = 0x6461_7461_6261_7365
 
 
 @dataclass(frozen=True, slots=True)
-class Block:
+class BlockHeader:
     """The header of a valid block. `link` is the previous entry's checksum, or a page number."""
 
     owner: int
     sequence: int
     epoch: int
     link: int
-    sum: int
+    checksum: int
 
 
-def seal(block: Bytes, kind: int, owner: int, sequence: int, epoch: int, link: int) -> int:
+def write_block(block: Bytes, kind: int, owner: int, sequence: int, epoch: int, link: int) -> int:
     """Fill `block` with a header and content derived from it, and return the checksum."""
     words: Pages = block.view(np.uint64)
     words[:_HEAD_WORDS] = np.array((kind, owner, sequence, epoch, link), np.uint64)
-    words[_HEAD_WORDS:-1] = mixed((owner ^ sequence * 0x9E37) & MASK, len(words) - _HEAD_WORDS - 1)
-    total = xxhash.xxh64_intdigest(words[:-1].data)
-    words[-1] = total
-    return total
+    words[_HEAD_WORDS:-1] = splitmix64(
+        (owner ^ sequence * 0x9E37) & MASK, len(words) - _HEAD_WORDS - 1
+    )
+    checksum = xxhash.xxh64_intdigest(words[:-1].data)
+    words[-1] = checksum
+    return checksum
 
 
-def unsealed(block: Bytes, kind: int) -> Block | None:
+def parse_block(block: Bytes, kind: int) -> BlockHeader | None:
     """Return the header, or None if the block is of another kind or fails its checksum."""
     words: Pages = block.view(np.uint64)
     if int(words[_KIND]) != kind:
         return None
-    total = int(words[-1])
-    if total != xxhash.xxh64_intdigest(words[:-1].data):
+    checksum = int(words[-1])
+    if checksum != xxhash.xxh64_intdigest(words[:-1].data):
         return None
     _, owner, sequence, epoch, link = words[:_HEAD_WORDS].tolist()
-    return Block(owner, sequence, epoch, link, total)
+    return BlockHeader(owner, sequence, epoch, link, checksum)
 
 
 def is_blank(block: Bytes) -> bool:

@@ -11,7 +11,7 @@ holds one word per page: the sequence number of its last acknowledged write.
 
 import enum
 
-from agent.guests.checksummed_blocks import RECORD, is_blank, seal, unsealed
+from agent.guests.checksummed_blocks import RECORD, is_blank, parse_block, write_block
 from agent.guests.disk_guest import (
     ACKED,
     ASKED,
@@ -21,12 +21,12 @@ from agent.guests.disk_guest import (
     OWNER,
     STEPS,
     TAKEN,
-    DiskBroken,
+    DiskCorrupt,
     DiskGuest,
     Phase,
 )
-from agent.guests.disk_queue import SLOTS, Answer, Bytes, Deed
-from agent.guests.pages import MASK, advanced, mixed
+from agent.guests.disk_queue import SLOTS, Bytes, DiskCompletion, DiskOp
+from agent.guests.pages import MASK, advance_state, splitmix64
 from protocol.workload import LOG_BLOCKS, WORKLOADS
 
 TORN = MASK
@@ -50,163 +50,173 @@ class Database(DiskGuest):
 
     kind = WORKLOADS.index("database")
     name = "database"
-    set_is_memory = False
+    working_set_is_memory = False
 
     @property
     def table_pages(self) -> int:
         """The table size in pages: the working set, limited by disk and memory."""
         room = self._disk_bytes // self._block_bytes - LOG_BLOCKS
         wanted = max(1, (self._set_bytes or _TABLE_BYTES) // self._block_bytes)
-        return min(room, len(self._own), wanted)
+        return min(room, len(self._private_words), wanted)
 
     def boot(self, seed: int) -> None:
         super().boot(seed)
-        self._set(_RANDOM, seed & MASK)
+        self._set_register(_RANDOM, seed & MASK)
 
     # ---- recovery
 
-    def _read(self) -> int:
+    def _scan(self) -> int:
         """Scan the table to learn the version of each page."""
         while True:
-            page, taken = self._word(ASKED), self._word(TAKEN)
+            page, scanned = self._get_register(ASKED), self._get_register(TAKEN)
             while page < self.table_pages and self._queue.is_free(page % SLOTS):
-                self._queue.ask(page % SLOTS, Deed.READ, self._place(page), self._block_bytes)
+                self._queue.submit(
+                    page % SLOTS, DiskOp.READ, self._page_offset(page), self._block_bytes
+                )
                 page += 1
-            self._set(ASKED, page)
-            if taken == self.table_pages:
-                self._set(ASKED, 0)
-                self._set(TAKEN, 0)
-                self._go_to(Phase.REDOING)
+            self._set_register(ASKED, page)
+            if scanned == self.table_pages:
+                self._set_register(ASKED, 0)
+                self._set_register(TAKEN, 0)
+                self._set_phase(Phase.REDOING)
                 return 0
-            if self._queue.answer(taken % SLOTS) is None:
+            if self._queue.completion(scanned % SLOTS) is None:
                 return 0
-            self._expect(taken, self._version(taken, self._data(taken % SLOTS)))
-            self._queue.release(taken % SLOTS)
-            self._set(TAKEN, taken + 1)
+            self._set_acked_version(scanned, self._version(scanned, self._data(scanned % SLOTS)))
+            self._queue.release(scanned % SLOTS)
+            self._set_register(TAKEN, scanned + 1)
 
     def _version(self, page: int, data: Bytes) -> int:
-        block = unsealed(data, RECORD)
+        block = parse_block(data, RECORD)
         if block is None:
             return 0 if is_blank(data) else TORN
-        return block.sequence if (block.owner, block.link) == (self._word(OWNER), page) else TORN
+        return (
+            block.sequence
+            if (block.owner, block.link) == (self._get_register(OWNER), page)
+            else TORN
+        )
 
     def _redo(self) -> int:
         """Replay the log one block at a time through slot 0, rewriting torn or outdated pages."""
-        while (place := self._word(TAKEN)) < LOG_BLOCKS:
+        while (position := self._get_register(TAKEN)) < LOG_BLOCKS:
             if self._queue.is_free(0):
-                self._queue.ask(0, Deed.READ, place * self._block_bytes, self._block_bytes)
-            answer = self._queue.answer(0)
-            if answer is None:
+                self._queue.submit(0, DiskOp.READ, position * self._block_bytes, self._block_bytes)
+            completion = self._queue.completion(0)
+            if completion is None:
                 return 0
             self._queue.release(0)
-            if answer.deed != Deed.READ or not self._redone():
-                self._set(TAKEN, place + 1)
-        self._set(TAKEN, 0)
-        self._go_to(Phase.SETTLING)
+            if completion.op != DiskOp.READ or not self._redo_block():
+                self._set_register(TAKEN, position + 1)
+        self._set_register(TAKEN, 0)
+        self._set_phase(Phase.SETTLING)
         return 0
 
-    def _redone(self) -> bool:
-        block = unsealed(self._data(0), RECORD)
-        if block is None or block.owner != self._word(OWNER) or block.link >= self.table_pages:
+    def _redo_block(self) -> bool:
+        block = parse_block(self._data(0), RECORD)
+        if (
+            block is None
+            or block.owner != self._get_register(OWNER)
+            or block.link >= self.table_pages
+        ):
             return False
-        self._set(ACKED, max(self._word(ACKED), block.sequence))
-        known = self._expected(block.link)
+        self._set_register(ACKED, max(self._get_register(ACKED), block.sequence))
+        known = self._acked_version(block.link)
         if known != TORN and known >= block.sequence:
             return False
-        self._queue.ask(0, Deed.WRITE, self._place(block.link), self._block_bytes)
-        self._expect(block.link, block.sequence)
+        self._queue.submit(0, DiskOp.WRITE, self._page_offset(block.link), self._block_bytes)
+        self._set_acked_version(block.link, block.sequence)
         return True
 
-    def _settle(self) -> int:
+    def _flush_recovered(self) -> int:
         if self._queue.is_free(0):
-            self._queue.ask(0, Deed.FLUSH, 0, 0)
-        elif self._queue.answer(0) is not None:
+            self._queue.submit(0, DiskOp.FLUSH, 0, 0)
+        elif self._queue.completion(0) is not None:
             self._queue.release(0)
-            table = self._own[: self.table_pages]
+            table = self._private_words[: self.table_pages]
             torn = [page for page, version in enumerate(table.tolist()) if version == TORN]
             if torn:
-                raise DiskBroken(f"Page {torn[0]} of the database is torn and not in the log.")
-            newest = max(self._word(ACKED), int(table.max()))
-            self._set(ACKED, newest)
-            self._set(NEXT, newest + 1)
-            self._set(_FLUSHED, newest)
-            self._go_to(Phase.RUNNING)
+                raise DiskCorrupt(f"Page {torn[0]} of the database is torn and not in the log.")
+            newest = max(self._get_register(ACKED), int(table.max()))
+            self._set_register(ACKED, newest)
+            self._set_register(NEXT, newest + 1)
+            self._set_register(_FLUSHED, newest)
+            self._set_phase(Phase.RUNNING)
         return 0
 
     # ---- normal operation
 
     def _run(self, budget: int) -> int:
         for slot in range(SLOTS):
-            if (answer := self._queue.answer(slot)) is not None:
-                self._answered(answer)
+            if (completion := self._queue.completion(slot)) is not None:
+                self._on_completion(completion)
         begun = 0
         for slot in range(SLOTS):
-            if begun < budget and self._queue.is_free(slot) and self._begin(slot):
+            if begun < budget and self._queue.is_free(slot) and self._start_request(slot):
                 begun += 1
         return begun
 
-    def _answered(self, answer: Answer) -> None:
-        slot, page, stage = answer.slot, answer.tag >> 2, answer.tag & 3
-        if answer.deed == Deed.FLUSH:
-            self._set(_FLUSHED, self._word(NEXT) - 1)
+    def _on_completion(self, completion: DiskCompletion) -> None:
+        slot, page, stage = completion.slot, completion.tag >> 2, completion.tag & 3
+        if completion.op == DiskOp.FLUSH:
+            self._set_register(_FLUSHED, self._get_register(NEXT) - 1)
         elif stage == _Stage.LOGGING:
-            block = unsealed(self._data(slot), RECORD)
+            block = parse_block(self._data(slot), RECORD)
             assert block is not None, "only this guest writes its buffers"
-            self._expect(page, block.sequence)
-            self._set(ACKED, max(self._word(ACKED), block.sequence))
-            self._set(STEPS, self.steps + 1)
+            self._set_acked_version(page, block.sequence)
+            self._set_register(ACKED, max(self._get_register(ACKED), block.sequence))
+            self._set_register(STEPS, self.steps + 1)
             self._queue.release(slot)
-            self._ask(slot, Deed.WRITE, self._place(page), page, _Stage.PLACING)
+            self._submit(slot, DiskOp.WRITE, self._page_offset(page), page, _Stage.PLACING)
             return
         elif stage == _Stage.LOOKING:
             found = self._version(page, self._data(slot))
-            if found != self._expected(page):
-                raise DiskBroken(
+            if found != self._acked_version(page):
+                raise DiskCorrupt(
                     f"Page {page} of the database has version {found}, but version "
-                    f"{self._expected(page)} was acknowledged."
+                    f"{self._acked_version(page)} was acknowledged."
                 )
-            self._set(STEPS, self.steps + 1)
+            self._set_register(STEPS, self.steps + 1)
         self._queue.release(slot)
 
-    def _begin(self, slot: int) -> bool:
+    def _start_request(self, slot: int) -> bool:
         """Start a random read or write, unless its page has I/O in flight.
 
         Return True if started.
         """
-        chance, tags = int(mixed(self._word(_RANDOM), 1)[0]), self._queue.tags()
-        page, writes = chance % self.table_pages, chance >> 63
+        value, tags = int(splitmix64(self._get_register(_RANDOM), 1)[0]), self._queue.tags()
+        page, is_write = value % self.table_pages, value >> 63
         if any(tag and tag >> 2 == page for tag in tags):
-            self._set(_RANDOM, advanced(self._word(_RANDOM), 1))
+            self._set_register(_RANDOM, advance_state(self._get_register(_RANDOM), 1))
             return False
-        if writes:
-            sequence = self._word(NEXT)
-            if sequence - self._word(_FLUSHED) > LOG_BLOCKS:
-                return self._flush(slot, tags)
-            owner = self._word(OWNER)
-            seal(self._data(slot), RECORD, owner, sequence, self.epoch, page)
-            place = (sequence - 1) % LOG_BLOCKS * self._block_bytes
-            self._ask(slot, Deed.WRITE_THROUGH, place, page, _Stage.LOGGING)
-            self._set(NEXT, sequence + 1)
+        if is_write:
+            sequence = self._get_register(NEXT)
+            if sequence - self._get_register(_FLUSHED) > LOG_BLOCKS:
+                return self._checkpoint(slot, tags)
+            owner = self._get_register(OWNER)
+            write_block(self._data(slot), RECORD, owner, sequence, self.epoch, page)
+            position = (sequence - 1) % LOG_BLOCKS * self._block_bytes
+            self._submit(slot, DiskOp.WRITE_THROUGH, position, page, _Stage.LOGGING)
+            self._set_register(NEXT, sequence + 1)
         else:
-            self._ask(slot, Deed.READ, self._place(page), page, _Stage.LOOKING)
-        self._set(_RANDOM, advanced(self._word(_RANDOM), 1))
+            self._submit(slot, DiskOp.READ, self._page_offset(page), page, _Stage.LOOKING)
+        self._set_register(_RANDOM, advance_state(self._get_register(_RANDOM), 1))
         return True
 
-    def _flush(self, slot: int, tags: list[int]) -> bool:
+    def _checkpoint(self, slot: int, tags: list[int]) -> bool:
         """Checkpoint when the log is full: wait for all I/O, then flush the table."""
         if not tags:
-            self._queue.ask(slot, Deed.FLUSH, 0, 0)
+            self._queue.submit(slot, DiskOp.FLUSH, 0, 0)
         return False
 
-    def _ask(self, slot: int, deed: Deed, offset: int, page: int, stage: _Stage) -> None:
-        self._queue.ask(slot, deed, offset, self._block_bytes, tag=page << 2 | stage)
+    def _submit(self, slot: int, op: DiskOp, offset: int, page: int, stage: _Stage) -> None:
+        self._queue.submit(slot, op, offset, self._block_bytes, tag=page << 2 | stage)
 
-    def _place(self, page: int) -> int:
+    def _page_offset(self, page: int) -> int:
         return (LOG_BLOCKS + page) * self._block_bytes
 
-    def _expected(self, page: int) -> int:
-        return int(self._own[page])
+    def _acked_version(self, page: int) -> int:
+        return int(self._private_words[page])
 
-    def _expect(self, page: int, sequence: int) -> None:
-        self._own[page] = sequence
-        self._mark_own(page, 1)
+    def _set_acked_version(self, page: int, sequence: int) -> None:
+        self._private_words[page] = sequence
+        self._mark_private(page, 1)

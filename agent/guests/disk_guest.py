@@ -8,9 +8,9 @@ from typing import ClassVar
 
 import numpy as np
 
-from agent.guests.disk_queue import OWN_PAGE, Bytes, DiskQueue
-from agent.guests.pages import MAGIC, MASK, PAGE_WORDS, Marks, Pages
-from agent.guests.workloads import RegistersLost, validate_workload
+from agent.guests.disk_queue import FIRST_PRIVATE_PAGE, Bytes, DiskQueue
+from agent.guests.pages import MAGIC, MASK, PAGE_WORDS, DirtyFlags, Pages
+from agent.guests.workloads import InvalidRegisters, validate_workload
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES, Workload
 from protocol.workload import block_bytes, check_workload_disks
@@ -21,7 +21,7 @@ SCAN = 16
 """Offset of the state of the scan for the end of the log."""
 
 
-class DiskBroken(ClusterError):
+class DiskCorrupt(ClusterError):
     """Acknowledged data is missing or corrupt, or the guest's disk or memory is unsuitable."""
 
     definite = True
@@ -44,16 +44,16 @@ class DiskGuest(abc.ABC):
 
     kind: ClassVar[int]
     name: ClassVar[str]
-    set_is_memory: ClassVar[bool]
+    working_set_is_memory: ClassVar[bool]
     """Whether the workload's working set limits its use of memory (True) or of disk (False)."""
 
     def __init__(
-        self, workload: Workload, memory: Pages, disk_bytes: int, marks: Marks | None = None
+        self, workload: Workload, memory: Pages, disk_bytes: int, marks: DirtyFlags | None = None
     ) -> None:
-        if wrong := check_workload_disks(workload, (disk_bytes,) if disk_bytes else ()):
-            raise DiskBroken(wrong)
-        if wrong := validate_workload(workload, len(memory) * PAGE_BYTES):
-            raise DiskBroken(wrong)
+        if problem := check_workload_disks(workload, (disk_bytes,) if disk_bytes else ()):
+            raise DiskCorrupt(problem)
+        if problem := validate_workload(workload, len(memory) * PAGE_BYTES):
+            raise DiskCorrupt(problem)
         self.epoch = 0
         self._block_bytes = block_bytes(workload)
         self._disk_bytes = disk_bytes
@@ -61,10 +61,10 @@ class DiskGuest(abc.ABC):
         self._queue = DiskQueue(memory, marks)
         self._registers = memory[0]
         self._marks = marks
-        own = memory[OWN_PAGE:]
-        if workload.set_bytes and self.set_is_memory:
-            own = own[: max(1, workload.set_bytes // PAGE_BYTES)]
-        self._own: Pages = own.reshape(-1)
+        private = memory[FIRST_PRIVATE_PAGE:]
+        if workload.set_bytes and self.working_set_is_memory:
+            private = private[: max(1, workload.set_bytes // PAGE_BYTES)]
+        self._private_words: Pages = private.reshape(-1)
 
     @property
     def steps(self) -> int:
@@ -82,11 +82,11 @@ class DiskGuest(abc.ABC):
         self._check_registers()
         match Phase(int(self._registers[PHASE])):
             case Phase.READING:
-                done = self._read()
+                done = self._scan()
             case Phase.REDOING:
                 done = self._redo()
             case Phase.SETTLING:
-                done = self._settle()
+                done = self._flush_recovered()
             case Phase.RUNNING:
                 done = self._run(budget)
         if self._marks is not None:
@@ -94,42 +94,42 @@ class DiskGuest(abc.ABC):
         return done
 
     @abc.abstractmethod
-    def _read(self) -> int: ...
+    def _scan(self) -> int: ...
 
     def _redo(self) -> int:
         """Replay the log. Overridden by guests that have this phase."""
-        raise RegistersLost(f"The registers of the {self.name} guest name an unsupported phase.")
+        raise InvalidRegisters(f"The registers of the {self.name} guest name an unsupported phase.")
 
     @abc.abstractmethod
-    def _settle(self) -> int: ...
+    def _flush_recovered(self) -> int: ...
 
     @abc.abstractmethod
     def _run(self, budget: int) -> int: ...
 
-    def _go_to(self, phase: Phase) -> None:
+    def _set_phase(self, phase: Phase) -> None:
         self._registers[PHASE] = int(phase)
 
     def _data(self, slot: int) -> Bytes:
         return self._queue.buffer(slot)[: self._block_bytes]
 
-    def _mark_own(self, word: int, words: int) -> None:
+    def _mark_private(self, word: int, words: int) -> None:
         if self._marks is not None:
-            first = OWN_PAGE + word // PAGE_WORDS
-            last = OWN_PAGE + (word + words - 1) // PAGE_WORDS
+            first = FIRST_PRIVATE_PAGE + word // PAGE_WORDS
+            last = FIRST_PRIVATE_PAGE + (word + words - 1) // PAGE_WORDS
             self._marks[first : last + 1] = 1
 
     def _check_registers(self) -> None:
         """Validate the registers, which may have arrived over the network."""
         magic, kind, _, phase, _, block = self._registers[:6].tolist()
         if magic != MAGIC or kind != self.kind:
-            raise RegistersLost(f"Page 0 does not contain the registers of a {self.name} guest.")
+            raise InvalidRegisters(f"Page 0 does not contain the registers of a {self.name} guest.")
         if phase > Phase.RUNNING or block != self._block_bytes:
-            raise RegistersLost(
+            raise InvalidRegisters(
                 f"Invalid registers of the {self.name} guest: phase {phase}, block size {block}."
             )
 
-    def _word(self, word: int) -> int:
+    def _get_register(self, word: int) -> int:
         return int(self._registers[word])
 
-    def _set(self, word: int, value: int) -> None:
+    def _set_register(self, word: int, value: int) -> None:
         self._registers[word] = np.uint64(value)

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 import numpy as np
 import numpy.typing as npt
 
-from agent.guests.pages import Marks, Pages
+from agent.guests.pages import DirtyFlags, Pages
 from protocol.errors import ClusterError
 from protocol.names import PAGE_BYTES
 
@@ -25,10 +25,10 @@ BUFFER_BYTES = 64 * 1024
 QUEUE_PAGE = 1
 BUFFERS_PAGE = 2
 _BUFFER_PAGES = BUFFER_BYTES // PAGE_BYTES
-OWN_PAGE = BUFFERS_PAGE + SLOTS * _BUFFER_PAGES
+FIRST_PRIVATE_PAGE = BUFFERS_PAGE + SLOTS * _BUFFER_PAGES
 """The first page after the buffers, which a disk guest may use freely."""
 
-_STATE, _DEED, _OFFSET, _LENGTH, _TAG, _REFUSED = range(6)
+_STATE, _OP, _OFFSET, _LENGTH, _TAG, _REFUSED = range(6)
 _SLOT_WORDS = 8
 
 Bytes = npt.NDArray[np.uint8]
@@ -48,7 +48,7 @@ class SlotState(enum.IntEnum):
     DONE = 2
 
 
-class Deed(enum.IntEnum):
+class DiskOp(enum.IntEnum):
     """A disk operation. WRITE_THROUGH completes only once the data is on stable storage."""
 
     READ = 1
@@ -62,17 +62,17 @@ class Request:
     """A disk request submitted by the guest."""
 
     slot: int
-    deed: Deed
+    op: DiskOp
     offset: int
     length_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class DiskCompletion:
     """A completed request. `tag` is the value that the guest submitted with it."""
 
     slot: int
-    deed: int
+    op: int
     tag: int
     length_bytes: int
 
@@ -80,7 +80,7 @@ class Answer:
 class DiskQueue:
     """The guest's and the device's side of the queue, backed by VM memory."""
 
-    def __init__(self, memory: Pages, marks: Marks | None = None) -> None:
+    def __init__(self, memory: Pages, marks: DirtyFlags | None = None) -> None:
         self._words = memory[QUEUE_PAGE, : SLOTS * _SLOT_WORDS].reshape(SLOTS, _SLOT_WORDS)
         flat: Bytes = memory.reshape(-1).view(np.uint8)
         start = BUFFERS_PAGE * PAGE_BYTES
@@ -97,7 +97,7 @@ class DiskQueue:
         return int(self._words[slot, _STATE]) == SlotState.FREE
 
     @property
-    def is_quiet(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether all slots are free."""
         return not self._words[:, _STATE].any()
 
@@ -106,24 +106,24 @@ class DiskQueue:
         buffer: Bytes = self._buffers[slot]
         return buffer
 
-    def ask(self, slot: int, deed: Deed, offset: int, length_bytes: int, tag: int = 0) -> None:
+    def submit(self, slot: int, op: DiskOp, offset: int, length_bytes: int, tag: int = 0) -> None:
         assert self.is_free(slot), f"slot {slot} is in use"
         assert length_bytes <= BUFFER_BYTES, f"a request of {length_bytes} bytes is too large"
         self._mark_buffer(slot, length_bytes)
-        self._words[slot, _DEED:] = (deed, offset, length_bytes, tag, 0, 0, 0)
+        self._words[slot, _OP:] = (op, offset, length_bytes, tag, 0, 0, 0)
         self._words[slot, _STATE] = SlotState.ASKED
         self._mark_queue()
 
-    def answer(self, slot: int) -> Answer | None:
+    def completion(self, slot: int) -> DiskCompletion | None:
         """Return the slot's completion, if any. Raises `RequestRefused` if it was invalid."""
-        state, deed, offset, length_bytes, tag, refused = self._words[slot, :6].tolist()
+        state, op, offset, length_bytes, tag, refused = self._words[slot, :6].tolist()
         if state != SlotState.DONE:
             return None
         if refused:
             raise RequestRefused(
-                f"The disk refused operation {deed} for {length_bytes} bytes at offset {offset}."
+                f"The disk refused operation {op} for {length_bytes} bytes at offset {offset}."
             )
-        return Answer(slot, deed, tag, length_bytes)
+        return DiskCompletion(slot, op, tag, length_bytes)
 
     def tags(self) -> list[int]:
         """Return the tags of all slots in use."""
@@ -135,12 +135,12 @@ class DiskQueue:
 
     # ---- the device's side
 
-    def asked(self) -> Iterator[Request]:
+    def pending(self) -> Iterator[Request]:
         """Yield the submitted, unfinished requests. Invalid ones are completed as refused."""
         for slot in np.flatnonzero(self._words[:, _STATE] == SlotState.ASKED).tolist():
-            _, deed, offset, length_bytes = self._words[slot, :4].tolist()
-            if deed in set(Deed) and length_bytes <= BUFFER_BYTES:
-                yield Request(slot, Deed(deed), offset, length_bytes)
+            _, op, offset, length_bytes = self._words[slot, :4].tolist()
+            if op in set(DiskOp) and length_bytes <= BUFFER_BYTES:
+                yield Request(slot, DiskOp(op), offset, length_bytes)
             else:
                 self.finish(slot, refused=True)
 

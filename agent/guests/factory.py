@@ -2,7 +2,7 @@
 
 from agent.guests.database import Database
 from agent.guests.ledger import Ledger
-from agent.guests.pages import Marks, Pages
+from agent.guests.pages import DirtyFlags, Pages
 from agent.guests.service import Clients, Service
 from agent.guests.workloads import Guest
 from agent.guests.writers import Idle, Writer
@@ -10,10 +10,10 @@ from protocol.names import Workload
 from protocol.processors import Processor
 
 
-def guest_of(
+def create_guest(
     workload: Workload,
     memory: Pages,
-    marks: Marks | None = None,
+    marks: DirtyFlags | None = None,
     disk_bytes: int = 0,
     clients: Clients | None = None,
     processor: Processor | None = None,

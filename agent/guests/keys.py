@@ -12,71 +12,71 @@ from hashlib import blake2b
 
 import numpy as np
 
-from agent.guests.pages import Marks, Pages
+from agent.guests.pages import DirtyFlags, Pages
 from protocol.names import PAGE_BYTES
 
 _LENGTHS = struct.Struct("<HH")
-_FIRST = 8
+_HEADER_BYTES = 8
 
 
-class Keys:
+class KeyValueStore:
     """A hash table that holds about as many bytes as `pages`.
 
     `marks` has one dirty flag per page.
     """
 
-    def __init__(self, pages: Pages, marks: Marks | None = None) -> None:
-        self._taken, self._bytes = pages[:, 0], pages.view(np.uint8)
+    def __init__(self, pages: Pages, marks: DirtyFlags | None = None) -> None:
+        self._used_bytes, self._bytes = pages[:, 0], pages.view(np.uint8)
         self._marks = marks
 
     def clear(self) -> None:
-        self._taken[:] = _FIRST
+        self._used_bytes[:] = _HEADER_BYTES
 
     def get(self, key: bytes) -> bytes | None:
-        for number in self._pages_of(key):
+        for number in self._candidate_pages(key):
             entries = self._entries(number)
-            if found := _found(entries, key):
+            if found := _find_entry(entries, key):
                 return entries[found[0] + _LENGTHS.size + len(key) : found[1]]
         return None
 
     def set(self, key: bytes, value: bytes) -> bool:
         """Store a value. Return False, with nothing changed, if there is no room."""
         entry = _LENGTHS.pack(len(key), len(value)) + key + value
-        before = {number: self._entries(number) for number in self._pages_of(key)}
-        after = {number: _without(entries, key) for number, entries in before.items()}
+        before = {number: self._entries(number) for number in self._candidate_pages(key)}
+        after = {number: _remove_entry(entries, key) for number, entries in before.items()}
         number = min(after, key=lambda number: len(after[number]))
         after[number] += entry
-        if _FIRST + len(after[number]) > PAGE_BYTES:
+        if _HEADER_BYTES + len(after[number]) > PAGE_BYTES:
             return False
         self._write(before, after)
         return True
 
     def delete(self, key: bytes) -> bool:
         """Delete a key, and return whether it existed."""
-        before = {number: self._entries(number) for number in self._pages_of(key)}
-        after = {number: _without(entries, key) for number, entries in before.items()}
+        before = {number: self._entries(number) for number in self._candidate_pages(key)}
+        after = {number: _remove_entry(entries, key) for number, entries in before.items()}
         self._write(before, after)
         return before != after
 
-    def _pages_of(self, key: bytes) -> tuple[int, ...]:
+    def _candidate_pages(self, key: bytes) -> tuple[int, ...]:
         """Return the key's two pages. A cryptographic hash makes collisions hard to construct."""
         one, other = struct.unpack("<QQ", blake2b(key, digest_size=16).digest())
-        return one % len(self._taken), other % len(self._taken)
+        return one % len(self._used_bytes), other % len(self._used_bytes)
 
     def _entries(self, number: int) -> bytes:
-        return self._bytes[number, _FIRST : int(self._taken[number])].tobytes()
+        return self._bytes[number, _HEADER_BYTES : int(self._used_bytes[number])].tobytes()
 
     def _write(self, before: dict[int, bytes], after: dict[int, bytes]) -> None:
         for number, entries in after.items():
             if entries != before[number]:
-                end = _FIRST + len(entries)
-                self._bytes[number, _FIRST:end] = np.frombuffer(entries, np.uint8)
-                self._taken[number] = end
+                end = _HEADER_BYTES + len(entries)
+                self._bytes[number, _HEADER_BYTES:end] = np.frombuffer(entries, np.uint8)
+                self._used_bytes[number] = end
                 if self._marks is not None:
                     self._marks[number] = 1
 
 
-def _found(entries: bytes, key: bytes) -> tuple[int, int] | None:
+def _find_entry(entries: bytes, key: bytes) -> tuple[int, int] | None:
     """Return the start and end offsets of the key's entry, or None."""
     if key not in entries:  # fast path for most pages
         return None
@@ -91,6 +91,6 @@ def _found(entries: bytes, key: bytes) -> tuple[int, int] | None:
     return None
 
 
-def _without(entries: bytes, key: bytes) -> bytes:
-    found = _found(entries, key)
+def _remove_entry(entries: bytes, key: bytes) -> bytes:
+    found = _find_entry(entries, key)
     return entries if found is None else entries[: found[0]] + entries[found[1] :]

@@ -8,7 +8,7 @@ in any history.
 
 import numpy as np
 
-from agent.guests.checksummed_blocks import ENTRY, Block, seal, unsealed
+from agent.guests.checksummed_blocks import ENTRY, BlockHeader, parse_block, write_block
 from agent.guests.disk_guest import (
     ACKED,
     ASKED,
@@ -23,8 +23,8 @@ from agent.guests.disk_guest import (
     DiskGuest,
     Phase,
 )
-from agent.guests.disk_queue import BUFFER_BYTES, OWN_PAGE, SLOTS, Bytes, Deed
-from agent.guests.ledger_log import WALK_WORDS, WINDOW, Walk
+from agent.guests.disk_queue import BUFFER_BYTES, FIRST_PRIVATE_PAGE, SLOTS, Bytes, DiskOp
+from agent.guests.ledger_log import SCAN_WORDS, WINDOW, LogScan
 from agent.guests.pages import MAGIC, Pages
 from protocol.names import PAGE_BYTES, Workload
 from protocol.workload import WORKLOADS, block_bytes
@@ -39,67 +39,67 @@ class Ledger(DiskGuest):
 
     kind = WORKLOADS.index("ledger")
     name = "ledger"
-    set_is_memory = True
+    working_set_is_memory = True
 
     @property
-    def places(self) -> int:
+    def capacity(self) -> int:
         return self._disk_bytes // self._block_bytes
 
     # ---- recovery
 
-    def _read(self) -> int:
+    def _scan(self) -> int:
         """Scan the log for its end, reading chunks ahead in all slots and parsing them in order."""
-        walk = Walk(self._registers[SCAN : SCAN + WALK_WORDS], self.places)
+        scan = LogScan(self._registers[SCAN : SCAN + SCAN_WORDS], self.capacity)
         per_chunk = BUFFER_BYTES // self._block_bytes
-        while not walk.is_over:
+        while not scan.is_finished:
             self._read_ahead(per_chunk)
-            slot = walk.place // per_chunk % SLOTS
-            answer = self._queue.answer(slot)
-            if answer is None:
+            slot = scan.position // per_chunk % SLOTS
+            completion = self._queue.completion(slot)
+            if completion is None:
                 return 0
-            chunk = self._queue.buffer(slot)[: answer.length_bytes]
+            chunk = self._queue.buffer(slot)[: completion.length_bytes]
             for entry in chunk.reshape(-1, self._block_bytes):
-                walk.take(self._mine(entry))
+                scan.feed(self._parse_own_entry(entry))
             self._queue.release(slot)
-        if not self._is_quiet():
+        if not self._drain_read_ahead():
             return 0
-        sequence, link = walk.end()
+        sequence, link = scan.find_end()
         for word, value in ((NEXT, sequence + 1), (ACKED, sequence), (FIRST, sequence + 1)):
-            self._set(word, value)
-        self._set(LINK, link)
-        self._set(ASKED, 0)
-        self._go_to(Phase.SETTLING)
+            self._set_register(word, value)
+        self._set_register(LINK, link)
+        self._set_register(ASKED, 0)
+        self._set_phase(Phase.SETTLING)
         return 0
 
     def _read_ahead(self, per_chunk: int) -> None:
-        chunk = self._word(ASKED)
-        while chunk * per_chunk < self.places and self._queue.is_free(chunk % SLOTS):
+        chunk = self._get_register(ASKED)
+        while chunk * per_chunk < self.capacity and self._queue.is_free(chunk % SLOTS):
             offset = chunk * per_chunk * self._block_bytes
-            end = min(offset + per_chunk * self._block_bytes, self.places * self._block_bytes)
-            self._queue.ask(chunk % SLOTS, Deed.READ, offset, end - offset)
+            end = min(offset + per_chunk * self._block_bytes, self.capacity * self._block_bytes)
+            self._queue.submit(chunk % SLOTS, DiskOp.READ, offset, end - offset)
             chunk += 1
-        self._set(ASKED, chunk)
+        self._set_register(ASKED, chunk)
 
-    def _mine(self, entry: Bytes) -> Block | None:
+    def _parse_own_entry(self, entry: Bytes) -> BlockHeader | None:
         """Parse an entry, ignoring any that a previous owner of the disk left behind."""
-        block = unsealed(entry, ENTRY)
-        return block if block is not None and block.owner == self._word(OWNER) else None
+        block = parse_block(entry, ENTRY)
+        return block if block is not None and block.owner == self._get_register(OWNER) else None
 
-    def _is_quiet(self) -> bool:
+    def _drain_read_ahead(self) -> bool:
         """Release completed read-ahead requests, and return whether none is outstanding."""
         for slot in range(SLOTS):
-            if self._queue.answer(slot) is not None:
+            if self._queue.completion(slot) is not None:
                 self._queue.release(slot)
-        return self._queue.is_quiet
+        return self._queue.is_idle
 
-    def _settle(self) -> int:
+    def _flush_recovered(self) -> int:
         """Flush the recovered entries, which may not be durable yet, before counting them."""
-        if self._queue.answer(0) is not None:
+        if self._queue.completion(0) is not None:
             self._queue.release(0)
-            self._set(STEPS, self._word(ACKED))
-            self._go_to(Phase.RUNNING)
+            self._set_register(STEPS, self._get_register(ACKED))
+            self._set_phase(Phase.RUNNING)
         elif self._queue.is_free(0):
-            self._queue.ask(0, Deed.FLUSH, 0, 0)
+            self._queue.submit(0, DiskOp.FLUSH, 0, 0)
         return 0
 
     # ---- normal operation
@@ -107,41 +107,41 @@ class Ledger(DiskGuest):
     def _run(self, budget: int) -> int:
         self._acknowledge()
         begun = 0
-        while begun < budget and self._queue.is_free(self._word(NEXT) % WINDOW):
-            self._append(self._word(NEXT))
+        while begun < budget and self._queue.is_free(self._get_register(NEXT) % WINDOW):
+            self._append(self._get_register(NEXT))
             begun += 1
         return begun
 
     def _append(self, sequence: int) -> None:
         slot, size = sequence % WINDOW, self._block_bytes
-        previous, owner = self._word(LINK), self._word(OWNER)
-        link = seal(self._data(slot), ENTRY, owner, sequence, self.epoch, previous)
-        offset = (sequence - 1) % self.places * size
-        self._queue.ask(slot, Deed.WRITE_THROUGH, offset, size, tag=sequence)
-        self._set(LINK, link)
-        self._set(NEXT, sequence + 1)
+        previous, owner = self._get_register(LINK), self._get_register(OWNER)
+        link = write_block(self._data(slot), ENTRY, owner, sequence, self.epoch, previous)
+        offset = (sequence - 1) % self.capacity * size
+        self._queue.submit(slot, DiskOp.WRITE_THROUGH, offset, size, tag=sequence)
+        self._set_register(LINK, link)
+        self._set_register(NEXT, sequence + 1)
 
     def _acknowledge(self) -> None:
         """Acknowledge completed entries in sequence order."""
         while True:
-            sequence = self._word(ACKED) + 1
+            sequence = self._get_register(ACKED) + 1
             slot = sequence % WINDOW
-            answer = self._queue.answer(slot)
-            if answer is None or answer.tag != sequence:
+            completion = self._queue.completion(slot)
+            if completion is None or completion.tag != sequence:
                 return
             self._record(sequence, self._data(slot))
-            self._set(ACKED, sequence)
-            self._set(STEPS, sequence)
+            self._set_register(ACKED, sequence)
+            self._set_register(STEPS, sequence)
             self._queue.release(slot)
 
     def _record(self, sequence: int, entry: Bytes) -> None:
         words = self._block_bytes // 8
-        first = (sequence - 1) % (len(self._own) // words) * words
-        self._own[first : first + words] = entry.view(np.uint64)
-        self._mark_own(first, words)
+        first = (sequence - 1) % (len(self._private_words) // words) * words
+        self._private_words[first : first + words] = entry.view(np.uint64)
+        self._mark_private(first, words)
 
 
-def recorded(memory: Pages, workload: Workload) -> list[Block]:
+def read_entries(memory: Pages, workload: Workload) -> list[BlockHeader]:
     """Return the acknowledged entries in a ledger's memory, oldest first.
 
     Raises AssertionError for the first one that is missing, torn or not linked to its predecessor.
@@ -149,19 +149,19 @@ def recorded(memory: Pages, workload: Workload) -> list[Block]:
     registers, size = memory[0], block_bytes(workload)
     assert int(registers[MAGIC_WORD]) == MAGIC, "page 0 does not contain guest registers"
     assert int(registers[KIND]) == Ledger.kind, "page 0 does not contain ledger registers"
-    own = memory[OWN_PAGE:]
+    private = memory[FIRST_PRIVATE_PAGE:]
     if workload.set_bytes:
-        own = own[: max(1, workload.set_bytes // PAGE_BYTES)]
-    flat: Bytes = own.reshape(-1).view(np.uint8)
-    kept = len(flat) // size
+        private = private[: max(1, workload.set_bytes // PAGE_BYTES)]
+    flat: Bytes = private.reshape(-1).view(np.uint8)
+    capacity = len(flat) // size
     acked = int(registers[ACKED])
-    blocks: list[Block] = []
-    for sequence in range(max(1, int(registers[FIRST]), acked - kept + 1), acked + 1):
-        place = (sequence - 1) % kept
-        block = unsealed(flat[place * size : (place + 1) * size], ENTRY)
+    blocks: list[BlockHeader] = []
+    for sequence in range(max(1, int(registers[FIRST]), acked - capacity + 1), acked + 1):
+        position = (sequence - 1) % capacity
+        block = parse_block(flat[position * size : (position + 1) * size], ENTRY)
         assert block is not None, f"entry {sequence} is torn or missing in memory"
         assert block.sequence == sequence, f"expected entry {sequence}, found {block.sequence}"
-        linked = not blocks or block.link == blocks[-1].sum
+        linked = not blocks or block.link == blocks[-1].checksum
         assert linked, f"entry {sequence} is not linked to its predecessor"
         blocks.append(block)
     return blocks

@@ -8,8 +8,8 @@ most `WINDOW` positions after its end hold out-of-order, torn or old entries.
 
 import numpy as np
 
-from agent.guests.checksummed_blocks import Block
-from agent.guests.disk_guest import DiskBroken
+from agent.guests.checksummed_blocks import BlockHeader
+from agent.guests.disk_guest import DiskCorrupt
 from agent.guests.disk_queue import SLOTS
 from agent.guests.pages import Pages
 from protocol.units import plural
@@ -17,29 +17,29 @@ from protocol.units import plural
 WINDOW = SLOTS
 
 # Word offsets of the scan state: the run at position 0, the current run and the longest run.
-_PLACE, _VALID, _LAST_VALID = range(3)
+_POSITION, _VALID, _LAST_VALID = range(3)
 _HEAD_FROM, _HEAD_LINK, _HEAD_TO, _HEAD_SUM, _HEAD_COUNT = range(3, 8)
-_RUN_PLACE, _RUN_FROM, _RUN_LINK, _RUN_TO, _RUN_SUM, _RUN_COUNT = range(8, 14)
+_RUN_POSITION, _RUN_FROM, _RUN_LINK, _RUN_TO, _RUN_SUM, _RUN_COUNT = range(8, 14)
 _BEST_TO, _BEST_SUM, _BEST_COUNT = range(14, 17)
-WALK_WORDS = 17
+SCAN_WORDS = 17
 
 
-class Walk:
+class LogScan:
     """A resumable log scan that keeps all its state in `words`."""
 
-    def __init__(self, words: Pages, places: int) -> None:
+    def __init__(self, words: Pages, capacity: int) -> None:
         self._words = words
-        self._places = places
+        self._capacity = capacity
 
     @property
-    def place(self) -> int:
+    def position(self) -> int:
         """The next position to examine."""
-        return self._get(_PLACE)
+        return self._get(_POSITION)
 
-    def take(self, entry: Block | None) -> None:
+    def feed(self, entry: BlockHeader | None) -> None:
         """Process the entry at the next position. None or a misplaced entry counts as a gap."""
-        place = self.place
-        if entry is not None and (entry.sequence - 1) % self._places != place:
+        position = self.position
+        if entry is not None and (entry.sequence - 1) % self._capacity != position:
             entry = None
         follows = (
             entry is not None
@@ -51,48 +51,48 @@ class Walk:
             self._end_run()
         if entry is not None:
             if not follows:
-                self._put(_RUN_PLACE, place, entry.sequence, entry.link)
-            self._put(_RUN_TO, entry.sequence, entry.sum, self._get(_RUN_COUNT) + 1)
-            self._put(_VALID, self._get(_VALID) + 1, place)
-        self._put(_PLACE, place + 1)
+                self._put(_RUN_POSITION, position, entry.sequence, entry.link)
+            self._put(_RUN_TO, entry.sequence, entry.checksum, self._get(_RUN_COUNT) + 1)
+            self._put(_VALID, self._get(_VALID) + 1, position)
+        self._put(_POSITION, position + 1)
 
     @property
-    def is_over(self) -> bool:
+    def is_finished(self) -> bool:
         """Whether all positions were scanned, or a long gap shows that the log never wrapped."""
-        place = self.place
-        empty = place - (self._get(_LAST_VALID) + 1 if self._get(_VALID) else 0)
-        return place >= self._places or empty > max(1024, 2 * WINDOW)
+        position = self.position
+        empty = position - (self._get(_LAST_VALID) + 1 if self._get(_VALID) else 0)
+        return position >= self._capacity or empty > max(1024, 2 * WINDOW)
 
-    def end(self) -> tuple[int, int]:
+    def find_end(self) -> tuple[int, int]:
         """Return the last entry's sequence number and checksum, or (0, 0) if the log is empty.
 
         Raises DiskCorrupt if acknowledged entries are lost.
         """
-        if self._get(_RUN_COUNT) and self._get(_HEAD_COUNT) and self._closes_the_circle():
+        if self._get(_RUN_COUNT) and self._get(_HEAD_COUNT) and self._wraps_around():
             count = self._get(_RUN_COUNT) + self._get(_HEAD_COUNT)
-            self._offer(self._get(_HEAD_TO), self._get(_HEAD_SUM), count)
+            self._update_longest(self._get(_HEAD_TO), self._get(_HEAD_SUM), count)
         else:
             self._end_run()
-        if self._get(_BEST_COUNT) >= self._places - 2 * WINDOW:
+        if self._get(_BEST_COUNT) >= self._capacity - 2 * WINDOW:
             return self._get(_BEST_TO), self._get(_BEST_SUM)
         valid, last = self._get(_VALID), self._get(_LAST_VALID)
         if self._get(_HEAD_COUNT) and self._get(_HEAD_FROM) == 1:
             if last >= self._get(_HEAD_COUNT) + WINDOW:
-                raise DiskBroken(
+                raise DiskCorrupt(
                     f"The ledger has a gap after entry {self._get(_HEAD_TO)} and continues at "
                     f"position {last}: acknowledged entries are lost."
                 )
             return self._get(_HEAD_TO), self._get(_HEAD_SUM)
         if valid and last >= WINDOW:
-            raise DiskBroken(
+            raise DiskCorrupt(
                 f"The ledger has no unbroken chain in its {plural(valid, 'entry', 'entries')}."
             )
         return 0, 0
 
-    def _closes_the_circle(self) -> bool:
+    def _wraps_around(self) -> bool:
         """Return whether the run at the last position continues at position 0."""
         return (
-            self._get(_RUN_PLACE) > 0
+            self._get(_RUN_POSITION) > 0
             and self._get(_HEAD_FROM) == self._get(_RUN_TO) + 1
             and self._get(_HEAD_LINK) == self._get(_RUN_SUM)
         )
@@ -101,15 +101,15 @@ class Walk:
         count = self._get(_RUN_COUNT)
         if not count:
             return
-        to, total = self._get(_RUN_TO), self._get(_RUN_SUM)
-        if self._get(_RUN_PLACE) == 0:
-            self._put(_HEAD_FROM, self._get(_RUN_FROM), self._get(_RUN_LINK), to, total, count)
-        self._offer(to, total, count)
+        to, checksum = self._get(_RUN_TO), self._get(_RUN_SUM)
+        if self._get(_RUN_POSITION) == 0:
+            self._put(_HEAD_FROM, self._get(_RUN_FROM), self._get(_RUN_LINK), to, checksum, count)
+        self._update_longest(to, checksum, count)
         self._put(_RUN_COUNT, 0)
 
-    def _offer(self, to: int, total: int, count: int) -> None:
+    def _update_longest(self, to: int, checksum: int, count: int) -> None:
         if count > self._get(_BEST_COUNT):
-            self._put(_BEST_TO, to, total, count)
+            self._put(_BEST_TO, to, checksum, count)
 
     def _get(self, word: int) -> int:
         return int(self._words[word])

@@ -8,7 +8,7 @@ from protocol.names import PAGE_BYTES
 Pages = npt.NDArray[np.uint64]
 """A VM's memory, with shape (pages, 512)."""
 
-Marks = npt.NDArray[np.uint8]
+DirtyFlags = npt.NDArray[np.uint8]
 """One dirty flag per page, which the guest sets after a write if the kernel does not track
 writes.
 """
@@ -21,7 +21,7 @@ MASK = 2**64 - 1
 _GAMMA = 0x9E37_79B9_7F4A_7C15
 
 
-def mixed(state: int, count: int) -> Pages:
+def splitmix64(state: int, count: int) -> Pages:
     """Return the next `count` values of splitmix64 after `state`."""
     z = np.arange(1, count + 1, dtype=np.uint64)
     z *= np.uint64(_GAMMA)
@@ -34,6 +34,6 @@ def mixed(state: int, count: int) -> Pages:
     return z
 
 
-def advanced(state: int, count: int) -> int:
+def advance_state(state: int, count: int) -> int:
     """Return the splitmix64 state after `count` more values."""
     return (state + count * _GAMMA) & MASK

@@ -5,25 +5,25 @@ from collections.abc import Callable
 import numpy as np
 import numpy.typing as npt
 
-from agent.guests.pages import PAGE_WORDS, Pages, advanced, mixed
+from agent.guests.pages import PAGE_WORDS, Pages, advance_state, splitmix64
 
 # Word offsets in page 0. Word 0 is the magic number.
 KIND, STEPS, POSITION, ROUND, RANDOM, SET_PAGES = range(1, 7)
 LAST = PAGE_WORDS - 1
 
-Numbers = npt.NDArray[np.intp]
-Written = Numbers | slice
-Write = Callable[[Pages, Pages, int], Written]
+PageNumbers = npt.NDArray[np.intp]
+WrittenPages = PageNumbers | slice
+WritePattern = Callable[[Pages, Pages, int], WrittenPages]
 """A write pattern: write at most `count` pages, advance the registers and return those pages."""
 
 
 def next_random(registers: Pages, count: int) -> Pages:
     state = int(registers[RANDOM])
-    registers[RANDOM] = advanced(state, count)
-    return mixed(state, count)
+    registers[RANDOM] = advance_state(state, count)
+    return splitmix64(state, count)
 
 
-def next_in_turn(registers: Pages, count: int) -> slice:
+def next_sequential(registers: Pages, count: int) -> slice:
     """Return the next consecutive pages of the working set. Reaching its end starts a new round."""
     position, pages = int(registers[POSITION]), int(registers[SET_PAGES])
     end = min(position + count, pages)
@@ -33,12 +33,12 @@ def next_in_turn(registers: Pages, count: int) -> slice:
     return slice(position + 1, end + 1)
 
 
-def next_moments(registers: Pages, count: int, cycle: int) -> Numbers:
+def next_cycle_positions(registers: Pages, count: int, cycle: int) -> PageNumbers:
     """Return the positions of the next `count` writes in a cycle, using the step count as clock."""
     steps = int(registers[STEPS]) % cycle
     return np.arange(steps, steps + count, dtype=np.intp) % cycle
 
 
-def scatter(memory: Pages, pages: Numbers, values: Pages) -> None:
+def scatter(memory: Pages, pages: PageNumbers, values: Pages) -> None:
     """Write each value to its page, at a word offset derived from the value."""
     memory[pages, (values >> np.uint64(55)).astype(np.intp)] = values

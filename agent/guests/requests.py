@@ -4,7 +4,7 @@ import zlib
 from dataclasses import dataclass
 from typing import Protocol
 
-from agent.guests.keys import Keys
+from agent.guests.keys import KeyValueStore
 from protocol.processors import Processor
 
 REQUEST_BYTES_MAX = 2048
@@ -12,7 +12,7 @@ REQUEST_BYTES_MAX = 2048
 
 
 @dataclass(frozen=True, slots=True)
-class Heard:
+class ReceivedTotals:
     """Running totals for one connection: requests, bytes and the CRC-32 of those bytes.
 
     Lost, duplicated or reordered bytes change all later totals.
@@ -20,24 +20,26 @@ class Heard:
 
     requests: int = 0
     count: int = 0
-    total: int = 0
+    crc32: int = 0
 
-    def and_then(self, request: bytes) -> "Heard":
-        return Heard(self.requests + 1, self.count + len(request), zlib.crc32(request, self.total))
+    def with_request(self, request: bytes) -> "ReceivedTotals":
+        return ReceivedTotals(
+            self.requests + 1, self.count + len(request), zlib.crc32(request, self.crc32)
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class RequestContext:
     """The state available for answering a request.
 
     `received` covers this connection, including the current request. `answered` counts the requests
     of all clients. `processor` is the one exposed to the guest.
     """
 
-    heard: Heard
+    received: ReceivedTotals
     epoch: int
     answered: int
-    keys: Keys
+    keys: KeyValueStore
     processor: Processor | None = None
 
 
@@ -50,4 +52,4 @@ class Request(Protocol):
     @property
     def is_last(self) -> bool: ...
 
-    def answer(self, known: Known) -> bytes: ...
+    def respond(self, context: RequestContext) -> bytes: ...

@@ -16,27 +16,27 @@ from typing import Protocol
 
 import numpy as np
 
-from agent.guests import key_requests, web_requests
-from agent.guests.keys import Keys
-from agent.guests.pages import MAGIC, PAGE_WORDS, Marks, Pages
+from agent.guests import http_requests, resp
+from agent.guests.keys import KeyValueStore
+from agent.guests.pages import MAGIC, PAGE_WORDS, DirtyFlags, Pages
 from agent.guests.registers import KIND, STEPS
-from agent.guests.requests import REQUEST_BYTES_MAX, Heard, Known, Request
-from agent.guests.workloads import RegistersLost, validate_workload
-from agent.network.tcp_state import ECHO_PORT, KEYS_PORT, PLACES, WEB_PORT
+from agent.guests.requests import REQUEST_BYTES_MAX, ReceivedTotals, Request, RequestContext
+from agent.guests.workloads import InvalidRegisters, validate_workload
+from agent.network.tcp_state import CONNECTION_SLOTS, ECHO_PORT, HTTP_PORT, REDIS_PORT
 from protocol.names import PAGE_BYTES, Workload
 from protocol.processors import Processor
 from protocol.workload import WORKLOADS
 
 _DATAGRAMS = STEPS + 1
 _SESSION_WORDS = 4
-_REST = _SESSION_WORDS - 1
-_UNFINISHED_PAGE = 1 + PLACES * _SESSION_WORDS // PAGE_WORDS
-CONNECTIONS_PAGE = _UNFINISHED_PAGE + PLACES * REQUEST_BYTES_MAX // PAGE_BYTES
-HEARD_BYTES_MAX = 4096
+_PARTIAL_LENGTH = _SESSION_WORDS - 1
+_PARTIAL_PAGE = 1 + CONNECTION_SLOTS * _SESSION_WORDS // PAGE_WORDS
+CONNECTIONS_PAGE = _PARTIAL_PAGE + CONNECTION_SLOTS * REQUEST_BYTES_MAX // PAGE_BYTES
+RECV_BYTES_MAX = 4096
 _LINE = re.compile(rb"[^\n]*\n|[^\n]+")
-_FIRST_REQUEST: dict[int, Callable[[bytes], Request | None]] = {
-    WEB_PORT: web_requests.first_request,
-    KEYS_PORT: key_requests.first_request,
+_PARSERS: dict[int, Callable[[bytes], Request | None]] = {
+    HTTP_PORT: http_requests.parse_request,
+    REDIS_PORT: resp.parse_request,
 }
 Peer = tuple[str, int]
 
@@ -44,26 +44,26 @@ Peer = tuple[str, int]
 class Clients(Protocol):
     """The guest's interface to its network adapter. Each client has a slot until it is closed."""
 
-    def asking(self) -> Iterable[int]: ...
+    def readable_slots(self) -> Iterable[int]: ...
 
-    def port(self, place: int) -> int:
+    def port(self, slot: int) -> int:
         """Return which of `PORTS` the client connected to."""
 
-    def hear(self, place: int, most: int) -> bytes | None:
+    def recv(self, slot: int, max_bytes: int) -> bytes | None:
         """Read from a client.
 
         Return None if no data is available, and b"" if it has disconnected.
         """
 
-    def say(self, place: int, data: bytes) -> bool:
+    def send(self, slot: int, data: bytes) -> bool:
         """Send to a client, and return whether all data was accepted."""
 
-    def leave(self, place: int) -> None: ...
+    def close_slot(self, slot: int) -> None: ...
 
-    def datagram(self) -> tuple[bytes, Peer] | None:
+    def recv_datagram(self) -> tuple[bytes, Peer] | None:
         """Return the next datagram on the echo port and its sender, or None."""
 
-    def send_back(self, data: bytes, peer: Peer) -> None: ...
+    def send_datagram(self, data: bytes, peer: Peer) -> None: ...
 
 
 class Service:
@@ -76,20 +76,20 @@ class Service:
         workload: Workload,
         memory: Pages,
         clients: Clients,
-        marks: Marks | None = None,
+        marks: DirtyFlags | None = None,
         processor: Processor | None = None,
     ) -> None:
-        if wrong := validate_workload(workload, len(memory) * PAGE_BYTES):
-            raise RegistersLost(wrong)
+        if problem := validate_workload(workload, len(memory) * PAGE_BYTES):
+            raise InvalidRegisters(problem)
         self.epoch = 0
         self._clients = clients
         self._registers = memory[0]
-        self._sessions = memory[1:_UNFINISHED_PAGE].reshape(PLACES, _SESSION_WORDS)
-        unfinished = memory[_UNFINISHED_PAGE:CONNECTIONS_PAGE].view(np.uint8)
-        self._unfinished = unfinished.reshape(PLACES, REQUEST_BYTES_MAX)
-        self._no_connections = memory[CONNECTIONS_PAGE]
+        self._sessions = memory[1:_PARTIAL_PAGE].reshape(CONNECTION_SLOTS, _SESSION_WORDS)
+        unfinished = memory[_PARTIAL_PAGE:CONNECTIONS_PAGE].view(np.uint8)
+        self._partial_requests = unfinished.reshape(CONNECTION_SLOTS, REQUEST_BYTES_MAX)
+        self._connections_header = memory[CONNECTIONS_PAGE]
         keys = _keys_page(memory)
-        self._keys = Keys(memory[keys:], None if marks is None else marks[keys:])
+        self._keys = KeyValueStore(memory[keys:], None if marks is None else marks[keys:])
         self._marks = marks
         self._processor = processor
 
@@ -101,73 +101,76 @@ class Service:
     def boot(self, seed: int) -> None:
         self._registers[:] = 0
         self._sessions[:] = 0
-        self._no_connections[:] = 0
+        self._connections_header[:] = 0
         self._keys.clear()
         self._registers[KIND] = self.kind
         self._registers[0] = MAGIC
 
     def step(self, budget: int) -> int:
         if self._registers[0] != MAGIC or self._registers[KIND] != self.kind:
-            raise RegistersLost("Page 0 does not contain the registers of a service guest.")
-        done = self._send_back((budget + 1) // 2)
-        for place in self._clients.asking():
-            heard = self._clients.hear(place, HEARD_BYTES_MAX)
-            if heard is None:
+            raise InvalidRegisters("Page 0 does not contain the registers of a service guest.")
+        done = self._echo_datagrams((budget + 1) // 2)
+        for slot in self._clients.readable_slots():
+            received = self._clients.recv(slot, RECV_BYTES_MAX)
+            if received is None:
                 continue
-            answers, is_last = self._answers(place, heard) if heard else ([], True)
-            if not heard or not self._clients.say(place, b"".join(answers)) or is_last:
-                self._clients.leave(place)
-                self._sessions[place] = 0
-            done += max(1, len(answers))
-            self._registers[STEPS] += np.uint64(len(answers))
-            self._mark(0, 1 + place * _SESSION_WORDS // PAGE_WORDS)
+            responses, is_last = self._respond(slot, received) if received else ([], True)
+            if not received or not self._clients.send(slot, b"".join(responses)) or is_last:
+                self._clients.close_slot(slot)
+                self._sessions[slot] = 0
+            done += max(1, len(responses))
+            self._registers[STEPS] += np.uint64(len(responses))
+            self._mark(0, 1 + slot * _SESSION_WORDS // PAGE_WORDS)
             if done >= budget:
                 break
         return done
 
-    def _answers(self, place: int, heard: bytes) -> tuple[list[bytes], bool]:
+    def _respond(self, slot: int, received: bytes) -> tuple[list[bytes], bool]:
         """Return the responses to all complete requests, and whether to close the connection."""
-        port, session = self._clients.port(place), self._sessions[place]
+        port, session = self._clients.port(slot), self._sessions[slot]
         if port == ECHO_PORT:
-            return self._echoes(session, heard), False
+            return self._respond_to_lines(session, received), False
         *words, rest = session.tolist()
-        so_far, data = Heard(*words), self._unfinished[place, :rest].tobytes() + heard
-        answers: list[bytes] = []
+        totals, data = (
+            ReceivedTotals(*words),
+            self._partial_requests[slot, :rest].tobytes() + received,
+        )
+        responses: list[bytes] = []
         is_last = False
-        while data and not is_last and (request := _FIRST_REQUEST[port](data)) is not None:
-            so_far = so_far.and_then(data[: request.length])
-            known = Known(
-                so_far, self.epoch, self.steps + len(answers), self._keys, self._processor
+        while data and not is_last and (request := _PARSERS[port](data)) is not None:
+            totals = totals.with_request(data[: request.length])
+            context = RequestContext(
+                totals, self.epoch, self.steps + len(responses), self._keys, self._processor
             )
-            answers.append(request.answer(known))
+            responses.append(request.respond(context))
             data, is_last = data[request.length :], request.is_last
-        session[:] = so_far.requests, so_far.count, so_far.total, 0 if is_last else len(data)
+        session[:] = totals.requests, totals.count, totals.crc32, 0 if is_last else len(data)
         if data and not is_last:
-            self._unfinished[place, : len(data)] = np.frombuffer(data, np.uint8)
-            self._mark(_UNFINISHED_PAGE + place * REQUEST_BYTES_MAX // PAGE_BYTES)
-        return answers, is_last
+            self._partial_requests[slot, : len(data)] = np.frombuffer(data, np.uint8)
+            self._mark(_PARTIAL_PAGE + slot * REQUEST_BYTES_MAX // PAGE_BYTES)
+        return responses, is_last
 
-    def _echoes(self, session: Pages, heard: bytes) -> list[bytes]:
-        lines, count, total = (int(word) for word in session[:_REST])
-        answers = []
-        for part in _LINE.findall(heard):
+    def _respond_to_lines(self, session: Pages, received: bytes) -> list[bytes]:
+        lines, count, crc = (int(word) for word in session[:_PARTIAL_LENGTH])
+        responses = []
+        for part in _LINE.findall(received):
             count += len(part)
-            total = zlib.crc32(part, total)
+            crc = zlib.crc32(part, crc)
             if part.endswith(b"\n"):
                 lines += 1
-                answers.append(b"%d %d %08x\n" % (lines, count, total))
-        session[:_REST] = lines, count, total
-        return answers
+                responses.append(b"%d %d %08x\n" % (lines, count, crc))
+        session[:_PARTIAL_LENGTH] = lines, count, crc
+        return responses
 
-    def _send_back(self, most: int) -> int:
+    def _echo_datagrams(self, limit: int) -> int:
         """Echo at most `limit` datagrams, and return how many were read."""
         done = 0
-        while done < most and (came := self._clients.datagram()) is not None:
-            data, peer = came
+        while done < limit and (datagram := self._clients.recv_datagram()) is not None:
+            data, peer = datagram
             done += 1
             self._registers[_DATAGRAMS] += np.uint64(1)
             if peer[1] != ECHO_PORT:  # two echo servers would loop forever
-                self._clients.send_back(b"%d " % self._registers[_DATAGRAMS] + data, peer)
+                self._clients.send_datagram(b"%d " % self._registers[_DATAGRAMS] + data, peer)
         if done:
             self._registers[STEPS] += np.uint64(done)
             self._mark(0)
@@ -181,7 +184,7 @@ class Service:
 class ConnectionPages:
     """The memory region for the connections of a paused guest: a length word, then the data."""
 
-    def __init__(self, memory: Pages, marks: Marks | None = None) -> None:
+    def __init__(self, memory: Pages, marks: DirtyFlags | None = None) -> None:
         pages = memory[CONNECTIONS_PAGE : _keys_page(memory)].reshape(-1)
         self._length, self._bytes = pages[:1], pages[1:].view(np.uint8)
         self._marks = marks
@@ -194,7 +197,7 @@ class ConnectionPages:
             last = CONNECTIONS_PAGE + (len(data) + 8) // PAGE_BYTES
             self._marks[CONNECTIONS_PAGE : last + 1] = 1
 
-    def stored(self) -> bytes:
+    def load(self) -> bytes:
         return self._bytes[: int(self._length[0])].tobytes()
 
 

@@ -44,7 +44,7 @@ class Guest(Protocol):
     def steps(self) -> int: ...
 
 
-class RegistersLost(ClusterError):
+class InvalidRegisters(ClusterError):
     """The VM's memory does not contain valid registers for this guest."""
 
     definite = True
@@ -63,7 +63,7 @@ def rate_bytes_per_s(workload: Workload) -> int:
     return _RATES_BYTES_PER_S[workload.name]
 
 
-def set_pages(workload: Workload, pages: int) -> int:
+def working_set_pages(workload: Workload, pages: int) -> int:
     """Return the size of the working set in pages, excluding the register page."""
     default = pages // 16 if workload.name in ("hotspot", "hotcold") else pages - 1
     return max(1, min(workload.set_bytes // PAGE_BYTES or default, pages - 1))
@@ -81,11 +81,11 @@ def validate_workload(workload: Workload, memory_bytes: int) -> str | None:
         )
     if name == "idle":
         return None
-    least = DISK_GUEST_PAGES_MIN if name in DISK_WORKLOADS else 2
-    least = SERVICE_BYTES_MIN // PAGE_BYTES if name == "service" else least
-    if memory_bytes < least * PAGE_BYTES:
+    min_pages = DISK_GUEST_PAGES_MIN if name in DISK_WORKLOADS else 2
+    min_pages = SERVICE_BYTES_MIN // PAGE_BYTES if name == "service" else min_pages
+    if memory_bytes < min_pages * PAGE_BYTES:
         return (
-            f"Workload {name} needs a VM of at least {exact_size(least * PAGE_BYTES)} for its "
+            f"Workload {name} needs a VM of at least {exact_size(min_pages * PAGE_BYTES)} for its "
             "registers and its data."
         )
     if workload.set_bytes < 0 or workload.set_bytes % PAGE_BYTES:

@@ -12,8 +12,8 @@ lost, stale, torn or misplaced page breaks this invariant at that page.
 import numpy as np
 import numpy.typing as npt
 
-from agent.guests.distributions import LAWS
-from agent.guests.pages import MAGIC, MASK, Marks, Pages
+from agent.guests.distributions import DISTRIBUTIONS
+from agent.guests.pages import MAGIC, MASK, DirtyFlags, Pages
 from agent.guests.registers import (
     KIND,
     LAST,
@@ -22,13 +22,13 @@ from agent.guests.registers import (
     ROUND,
     SET_PAGES,
     STEPS,
-    Write,
-    Written,
-    next_in_turn,
+    WritePattern,
+    WrittenPages,
     next_random,
+    next_sequential,
     scatter,
 )
-from agent.guests.workloads import RegistersLost, set_pages
+from agent.guests.workloads import InvalidRegisters, working_set_pages
 from protocol.names import Workload
 from protocol.workload import WORKLOADS
 
@@ -54,11 +54,11 @@ class Idle:
 class Writer:
     """A guest that writes pages in one of the patterns below or in `distributions`."""
 
-    def __init__(self, workload: Workload, memory: Pages, marks: Marks | None = None) -> None:
+    def __init__(self, workload: Workload, memory: Pages, marks: DirtyFlags | None = None) -> None:
         self.epoch = 0
         self._kind = WORKLOADS.index(workload.name)
-        self._write = _WRITES[workload.name]
-        self._set_pages = set_pages(workload, len(memory))
+        self._write = _PATTERNS[workload.name]
+        self._set_pages = working_set_pages(workload, len(memory))
         self._memory = memory
         self._registers = memory[0]
         self._marks = marks
@@ -98,22 +98,22 @@ class Writer:
         """Validate the registers, which may have arrived over the network."""
         magic, kind, _, position, _, _, pages = self._registers[: SET_PAGES + 1].tolist()
         if magic != MAGIC or kind != self._kind:
-            wanted = WORKLOADS[self._kind]
-            raise RegistersLost(f"Page 0 does not contain the registers of a {wanted} guest.")
+            workload = WORKLOADS[self._kind]
+            raise InvalidRegisters(f"Page 0 does not contain the registers of a {workload} guest.")
         if not position < pages < len(self._memory):
-            raise RegistersLost(
+            raise InvalidRegisters(
                 f"Invalid registers: page {position} of {pages} is out of range for this VM."
             )
 
 
-def _write_uniform(memory: Pages, registers: Pages, count: int) -> Written:
+def _write_uniform(memory: Pages, registers: Pages, count: int) -> WrittenPages:
     values = next_random(registers, count)
     pages: npt.NDArray[np.intp] = (values % registers[SET_PAGES]).astype(np.intp) + 1
     scatter(memory, pages, values)
     return pages
 
 
-def _write_hotspot(memory: Pages, registers: Pages, count: int) -> Written:
+def _write_hotspot(memory: Pages, registers: Pages, count: int) -> WrittenPages:
     """Send 90 % of the writes to the working set, and the rest anywhere."""
     values = next_random(registers, count)
     hot = (values >> np.uint64(40)) % np.uint64(10) < _HOT_TENTHS
@@ -123,28 +123,28 @@ def _write_hotspot(memory: Pages, registers: Pages, count: int) -> Written:
     return pages
 
 
-def _write_sweep(memory: Pages, registers: Pages, count: int) -> Written:
+def _write_sweep(memory: Pages, registers: Pages, count: int) -> WrittenPages:
     """Write the pages of the working set sequentially, wrapping around."""
-    around = registers[ROUND] + np.uint64(1)
-    pages = next_in_turn(registers, count)
-    memory[pages, 1] = around
+    round_number = registers[ROUND] + np.uint64(1)
+    pages = next_sequential(registers, count)
+    memory[pages, 1] = round_number
     return pages
 
 
-def _write_wave(memory: Pages, registers: Pages, count: int) -> Written:
+def _write_wave(memory: Pages, registers: Pages, count: int) -> WrittenPages:
     """Increment the next pages, maintaining the wave invariant (see the module docstring)."""
-    pages = next_in_turn(registers, count)
+    pages = next_sequential(registers, count)
     memory[pages, 0] += np.uint64(1)
     memory[pages, LAST] += np.uint64(1)
     return pages
 
 
-_WRITES: dict[str, Write] = {
+_PATTERNS: dict[str, WritePattern] = {
     "uniform": _write_uniform,
     "hotspot": _write_hotspot,
     "sweep": _write_sweep,
     "wave": _write_wave,
-    **LAWS,
+    **DISTRIBUTIONS,
 }
 
 
@@ -153,17 +153,17 @@ def check_wave(memory: Pages) -> str | None:
     registers = memory[0]
     if registers[0] != MAGIC or registers[KIND] != WORKLOADS.index("wave"):
         return "Page 0 does not contain the registers of a wave guest."
-    position, around, pages = (int(registers[word]) for word in (POSITION, ROUND, SET_PAGES))
+    position, round_number, pages = (int(registers[word]) for word in (POSITION, ROUND, SET_PAGES))
     if not position < pages < len(memory):
         return f"Invalid registers: page {position} of {pages} is out of range for this VM."
-    expected = around + (np.arange(pages, dtype=np.uint64) < position).astype(np.uint64)
-    for word, place in ((0, "starts"), (LAST, "ends")):
+    expected = round_number + (np.arange(pages, dtype=np.uint64) < position).astype(np.uint64)
+    for word, edge in ((0, "starts"), (LAST, "ends")):
         found = memory[1 : pages + 1, word]
         broken = np.flatnonzero(found != expected)
         if len(broken):
             first = int(broken[0])
             return (
-                f"Page {first + 1} {place} with {found[first]} instead of {expected[first]}; "
+                f"Page {first + 1} {edge} with {found[first]} instead of {expected[first]}; "
                 f"wrong pages: {len(broken)} of {pages}."
             )
     return None

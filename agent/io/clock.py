@@ -22,10 +22,10 @@ from pathlib import Path
 
 from protocol.io import clock as machine_clock
 
-_LINE = struct.Struct("qqd")
+_ENTRY = struct.Struct("qqd")
 _PAGE_BYTES = 4096
-_FIRST_LINE = 8
-LINES_MAX = (_PAGE_BYTES - _FIRST_LINE) // _LINE.size
+_FIRST_ENTRY_OFFSET = 8
+ENTRIES_MAX = (_PAGE_BYTES - _FIRST_ENTRY_OFFSET) // _ENTRY.size
 
 
 class ClockPage:
@@ -45,55 +45,57 @@ class ClockPage:
         machine's.
         """
         path.write_bytes(bytes(_PAGE_BYTES))
-        made, now_ns = cls(path, is_turned=True), machine_clock.boottime_ns()
-        made._add(now_ns, now_ns, rate)
-        return made
+        page, now_ns = cls(path, is_turned=True), machine_clock.boottime_ns()
+        page._append(now_ns, now_ns, rate)
+        return page
 
     @property
     def rate(self) -> float:
-        return self._line(self.lines - 1)[2]
+        return self._entry(self.entry_count - 1)[2]
 
     @property
-    def lines(self) -> int:
+    def entry_count(self) -> int:
         return self._page[0]
 
-    def shown_ns(self, now_ns: int) -> int:
+    def node_time_ns(self, now_ns: int) -> int:
         """Return the node's clock reading when CLOCK_BOOTTIME is `now_ns`."""
-        since_ns, shown_ns, rate = self._line(self._page[0] - 1)
+        since_ns, shown_ns, rate = self._entry(self._page[0] - 1)
         return shown_ns + round((now_ns - since_ns) * rate)
 
-    def true_s(self, shown_s: float) -> float:
+    def machine_time_s(self, shown_s: float) -> float:
         """Convert a past or future reading of the node's clock to CLOCK_BOOTTIME, in seconds."""
-        for number in reversed(range(self.lines)):
-            since_ns, began_ns, rate = self._line(number)
+        for number in reversed(range(self.entry_count)):
+            since_ns, began_ns, rate = self._entry(number)
             if shown_s >= began_ns / 1e9:
                 return since_ns / 1e9 + (shown_s - began_ns / 1e9) / rate
         return shown_s
 
-    def turn(self, rate: float) -> None:
+    def set_rate(self, rate: float) -> None:
         """Change the clock's rate from now on. Raises `ValueError` if the page is full."""
-        if self.lines == LINES_MAX:
-            raise ValueError(f"a clock's rate can be changed at most {LINES_MAX - 1} times")
+        if self.entry_count == ENTRIES_MAX:
+            raise ValueError(f"a clock's rate can be changed at most {ENTRIES_MAX - 1} times")
         now_ns = machine_clock.boottime_ns()
-        self._add(now_ns, self.shown_ns(now_ns), rate)
+        self._append(now_ns, self.node_time_ns(now_ns), rate)
 
     def close(self) -> None:
         self._page.close()
 
-    def _add(self, since_ns: int, shown_ns: int, rate: float) -> None:
-        at = _FIRST_LINE + self.lines * _LINE.size
-        _LINE.pack_into(self._page, at, since_ns, shown_ns, rate)
+    def _append(self, since_ns: int, shown_ns: int, rate: float) -> None:
+        at = _FIRST_ENTRY_OFFSET + self.entry_count * _ENTRY.size
+        _ENTRY.pack_into(self._page, at, since_ns, shown_ns, rate)
         self._page[0] += 1
 
-    def _line(self, number: int) -> tuple[int, int, float]:
-        since_ns, shown_ns, rate = _LINE.unpack_from(self._page, _FIRST_LINE + number * _LINE.size)
+    def _entry(self, number: int) -> tuple[int, int, float]:
+        since_ns, shown_ns, rate = _ENTRY.unpack_from(
+            self._page, _FIRST_ENTRY_OFFSET + number * _ENTRY.size
+        )
         return since_ns, shown_ns, rate
 
 
 _followed: ClockPage | None = None
 
 
-def follow(path: Path) -> None:
+def use_clock_page(path: Path) -> None:
     """Make this process, and those it forks later, use the clock page at `path`."""
     global _followed
     _followed = ClockPage(path)
@@ -102,7 +104,7 @@ def follow(path: Path) -> None:
 def boottime_ns() -> int:
     """Return nanoseconds since boot, including time in suspend. Leases use this clock."""
     now_ns = machine_clock.boottime_ns()
-    return now_ns if _followed is None else _followed.shown_ns(now_ns)
+    return now_ns if _followed is None else _followed.node_time_ns(now_ns)
 
 
 def boottime() -> float:

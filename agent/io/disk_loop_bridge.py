@@ -4,22 +4,22 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
-from agent.storage.csv.io.client import VolumeUse
-from agent.storage.csv.io.ownership import Ownership
+from agent.storage.csv.io.client import ClientDriver
+from agent.storage.csv.io.ownership import OwnerDriver
 from agent.storage.csv.io.server import VolumeServer
 from agent.storage.csv.io.volume_folder import VolumeFolders
 from agent.storage.csv.io.volumes import Volumes
 from agent.storage.events import DiskAction, DiskEvent
 from agent.storage.io.disk_loop import DiskLoop
-from agent.storage.io.driver import NodeDisks
+from agent.storage.io.driver import StorageDriver
 from agent.storage.iscsi.io.lun import Luns
-from agent.validation.io.disk_tests import TrialDisks
+from agent.validation.io.disk_tests import DiskTester
 from agent.witness.io.lun import WitnessDisks
 from protocol.disks import DiskId
 from protocol.names import Incarnation, NetworkName, VolumeName
 
 
-class DiskDoor:
+class DiskLoopBridge:
     """Owner of the disk thread and the CSV port, which outlive the node's incarnations.
 
     Each incarnation gets new iSCSI sessions.
@@ -32,12 +32,12 @@ class DiskDoor:
         make_luns: Callable[[], Luns],
         clock: Callable[[], float],
         make_witnesses: Callable[[DiskLoop], WitnessDisks] | None = None,
-        make_trials: Callable[[DiskLoop], TrialDisks] | None = None,
+        make_trials: Callable[[DiskLoop], DiskTester] | None = None,
     ) -> None:
         self.thread = DiskLoop()
         self.witnesses = None if make_witnesses is None else make_witnesses(self.thread)
         self.trials = None if make_trials is None else make_trials(self.thread)
-        self.volumes = Volumes(self._use_of)
+        self.volumes = Volumes(self._get_volume_use)
         self.lease_end_s = 0.0
         """Until when this node may serve as volume owner.
 
@@ -48,11 +48,11 @@ class DiskDoor:
         self._addresses = addresses
         self._make_luns = make_luns
         self._clock = clock
-        self._server = VolumeServer(self._owned)
+        self._server = VolumeServer(self._get_ownership)
         self._luns: Luns | None = None
         self._starting: asyncio.Task[None] | None = None
-        self._life: NodeDisks | None = None
-        self._of: Incarnation | None = None
+        self._node_disks: StorageDriver | None = None
+        self._incarnation: Incarnation | None = None
 
     # ---- On the agent's loop
 
@@ -61,42 +61,42 @@ class DiskDoor:
         self.thread.start()
         return await self.thread.run(self._open(csv_port))
 
-    def watch(self, broken: Callable[[Exception], None]) -> None:
+    def watch(self, on_error: Callable[[Exception], None]) -> None:
         """Call `on_error` on this loop if the disk loop fails with an unexpected exception."""
-        agents = asyncio.get_running_loop()
+        agent_loop = asyncio.get_running_loop()
 
-        def said(error: Exception) -> None:
-            if not agents.is_closed():
-                agents.call_soon_threadsafe(broken, error)
+        def post(error: Exception) -> None:
+            if not agent_loop.is_closed():
+                agent_loop.call_soon_threadsafe(on_error, error)
 
-        self.thread.watch(said)
+        self.thread.watch(post)
 
-    def begin(self, me: Incarnation, feed: Callable[[DiskEvent], None]) -> None:
+    def begin(self, incarnation: Incarnation, feed: Callable[[DiskEvent], None]) -> None:
         """Start an incarnation. `feed` is called on this loop until the incarnation ends."""
-        agents, self._of = asyncio.get_running_loop(), me
+        agent_loop, self._incarnation = asyncio.get_running_loop(), incarnation
         if self.witnesses is not None:
-            self.witnesses.begin(me)
+            self.witnesses.start(incarnation)
 
-        def heard(event: DiskEvent) -> None:
-            if self._of == me:
+        def deliver(event: DiskEvent) -> None:
+            if self._incarnation == incarnation:
                 feed(event)
 
-        def said(event: DiskEvent) -> None:
-            if not agents.is_closed():
-                agents.call_soon_threadsafe(heard, event)
+        def post(event: DiskEvent) -> None:
+            if not agent_loop.is_closed():
+                agent_loop.call_soon_threadsafe(deliver, event)
 
-        self.thread.soon(lambda: self._begin(me, said))
+        self.thread.call_soon(lambda: self._begin(incarnation, post))
 
-    def go(self, action: DiskAction) -> None:
-        self.thread.soon(lambda: self._go(action))
+    def execute(self, action: DiskAction) -> None:
+        self.thread.call_soon(lambda: self._execute(action))
 
-    async def end_life(self) -> None:
+    async def end_incarnation(self) -> None:
         """End the incarnation. Afterwards it issues no disk I/O and delivers no events."""
-        self._of = None
+        self._incarnation = None
         await self.thread.run(self._end())
 
     async def close(self) -> None:
-        self._of = None
+        self._incarnation = None
         if self.thread.is_running:
             await self.thread.run(self._close())
         await self.thread.stop()
@@ -106,25 +106,27 @@ class DiskDoor:
     async def _open(self, csv_port: int) -> int:
         return await self._server.listen(dict.fromkeys(self._addresses.values()), csv_port)
 
-    def _begin(self, me: Incarnation, said: Callable[[DiskEvent], None]) -> None:
+    def _begin(self, incarnation: Incarnation, post: Callable[[DiskEvent], None]) -> None:
         luns = self._luns = self._make_luns()
-        self._life = NodeDisks(me, luns, self._addresses, self._folders, said, self._has_lease)
-        self._life.begin()
+        self._node_disks = StorageDriver(
+            incarnation, luns, self._addresses, self._folders, post, self._has_lease
+        )
+        self._node_disks.start()
         self._starting = asyncio.get_running_loop().create_task(luns.start())
 
-    def _go(self, action: DiskAction) -> None:
-        if self._life is not None:
-            self._life.do(action)
+    def _execute(self, action: DiskAction) -> None:
+        if self._node_disks is not None:
+            self._node_disks.execute(action)
 
     async def _end(self) -> None:
         if self.witnesses is not None:
-            await self.witnesses.end()
+            await self.witnesses.stop()
         if self.trials is not None:
-            await self.trials.end()
-        life, self._life = self._life, None
-        if life is None or self._luns is None or self._starting is None:
+            await self.trials.close()
+        node_disks, self._node_disks = self._node_disks, None
+        if node_disks is None or self._luns is None or self._starting is None:
             return
-        await life.end()
+        await node_disks.stop()
         self._starting.cancel()
         await asyncio.wait({self._starting})
         await self._luns.close()
@@ -136,8 +138,8 @@ class DiskDoor:
     def _has_lease(self) -> bool:
         return self._clock() < self.lease_end_s
 
-    def _owned(self, disk: DiskId) -> Ownership | None:
-        return None if self._life is None else self._life.owned(disk)
+    def _get_ownership(self, disk: DiskId) -> OwnerDriver | None:
+        return None if self._node_disks is None else self._node_disks.owner_driver(disk)
 
-    def _use_of(self, volume: VolumeName) -> VolumeUse | None:
-        return None if self._life is None else self._life.use_of(volume)
+    def _get_volume_use(self, volume: VolumeName) -> ClientDriver | None:
+        return None if self._node_disks is None else self._node_disks.client_driver(volume)

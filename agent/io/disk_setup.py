@@ -5,37 +5,37 @@ import json
 from pathlib import Path
 
 from agent.io.clock import boottime
-from agent.io.disk_loop_bridge import DiskDoor
+from agent.io.disk_loop_bridge import DiskLoopBridge
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.targets import Account, IscsiLuns
-from agent.validation.io.disk_tests import TrialDisks
+from agent.validation.io.disk_tests import DiskTester
 from agent.witness.io.lun import WitnessDisks
 from protocol.errors import Refused
 from protocol.iscsi.chap import Credentials
 from protocol.names import NetworkName
 
 
-def chosen_disks(
-    chosen: argparse.Namespace, state: Path, addresses: dict[NetworkName, str]
-) -> DiskDoor:
+def create_disk_bridge(
+    args: argparse.Namespace, state: Path, addresses: dict[NetworkName, str]
+) -> DiskLoopBridge:
     """Create the disk loop bridge. Raises `Refused` if the CHAP file is unreadable or invalid."""
-    credentials = None if chosen.chap_file is None else _credentials(chosen.chap_file)
-    account = Account(chosen.initiator, chosen.target, credentials)
-    portals = [Portal(host, port, local) for local, host, port in chosen.portals]
-    return DiskDoor(
+    credentials = None if args.chap_file is None else _read_chap_file(args.chap_file)
+    account = Account(args.initiator, args.target, credentials)
+    portals = [Portal(host, port, local) for local, host, port in args.portals]
+    return DiskLoopBridge(
         state,
         addresses,
         lambda: IscsiLuns(portals, account),
         boottime,
         lambda thread: WitnessDisks(thread, portals, account),
-        lambda thread: TrialDisks(thread, portals, account),
+        lambda thread: DiskTester(thread, portals, account),
     )
 
 
-def _credentials(path: Path) -> Credentials:
+def _read_chap_file(path: Path) -> Credentials:
     try:
-        words = json.loads(path.read_text())
-        return Credentials(str(words["name"]), str(words["secret"]).encode())
+        fields = json.loads(path.read_text())
+        return Credentials(str(fields["name"]), str(fields["secret"]).encode())
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise Refused(
             f"invalid CHAP file {path} ({error!r}): expected JSON with a name and a secret"

@@ -15,43 +15,43 @@ from agent import actions
 from agent.actions import Action
 from agent.config import AgentConfig
 from agent.core import AgentCore
-from agent.events import BeatReceived, Event, Tick
+from agent.events import Event, HeartbeatReceived, Tick
 from agent.forecast.io.sampler import Sampler
 from agent.io import malloc
 from agent.io.clock import boottime
-from agent.io.log import Log
+from agent.io.log import Logger
 from agent.io.state_dir import StateFolder
 from agent.membership.io.control_link import ControlLink
-from agent.membership.io.heartbeat_socket import Beats
-from agent.memory.io.image_cache import KeptImages
+from agent.membership.io.heartbeat_socket import HeartbeatSockets
+from agent.memory.io.image_cache import ImageCache
 from agent.migration.io.source import Source
 from agent.migration.io.target import Target
 from agent.migration.postcopy import events
-from agent.migration.postcopy.events import PullAction
+from agent.migration.postcopy.events import PostcopyAction
 from agent.migration.reconnect_events import AwaitSource, Reconnect
 from agent.migration.stream.io.tls_certificate import Credentials
-from agent.network.io.proxy_adapter import Cable
+from agent.network.io.proxy_adapter import TunnelConfig
 from agent.storage.events import DiskAction
-from agent.validation.actions import TakeMeasure
-from agent.validation.io.runner import Measurer
+from agent.validation.actions import RunMeasurement
+from agent.validation.io.runner import MeasurementRunner
 from agent.vm.export_events import CopyFiles, StopCopying
 from agent.vm.io.control_block import LeasePage
-from agent.vm.io.export import Transfers
-from agent.vm.io.files import Storage
-from agent.vm.io.fork_server import WarmParent
-from agent.vm.io.registry import Vms
+from agent.vm.io.export import TransferRunner
+from agent.vm.io.files import VmStorage
+from agent.vm.io.fork_server import ForkServer
+from agent.vm.io.registry import VmManager
 from agent.vm.save_events import RemoveState, WriteState
-from agent.witness.io.folder import WitnessDoor
-from agent.witness.io.folder_db_copy import CopyDoor
-from agent.witness.io.locator import WitnessPlaces
+from agent.witness.io.folder import WitnessRunner
+from agent.witness.io.folder_db_copy import CopyRunner
+from agent.witness.io.locator import WitnessLocator
 from protocol.errors import NotReady
-from protocol.io.realtime import Haste
+from protocol.io.realtime import ProcessBoost
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
 
 if TYPE_CHECKING:
-    from agent.io.disk_loop_bridge import DiskDoor
+    from agent.io.disk_loop_bridge import DiskLoopBridge
 
-NO_WARM_PARENT = "The fork server for VM workers has exited: this node can no longer run VMs."
+FORK_SERVER_EXITED = "The fork server for VM workers has exited: this node can no longer run VMs."
 
 
 class Driver:
@@ -65,64 +65,66 @@ class Driver:
     def __init__(
         self,
         state: StateFolder,
-        warm: WarmParent,
+        fork_server: ForkServer,
         tracker: str,
         addresses: dict[NetworkName, str],
         coordinators: Sequence[tuple[str, str, int]],
         *,
         source: type[Source] = Source,
         beat_log: Path | None = None,
-        disks: "DiskDoor | None" = None,
+        disks: "DiskLoopBridge | None" = None,
         kept_bytes: int = 0,
         memory_bytes: int = 0,
         credentials: Credentials | None = None,
-        cables: Sequence[Cable] = (),
+        tunnels: Sequence[TunnelConfig] = (),
     ) -> None:
         self._state = state
-        self._log = Log(part="agent")
+        self._log = Logger(part="agent")
         self._group = asyncio.TaskGroup()
         self._addresses = addresses
         self._lease = LeasePage.create()
         self._disks = disks
         self._storage = (
-            Storage(state.path / "vms")
+            VmStorage(state.path / "vms")
             if disks is None
-            else Storage(state.path / "vms", disks.volumes, disks.thread)
+            else VmStorage(state.path / "vms", disks.volumes, disks.thread)
         )
-        self._warm = warm
-        self._kept = KeptImages(kept_bytes, memory_bytes, self._feed)
-        self._vms = Vms(
-            warm,
+        self._fork_server = fork_server
+        self._image_cache = ImageCache(kept_bytes, memory_bytes, self._feed)
+        self._vms = VmManager(
+            fork_server,
             self._lease,
             tracker,
             self._storage,
             self._feed,
             self._spawn,
-            kept=self._kept,
-            cables=cables,
+            kept=self._image_cache,
+            tunnels=tunnels,
         )
         self._source = source(self._vms, addresses, self._feed, self._spawn, credentials)
         self._target = Target(self._vms, self._storage, self._feed, self._spawn, credentials)
-        self._transfers = Transfers(self._storage, self._feed, self._spawn)
+        self._transfers = TransferRunner(self._storage, self._feed, self._spawn)
         self._sampler = Sampler(self._vms, self._feed, self._spawn)
-        self._beats = Beats(lambda network, said: self._feed(BeatReceived(network, said)), beat_log)
+        self._heartbeats = HeartbeatSockets(
+            lambda network, message: self._feed(HeartbeatReceived(network, message)), beat_log
+        )
         self._link = ControlLink(coordinators, self._feed)
         loop = asyncio.get_running_loop()
-        places = WitnessPlaces(None if disks is None else disks.witnesses)
-        self._witness = WitnessDoor(
+        places = WitnessLocator(None if disks is None else disks.witnesses)
+        self._witness = WitnessRunner(
             self._feed, loop.call_later, loop.call_soon_threadsafe, places.records
         )
-        self._copies = CopyDoor(
+        self._db_copies = CopyRunner(
             self._feed, loop.call_later, loop.call_soon_threadsafe, places.copies
         )
         self._core: AgentCore | None = None
-        self._alarm: asyncio.TimerHandle | None = None
-        self._alarm_s = float("inf")
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_s = float("inf")
         self._closing: dict[VmName, list[asyncio.Task[None]]] = {}
-        self._vm_of: dict[AttemptId, VmName] = {}
+        self._vm_by_attempt: dict[AttemptId, VmName] = {}
         self._fault: asyncio.Future[None] | None = None
         self._jobs: set[asyncio.Task[None]] = set()
-        self._haste = Haste()
+        self._realtime_boost = ProcessBoost()
         self._is_stopping = False
 
     async def listen(self, heartbeat_port: int, migration_port: int) -> tuple[int, int]:
@@ -130,54 +132,54 @@ class Driver:
 
         Raises `Refused` if one is in use.
         """
-        await self._beats.listen(self._addresses, heartbeat_port)
+        await self._heartbeats.listen(self._addresses, heartbeat_port)
         self._target.listen(self._addresses, migration_port)
-        return self._beats.port, self._target.port
+        return self._heartbeats.port, self._target.port
 
     async def run(self, config: AgentConfig, stop: asyncio.Event) -> None:
         """Run the node until `stop` is set or a fatal error occurs."""
         self._fault = asyncio.get_running_loop().create_future()
-        self._warm.watch(lambda: self._break(NotReady(NO_WARM_PARENT)))
+        self._fork_server.watch(lambda: self._fail(NotReady(FORK_SERVER_EXITED)))
         if self._disks is not None:
-            self._disks.watch(self._break)
+            self._disks.watch(self._fail)
         try:
             async with self._group:
-                self._begin(config)
-                lasting = [
+                self._start_incarnation(config)
+                background = [
                     self._group.create_task(self._target.accept()),
                     self._group.create_task(self._link.run()),
                 ]
-                waiting = self._group.create_task(self._until(stop))
+                waiting = self._group.create_task(self._wait_for_stop(stop))
                 await asyncio.wait({waiting, self._fault}, return_when=asyncio.FIRST_COMPLETED)
                 self._is_stopping = True
-                for task in (*lasting, waiting):
+                for task in (*background, waiting):
                     task.cancel()
-                await self._end_all()
+                await self._end_incarnation()
             if self._fault.done():
                 self._fault.result()
         finally:
-            self._haste.follow(False)
-            if self._alarm is not None:
-                self._alarm.cancel()
-            self._beats.close()
+            self._realtime_boost.set_active(False)
+            if self._timer is not None:
+                self._timer.cancel()
+            self._heartbeats.close()
             self._target.stop_listening()
             self._vms.abandon()
             self._lease.close()
 
-    async def _until(self, stop: asyncio.Event) -> None:
+    async def _wait_for_stop(self, stop: asyncio.Event) -> None:
         await stop.wait()
 
     # ---- Events
 
-    def _begin(self, config: AgentConfig) -> None:
+    def _start_incarnation(self, config: AgentConfig) -> None:
         incarnation = Incarnation(f"{config.node}-{uuid.uuid4().hex}")
         self._core = AgentCore(config, self._state.load(), incarnation, boottime())
-        self._log = Log(part="agent", incarnation=incarnation[-6:])
+        self._log = Logger(part="agent", incarnation=incarnation[-6:])
         self._log.info("incarnation-begun", full=incarnation)
         if self._disks is not None:
             self._disks.begin(incarnation, self._feed)
-        self._kept.tell()
-        self._set_alarm()
+        self._image_cache.report()
+        self._arm_timer()
 
     def _feed(self, event: Event) -> None:
         """Pass an event to the core.
@@ -187,40 +189,40 @@ class Driver:
         if self._core is None:
             return
         try:
-            wanted = self._core.handle(event, boottime())
-            self._haste.follow(self._core.attempts.are_awaited)
-            self._perform(wanted)
-            self._set_alarm()
+            pending = self._core.handle(event, boottime())
+            self._realtime_boost.set_active(self._core.attempts.in_blackout)
+            self._execute_all(pending)
+            self._arm_timer()
         except Exception as fault:
-            self._break(fault)
+            self._fail(fault)
 
-    def _break(self, fault: Exception) -> None:
+    def _fail(self, fault: Exception) -> None:
         """End the process, and with it all guests on this node."""
         self._core = None
         if self._fault is not None and not self._fault.done():
             self._fault.set_exception(fault)
 
-    def _set_alarm(self) -> None:
+    def _arm_timer(self) -> None:
         if self._core is None:
             return
         wake_s = self._core.wake_at()
-        if wake_s == self._alarm_s:
+        if wake_s == self._timer_s:
             return
-        if self._alarm is not None:
-            self._alarm.cancel()
-            self._alarm = None
-        self._alarm_s = wake_s
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        self._timer_s = wake_s
         if wake_s != float("inf"):
             # Round up: the loop truncates to whole milliseconds and would fire too early.
             left_s = math.ceil(max(0.0, wake_s - boottime()) * 1000) / 1000
-            self._alarm = asyncio.get_running_loop().call_later(left_s, self._ring)
+            self._timer = asyncio.get_running_loop().call_later(left_s, self._on_timer)
 
-    def _ring(self) -> None:
-        self._alarm, self._alarm_s = None, float("inf")
+    def _on_timer(self) -> None:
+        self._timer, self._timer_s = None, float("inf")
         if self._core is not None and boottime() >= self._core.wake_at():
             self._feed(Tick())
         else:
-            self._set_alarm()  # loop timers can fire slightly early
+            self._arm_timer()  # loop timers can fire slightly early
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         job = self._group.create_task(work)
@@ -230,35 +232,35 @@ class Driver:
 
     # ---- Actions
 
-    def _perform(self, wanted: Sequence[Action]) -> None:
-        for action in wanted:
-            self._do(action)
+    def _execute_all(self, pending: Sequence[Action]) -> None:
+        for action in pending:
+            self._execute(action)
 
-    def _do(self, action: Action) -> None:
+    def _execute(self, action: Action) -> None:
         match action:
-            case actions.SendBeat(network, address, port, message):
-                self._beats.send(network, address, port, message)
+            case actions.SendHeartbeat(network, address, port, message):
+                self._heartbeats.send(network, address, port, message)
             case actions.SetLease(end_s):
                 lapsed = self._lease.end_s <= boottime()
                 self._set_lease(end_s)
                 if lapsed and end_s > 0:
                     self._vms.wake_all()
             case actions.ReadWitness() | actions.WriteWitness():
-                self._witness.go(action)
-            case actions.StoreCopy() | actions.FetchCopy():
-                self._copies.go(action)
+                self._witness.submit(action)
+            case actions.StoreDbCopy() | actions.FetchDbCopy():
+                self._db_copies.submit(action)
             case actions.SendToCoordinator(message):
-                self._link.tell(message)
+                self._link.send(message)
             case actions.Persist(record):
                 # Synchronous on purpose: later actions must not start before the record is on disk,
                 # and terms and views rarely change.
-                self._state.keep(record)
+                self._state.save(record)
             case actions.CloseLink(reason):
                 self._log.info("hang-up", reason=reason)
-                self._link.hang_up()
+                self._link.disconnect()
             case actions.Log(level, text, vm, node):
                 where = {"vm": vm, "node": node}
-                self._log.say(level, text, **{k: v for k, v in where.items() if v})
+                self._log.log(level, text, **{k: v for k, v in where.items() if v})
             case actions.Rejoin(reason):
                 self._log.warning("incarnation-over", reason=reason)
                 self._set_lease(0.0)
@@ -266,16 +268,16 @@ class Driver:
                 self._group.create_task(self._rejoin(self._core.config))
             case _ if isinstance(action, DiskAction):
                 if self._disks is not None:  # the node may have no SAN
-                    self._disks.go(action)
+                    self._disks.execute(action)
             case _:
-                self._do_with_vm(action)
+                self._execute_vm_action(action)
 
     def _set_lease(self, end_s: float) -> None:
         self._lease.end_s = end_s
         if self._disks is not None:
             self._disks.lease_end_s = end_s
 
-    def _do_with_vm(self, action: Action) -> None:
+    def _execute_vm_action(self, action: Action) -> None:
         match action:
             case actions.CreateVm(vm, epoch, spec, holds):
                 self._vms.create(vm, epoch, spec, holds)
@@ -286,17 +288,17 @@ class Driver:
             case actions.DestroyVm(vm, moved):
                 self._spawn(self._destroy(vm, moved, self._closing.pop(vm, [])))
             case actions.ObserveGuests():
-                for seen in list(self._vms.observe()):
-                    self._feed(seen)
+                for sample in list(self._vms.observe()):
+                    self._feed(sample)
             case actions.SampleWrites():
                 self._sampler.sample(action)
-            case TakeMeasure():
+            case RunMeasurement():
                 trials = None if self._disks is None else self._disks.trials
-                measurer = Measurer(self._addresses, self._beats, trials)
-                self._spawn(measurer.take(action, self._feed))
+                measurer = MeasurementRunner(self._addresses, self._heartbeats, trials)
+                self._spawn(measurer.run(action, self._feed))
             case actions.MirrorStorage():
                 self._vms.mirror(action)
-            case actions.LeaveMirror(vm, move):
+            case actions.AbortMirror(vm, move):
                 self._vms.leave_mirror(vm, move)
             case actions.SwitchStorage(vm, move, spec):
                 self._vms.switch_storage(vm, move, spec)
@@ -311,15 +313,15 @@ class Driver:
             case actions.Announce(vm, epoch):
                 self._log.info("announce", vm=vm, epoch=epoch)
             case _:
-                self._do_with_attempt(action)
+                self._execute_migration_action(action)
 
-    def _do_with_attempt(self, action: Action) -> None:
+    def _execute_migration_action(self, action: Action) -> None:
         match action:
             case actions.Reserve():
-                self._vm_of[action.attempt] = action.vm
+                self._vm_by_attempt[action.attempt] = action.vm
                 self._target.reserve(action)
             case actions.Connect():
-                self._vm_of[action.attempt] = action.vm
+                self._vm_by_attempt[action.attempt] = action.vm
                 self._source.connect(action)
             case Reconnect():
                 self._source.reconnect(action)
@@ -332,7 +334,7 @@ class Driver:
             case actions.SendToPeer(attempt, message):
                 for side in (self._source, self._target):
                     if side.has(attempt):
-                        side.say(attempt, message)
+                        side.send(attempt, message)
             case actions.DigestMemory(attempt):
                 (self._source if self._source.has(attempt) else self._target).digest(action)
             case actions.OpenStorage():
@@ -340,48 +342,48 @@ class Driver:
             case actions.CloseStorage(vm):
                 self._target.close_storage(vm)
             case actions.CloseAttempt(attempt):
-                self._close(attempt)
-            case _ if isinstance(action, PullAction):
-                self._do_with_pull(action)
+                self._close_attempt(attempt)
+            case _ if isinstance(action, PostcopyAction):
+                self._execute_postcopy_action(action)
             case _:
                 raise AssertionError(f"no handler for {type(action).__name__}")
 
-    def _do_with_pull(self, action: PullAction) -> None:
+    def _execute_postcopy_action(self, action: PostcopyAction) -> None:
         match action:
-            case events.OpenPull():
-                self._source.open_pull(action)
-            case events.NameAgain(attempt):
-                self._source.name_again(attempt)
-            case events.SendLate():
-                self._source.send_late(action)
+            case events.OpenPostcopy():
+                self._source.open_postcopy(action)
+            case events.RescanDirty(attempt):
+                self._source.rescan_dirty(attempt)
+            case events.SendLatePages():
+                self._source.send_late_pages(action)
             case events.ServePages(attempt):
                 self._source.serve(attempt)
-            case events.EndGuest(vm):
+            case events.StopWorker(vm):
                 self._target.close_storage(vm)
-                self._vms.end_guest(vm)
-            case events.PunchPages():
-                self._target.punch(action)
-            case events.CountMissing(attempt):
-                self._target.count_missing(attempt)
-            case events.PullPages(attempt):
-                self._target.pull(attempt)
+                self._vms.stop_guest(vm)
+            case events.DiscardPages():
+                self._target.discard(action)
+            case events.FinishDiscard(attempt):
+                self._target.finish_discard(attempt)
+            case events.FetchPages(attempt):
+                self._target.fetch_pages(attempt)
 
-    def _close(self, attempt: AttemptId) -> None:
+    def _close_attempt(self, attempt: AttemptId) -> None:
         """Close the attempt's streams.
 
         If the VM is destroyed next, its memory is freed after that.
         """
-        vm = self._vm_of.pop(attempt, None)
+        vm = self._vm_by_attempt.pop(attempt, None)
         for side in (self._source, self._target):
             closing = side.close(attempt)
             if closing is not None and vm is not None:
                 self._closing.setdefault(vm, []).append(closing)
-                closing.add_done_callback(partial(self._closed, vm))
+                closing.add_done_callback(partial(self._on_attempt_closed, vm))
 
-    def _closed(self, vm: VmName, task: asyncio.Task[None]) -> None:
-        left = [other for other in self._closing.get(vm, []) if other is not task]
-        if left:
-            self._closing[vm] = left
+    def _on_attempt_closed(self, vm: VmName, task: asyncio.Task[None]) -> None:
+        remaining = [other for other in self._closing.get(vm, []) if other is not task]
+        if remaining:
+            self._closing[vm] = remaining
         else:
             self._closing.pop(vm, None)
             malloc.trim()
@@ -392,7 +394,7 @@ class Driver:
 
     # ---- Shutdown
 
-    async def _end_all(self) -> None:
+    async def _end_incarnation(self) -> None:
         """End the incarnation: stop all VMs and streams and wait for every task that could emit an
         event.
         """
@@ -401,14 +403,14 @@ class Driver:
         self._transfers.stop_all()
         await self._source.close_all()
         await self._target.close_all()
-        await self._vms.end_all()
+        await self._vms.destroy_all()
         if self._disks is not None:
-            await self._disks.end_life()
-        while left := {job for job in self._jobs if job is not asyncio.current_task()}:
-            await asyncio.wait(left)
+            await self._disks.end_incarnation()
+        while remaining := {job for job in self._jobs if job is not asyncio.current_task()}:
+            await asyncio.wait(remaining)
 
     async def _rejoin(self, config: AgentConfig) -> None:
-        await self._end_all()
+        await self._end_incarnation()
         if not self._is_stopping:
-            self._begin(config)
-            self._link.hang_up()
+            self._start_incarnation(config)
+            self._link.disconnect()

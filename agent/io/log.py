@@ -8,41 +8,41 @@ import time
 from typing import Any
 
 LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40, "critical": 50}
-LEAST = LEVELS["info"]
+MIN_LEVEL = LEVELS["info"]
 _NEEDS_QUOTES = frozenset(" \t\n\r=\"'")
 
 
-class Log:
+class Logger:
     """A logger that adds `fields` to every line."""
 
     def __init__(self, **fields: Any) -> None:
         self._fields = fields
 
-    def say(self, level: str, event: str, **fields: Any) -> None:
-        if LEVELS[level] >= LEAST:
-            moment = time.strftime("%Y-%m-%d %H:%M:%S")
-            sys.stderr.write(f"{moment} {line_of(level, event, self._fields | fields)}\n")
+    def log(self, level: str, event: str, **fields: Any) -> None:
+        if LEVELS[level] >= MIN_LEVEL:
+            timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
+            sys.stderr.write(f"{timestamp} {format_line(level, event, self._fields | fields)}\n")
 
     def debug(self, event: str, **fields: Any) -> None:
-        self.say("debug", event, **fields)
+        self.log("debug", event, **fields)
 
     def info(self, event: str, **fields: Any) -> None:
-        self.say("info", event, **fields)
+        self.log("info", event, **fields)
 
     def warning(self, event: str, **fields: Any) -> None:
-        self.say("warning", event, **fields)
+        self.log("warning", event, **fields)
 
     def error(self, event: str, **fields: Any) -> None:
-        self.say("error", event, **fields)
+        self.log("error", event, **fields)
 
 
-def line_of(level: str, event: str, fields: dict[str, Any]) -> str:
+def format_line(level: str, event: str, fields: dict[str, Any]) -> str:
     """Format an event as a single line, with its fields sorted by name."""
-    words = " ".join(f"{name}={_shown(value)}" for name, value in sorted(fields.items()))
-    return f"[{level:9}] {_shown(event) if chr(10) in event else event:30} {words}".rstrip()
+    pairs = " ".join(f"{name}={_quote(value)}" for name, value in sorted(fields.items()))
+    return f"[{level:9}] {_quote(event) if chr(10) in event else event:30} {pairs}".rstrip()
 
 
-def _shown(value: object) -> str:
+def _quote(value: object) -> str:
     text = str(value)
     plain = text and text.isprintable() and not _NEEDS_QUOTES & set(text)
     return text if plain else repr(text)

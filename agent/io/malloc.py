@@ -10,7 +10,7 @@ _M_ARENA_MAX = -8
 _libc = ctypes.CDLL(None)
 
 
-def share_among_threads() -> None:
+def use_single_arena() -> None:
     """Make all threads share one malloc arena. Call this before starting a second thread.
 
     Rounds run on whichever thread is free, so with per-thread arenas every thread would eventually

@@ -14,17 +14,17 @@ import uvloop
 
 from agent.config import AgentConfig
 from agent.io import malloc
-from agent.io.clock import follow
+from agent.io.clock import use_clock_page
 from agent.io.driver import Driver
-from agent.io.log import Log
+from agent.io.log import Logger
 from agent.io.state_dir import StateFolder
 from agent.memory.io.dirty_tracker import choose_tracker
 from agent.migration.io.source import Source
 from agent.migration.stream.io.tls_certificate import Credentials
-from agent.network.io.proxy_adapter import Cable
-from agent.policies import Shelf
-from agent.policies.io.loader import with_plug_ins
-from agent.vm.io.fork_server import WarmParent
+from agent.network.io.proxy_adapter import TunnelConfig
+from agent.policies import PolicyRegistry
+from agent.policies.io.loader import load_policies
+from agent.vm.io.fork_server import ForkServer
 from protocol.installation import Edition, Installation
 from protocol.names import Endpoint, NetworkName, NodeName
 from protocol.processors import PROCESSORS
@@ -36,28 +36,32 @@ Waiting for a free thread would prolong a guest's pause.
 """
 
 
-def run(chosen: argparse.Namespace, source: type[Source] | None = None) -> None:
+def run(args: argparse.Namespace, source: type[Source] | None = None) -> None:
     """Run the node until SIGTERM or SIGINT. Raises `ClusterError` or `ValueError` on failure."""
-    malloc.share_among_threads()
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each VM needs several descriptors
-    if chosen.clock is not None:
-        follow(chosen.clock)  # before the fork server starts, so that workers inherit the clock
-    policies = with_plug_ins(chosen.policy_file)
-    state = StateFolder(chosen.state_dir)
+    malloc.use_single_arena()
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(
+        resource.RLIMIT_NOFILE, (hard_limit, hard_limit)
+    )  # each VM needs several descriptors
+    if args.clock is not None:
+        use_clock_page(
+            args.clock
+        )  # before the fork server starts, so that workers inherit the clock
+    policies = load_policies(args.policy_file)
+    state = StateFolder(args.state_dir)
     # The tracker probe and the fork server both fork, so they must precede any loop or thread.
-    tracker, why = choose_tracker(chosen.tracker)
-    Log().info("tracker-chosen", tracker=tracker, why=why)
-    warm = WarmParent.fork()
+    tracker, reason = choose_tracker(args.tracker)
+    Logger().info("tracker-chosen", tracker=tracker, why=reason)
+    fork_server = ForkServer.fork()
     try:
-        uvloop.run(_live(chosen, state, warm, tracker, policies, source or Source))
+        uvloop.run(_run_node(args, state, fork_server, tracker, policies, source or Source))
     finally:
-        warm.close()
+        fork_server.close()
 
 
-def _ready(fd: int | None, words: dict[str, object]) -> None:
+def _notify_ready(fd: int | None, info: dict[str, object]) -> None:
     """Write the ready line to `fd` and close it, or to stdout if there is no `fd`."""
-    line = f"ready {json.dumps(words)}\n".encode()
+    line = f"ready {json.dumps(info)}\n".encode()
     if fd is None:
         sys.stdout.buffer.write(line)
         sys.stdout.flush()
@@ -66,54 +70,54 @@ def _ready(fd: int | None, words: dict[str, object]) -> None:
     os.close(fd)
 
 
-async def _live(
-    chosen: argparse.Namespace,
+async def _run_node(
+    args: argparse.Namespace,
     state: StateFolder,
-    warm: WarmParent,
+    fork_server: ForkServer,
     tracker: str,
-    policies: Shelf,
+    policies: PolicyRegistry,
     source: type[Source],
 ) -> None:
     pool = ThreadPoolExecutor(THREADS_MAX, "agent")
     asyncio.get_running_loop().set_default_executor(pool)
-    credentials = Credentials().begun()
-    addresses = {NetworkName(name): address for name, address in chosen.addresses.items()}
-    known_at = tuple((NetworkName(name), at) for name, at in chosen.known_at.items())
-    coordinators = [(_own_address(addresses, at), at, port) for at, port in chosen.coordinators]
-    beat_log = None if chosen.beat_log is None else chosen.beat_log / f"{chosen.node}.log"
+    credentials = Credentials().start()
+    addresses = {NetworkName(name): address for name, address in args.addresses.items()}
+    advertised = tuple((NetworkName(name), at) for name, at in args.known_at.items())
+    coordinators = [(_local_address_for(addresses, at), at, port) for at, port in args.coordinators]
+    beat_log = None if args.beat_log is None else args.beat_log / f"{args.node}.log"
     disks = None
-    if chosen.portals:  # lazy import: a node without a SAN starts faster
-        from agent.io.disk_setup import chosen_disks
+    if args.portals:  # lazy import: a node without a SAN starts faster
+        from agent.io.disk_setup import create_disk_bridge
 
-        disks = chosen_disks(chosen, state.path, addresses)
+        disks = create_disk_bridge(args, state.path, addresses)
     driver = Driver(
         state,
-        warm,
+        fork_server,
         tracker,
         addresses,
         coordinators,
         source=source,
         beat_log=beat_log,
         disks=disks,
-        kept_bytes=chosen.kept_bytes,
-        memory_bytes=chosen.memory_bytes,
+        kept_bytes=args.kept_bytes,
+        memory_bytes=args.memory_bytes,
         credentials=credentials,
-        cables=_cables(chosen.vms, addresses),
+        tunnels=_build_tunnels(args.vms, addresses),
     )
-    beats, migrations = await driver.listen(chosen.heartbeat_port, chosen.migration_port)
-    csv_port = 0 if disks is None else await disks.open(chosen.csv_port)
-    endpoint = Endpoint(known_at, beats, migrations, csv_port)
-    config = _config(chosen, endpoint, tracker, policies, credentials.certificate)
-    stop = _stopped()
-    words: dict[str, object] = {
-        "node": chosen.node,
+    beats, migrations = await driver.listen(args.heartbeat_port, args.migration_port)
+    csv_port = 0 if disks is None else await disks.open(args.csv_port)
+    endpoint = Endpoint(advertised, beats, migrations, csv_port)
+    config = _build_config(args, endpoint, tracker, policies, credentials.certificate)
+    stop = _stop_on_signal()
+    info: dict[str, object] = {
+        "node": args.node,
         "pid": os.getpid(),
         "heartbeat_port": beats,
         "migration_port": migrations,
         "csv_port": csv_port,
         "tracker": tracker,
     }
-    _ready(chosen.ready_fd, words)
+    _notify_ready(args.ready_fd, info)
     try:
         await driver.run(config, stop)
     finally:
@@ -121,31 +125,31 @@ async def _live(
             await disks.close()
 
 
-def _config(
-    chosen: argparse.Namespace,
+def _build_config(
+    args: argparse.Namespace,
     endpoint: Endpoint,
     tracker: str,
-    policies: Shelf,
+    policies: PolicyRegistry,
     certificate: bytes,
 ) -> AgentConfig:
     """Build the agent's configuration from the options and the bound `endpoint`."""
     return AgentConfig(
-        node=NodeName(chosen.node),
+        node=NodeName(args.node),
         endpoint=endpoint,
-        memory_bytes=chosen.memory_bytes,
+        memory_bytes=args.memory_bytes,
         tracker=tracker,
         policies=policies,
-        prevents_quorum=chosen.prevent_quorum,
-        switches=tuple(chosen.switch),
+        prevents_quorum=args.prevent_quorum,
+        switches=tuple(args.switch),
         certificate=certificate,
-        processor=PROCESSORS[chosen.processor],
+        processor=PROCESSORS[args.processor],
         installation=Installation(
-            Edition(chosen.edition), not chosen.without_clustering, chosen.managed_by
+            Edition(args.edition), not args.without_clustering, args.managed_by
         ),
     )
 
 
-def _stopped() -> asyncio.Event:
+def _stop_on_signal() -> asyncio.Event:
     """Return an event that is set on SIGTERM or SIGINT."""
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -153,16 +157,17 @@ def _stopped() -> asyncio.Event:
     return stop
 
 
-def _cables(
+def _build_tunnels(
     vms: list[tuple[str, str, int]], addresses: dict[NetworkName, str]
-) -> tuple[Cable, ...]:
+) -> tuple[TunnelConfig, ...]:
     """Return the relay tunnel for the VM NICs of each subnet."""
     return tuple(
-        Cable(subnet, _own_address(addresses, host), host, port) for subnet, host, port in vms
+        TunnelConfig(subnet, _local_address_for(addresses, host), host, port)
+        for subnet, host, port in vms
     )
 
 
-def _own_address(addresses: dict[NetworkName, str], host: str) -> str:
+def _local_address_for(addresses: dict[NetworkName, str], host: str) -> str:
     """Return the local address that shares the longest prefix with `host`."""
-    there = int(ipaddress.ip_address(host))
-    return min(addresses.values(), key=lambda own: int(ipaddress.ip_address(own)) ^ there)
+    remote = int(ipaddress.ip_address(host))
+    return min(addresses.values(), key=lambda own: int(ipaddress.ip_address(own)) ^ remote)

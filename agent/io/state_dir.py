@@ -12,12 +12,16 @@ from protocol.codec import PROTOCOL_VERSION
 from protocol.errors import Refused
 from protocol.installation import Installation
 from protocol.names import ClusterId, Term, Timing, ViewNumber, VoteConfig
-from protocol.schema import Shapes
+from protocol.schema import Schema
 
 FORMAT = 2
-_SHAPES = Shapes(PROTOCOL_VERSION)
-_VOTES, _TIMING, _OUTLAST = _SHAPES.of(VoteConfig), _SHAPES.of(Timing), _SHAPES.of(float)
-_INSTALLATION = _SHAPES.of(Installation)
+_SHAPES = Schema(PROTOCOL_VERSION)
+_VOTES, _TIMING, _OUTLAST = (
+    _SHAPES.serializer(VoteConfig),
+    _SHAPES.serializer(Timing),
+    _SHAPES.serializer(float),
+)
+_INSTALLATION = _SHAPES.serializer(Installation)
 
 
 class StateFolder:
@@ -51,23 +55,23 @@ class StateFolder:
     def load(self) -> NodeRecord:
         """Return the stored record, or an empty one for a new folder."""
         try:
-            return kept_in(self.path)
+            return read_record(self.path)
         except Exception as error:
             raise Refused(
                 f"{self.path / 'node.msgpack'} cannot be read ({error}); restore it, or remove "
                 "the state folder once the cluster shows the node as Down, then restart the agent"
             ) from error
 
-    def keep(self, record: NodeRecord) -> None:
+    def save(self, record: NodeRecord) -> None:
         """Replace the record atomically. Both the file and the folder are fsynced on return."""
-        fresh = self.path / "node.msgpack.new"
-        fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        temporary = self.path / "node.msgpack.new"
+        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
-            os.write(fd, msgpack.packb(_to_plain(record)))
+            os.write(fd, msgpack.packb(_record_to_dict(record)))
             os.fsync(fd)
         finally:
             os.close(fd)
-        fresh.replace(self.path / "node.msgpack")
+        temporary.replace(self.path / "node.msgpack")
         folder = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             os.fsync(folder)
@@ -75,16 +79,16 @@ class StateFolder:
             os.close(folder)
 
 
-def kept_in(folder: Path) -> NodeRecord:
+def read_record(folder: Path) -> NodeRecord:
     """Read a node's record without taking the lock, so that other processes can inspect it."""
     try:
         content = (folder / "node.msgpack").read_bytes()
     except FileNotFoundError:
         return NodeRecord()
-    return _from_plain(msgpack.unpackb(content))
+    return _record_from_dict(msgpack.unpackb(content))
 
 
-def _to_plain(record: NodeRecord) -> dict[str, Any]:
+def _record_to_dict(record: NodeRecord) -> dict[str, Any]:
     return {
         "format": FORMAT,
         "cluster": record.cluster,
@@ -97,16 +101,16 @@ def _to_plain(record: NodeRecord) -> dict[str, Any]:
     }
 
 
-def _from_plain(plain: dict[str, Any]) -> NodeRecord:
-    if plain["format"] != FORMAT:
-        raise ValueError(f"unsupported format {plain['format']}; this agent reads format {FORMAT}")
-    installation = plain.get("installation")  # absent in older records
+def _record_from_dict(fields: dict[str, Any]) -> NodeRecord:
+    if fields["format"] != FORMAT:
+        raise ValueError(f"unsupported format {fields['format']}; this agent reads format {FORMAT}")
+    installation = fields.get("installation")  # absent in older records
     return NodeRecord(
-        cluster=None if plain["cluster"] is None else ClusterId(plain["cluster"]),
-        highest_term=Term(plain["highest_term"]),
-        view=ViewNumber(plain["view"]),
-        votes=plain["votes"] and _VOTES.unpack(plain["votes"]),
-        timing=_TIMING.unpack(plain["timing"]),
-        outlast_s=_OUTLAST.unpack(plain["outlast_s"]),
+        cluster=None if fields["cluster"] is None else ClusterId(fields["cluster"]),
+        highest_term=Term(fields["highest_term"]),
+        view=ViewNumber(fields["view"]),
+        votes=fields["votes"] and _VOTES.unpack(fields["votes"]),
+        timing=_TIMING.unpack(fields["timing"]),
+        outlast_s=_OUTLAST.unpack(fields["outlast_s"]),
         installation=installation and _INSTALLATION.unpack(installation),
     )

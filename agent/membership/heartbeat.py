@@ -7,26 +7,26 @@ replied, and adds a margin for clock drift. So a grant always expires on the req
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
-from agent.actions import SendBeat
-from agent.membership.lease import NEVER, NO_LEASE, lease_end, suffices_alone
+from agent.actions import SendHeartbeat
+from agent.membership.lease import NEVER, NO_LEASE, is_quorum_alone, lease_end
 from protocol.messages import Heartbeat, HeartbeatAnswer, RouteReport
 from protocol.names import ClusterId, Incarnation, NetworkName, NodeName, Timing, View
 
 
-class Promises:
+class LeaseGrants:
     """The local expiry times of the lease grants that this node has issued, by incarnation."""
 
     def __init__(self) -> None:
         self._until: dict[Incarnation, float] = {}
 
-    def promise(self, to: Incarnation, until: float) -> None:
+    def grant(self, to: Incarnation, until: float) -> None:
         self._until[to] = max(until, self._until.get(to, NEVER))
 
-    def ran_out_at(self, keep: Collection[Incarnation]) -> float:
+    def last_expiry(self, keep: Collection[Incarnation]) -> float:
         """Return when the last grant to an incarnation outside `keep` expires."""
         return max((end for to, end in self._until.items() if to not in keep), default=NEVER)
 
-    def forget_old(self, now: float) -> None:
+    def drop_expired(self, now: float) -> None:
         self._until = {to: end for to, end in self._until.items() if end > now}
 
 
@@ -40,31 +40,31 @@ class Route:
     address: str
     port: int
     begun_at: float
-    heard_at: float = NEVER
-    hears_us: bool = False
+    last_received_at: float = NEVER
+    peer_receives: bool = False
     sent: dict[int, float] = field(default_factory=dict)
 
-    def is_heard(self, now: float, silence_max_s: float) -> bool:
-        return now - self.heard_at <= silence_max_s
+    def is_receiving(self, now: float, timeout_s: float) -> bool:
+        return now - self.last_received_at <= timeout_s
 
-    def is_up(self, now: float, silence_max_s: float) -> bool:
+    def is_up(self, now: float, timeout_s: float) -> bool:
         """Return whether heartbeats get through in both directions."""
-        return self.hears_us and self.is_heard(now, silence_max_s)
+        return self.peer_receives and self.is_receiving(now, timeout_s)
 
 
 @dataclass(frozen=True, slots=True)
-class Around:
+class LeaseSnapshot:
     """A snapshot for the witness voter: the lease, the current grantors and the reachable peers."""
 
     lease_end_s: float
-    supporters: frozenset[NodeName]
+    grantors: frozenset[NodeName]
     """Includes this node."""
 
-    witness_supports: bool
+    has_witness_grant: bool
     """Another node holds the witness vote and has granted it to this one."""
 
-    heard: Collection[NodeName]
-    spent_until_s: float
+    reachable: Collection[NodeName]
+    witness_used_until_s: float
     """When every use of the witness vote that was granted or counted here expires."""
 
 
@@ -74,12 +74,12 @@ class Heartbeats:
     def __init__(
         self, node: NodeName, incarnation: Incarnation, networks: Collection[NetworkName]
     ) -> None:
-        self.promises = Promises()
+        self.grants = LeaseGrants()
         self.lease_end_s = NO_LEASE
-        self.carried_until_s = NEVER
+        self.witness_held_until_s = NEVER
         """Until when this node may use the witness vote. Set by `agent.witness.voter`."""
 
-        self.carried_spent_s = NEVER
+        self.witness_used_until_s = NEVER
         """When every use of the witness vote that was granted or counted here expires."""
 
         self._node = node
@@ -88,13 +88,13 @@ class Heartbeats:
         self._cluster = ClusterId("")
         self._timing = Timing()
         self._view: View | None = None
-        self._alone = False
-        self._alone_with_witness = False
+        self._is_quorum_alone = False
+        self._is_quorum_with_witness = False
         self._witness_end_s = NEVER
         self._members: dict[NodeName, Incarnation] = {}
         self._routes: dict[tuple[NodeName, NetworkName], Route] = {}
         self._ring: list[Route] = []
-        self._support_ends: dict[NodeName, float] = {}
+        self._grant_ends: dict[NodeName, float] = {}
         self._seq = 0
         # Slot k of the ring is due at base + k * step, which spreads sends evenly over the period.
         self._slot = 0
@@ -103,15 +103,15 @@ class Heartbeats:
 
     # ---- view and sending
 
-    def live_by(self, view: View, cluster: ClusterId, timing: Timing, now: float) -> None:
+    def adopt_view(self, view: View, cluster: ClusterId, timing: Timing, now: float) -> None:
         """Adopt `view`. The current lease stays valid, because grants are honoured across views."""
         votes_changed = self._view is None or self._view.votes.index != view.votes.index
         old = self._routes
         self._view, self._cluster, self._timing = view, cluster, timing
-        self._alone = suffices_alone(view.votes, self._node)
-        self._alone_with_witness = suffices_alone(view.votes, self._node, carries_witness=True)
+        self._is_quorum_alone = is_quorum_alone(view.votes, self._node)
+        self._is_quorum_with_witness = is_quorum_alone(view.votes, self._node, holds_witness=True)
         self._members = {m.node: m.incarnation for m in view.members if m.node != self._node}
-        fresh = [
+        routes = [
             Route(
                 member.node,
                 member.incarnation,
@@ -124,11 +124,13 @@ class Heartbeats:
             for network, address in sorted(member.endpoint.addresses)
             if member.node != self._node and network in self._networks
         ]
-        self._routes = {(r.node, r.network): _kept(old.get((r.node, r.network)), r) for r in fresh}
+        self._routes = {
+            (r.node, r.network): _merge_route(old.get((r.node, r.network)), r) for r in routes
+        }
         self._ring = list(self._routes.values())
-        self._support_ends = {
+        self._grant_ends = {
             node: end
-            for node, end in self._support_ends.items()
+            for node, end in self._grant_ends.items()
             if node in self._members and not votes_changed
         }
         if votes_changed:
@@ -141,27 +143,29 @@ class Heartbeats:
     def next_send_s(self) -> float:
         return float("inf") if self._view is None else self._base_s + self._slot * self._step_s
 
-    def send_due(self, now: float) -> list[SendBeat]:
+    def send_due(self, now: float) -> list[SendHeartbeat]:
         """Return the heartbeats that are due.
 
         After a long stall, send one per route, not a burst.
         """
         if self._view is None:
             return []
-        sends: list[SendBeat] = []
-        turns = max(1, len(self._ring))
+        sends: list[SendHeartbeat] = []
+        ring_size = max(1, len(self._ring))
         behind = int((now - self._base_s) / self._step_s) - self._slot
-        if behind >= turns:
-            self._slot += behind - turns + 1
+        if behind >= ring_size:
+            self._slot += behind - ring_size + 1
         while self._base_s + self._slot * self._step_s <= now:
             if self._ring:
-                sends.append(self._beat(self._ring[self._slot % turns], now))
+                sends.append(self._make_heartbeat(self._ring[self._slot % ring_size], now))
             self._slot += 1
-        if self._alone or (self._alone_with_witness and now < self.carried_until_s):
+        if self._is_quorum_alone or (
+            self._is_quorum_with_witness and now < self.witness_held_until_s
+        ):
             self._renew(now)
         return sends
 
-    def _beat(self, route: Route, now: float) -> SendBeat:
+    def _make_heartbeat(self, route: Route, now: float) -> SendHeartbeat:
         assert self._view is not None
         self._seq += 1
         route.sent[self._seq] = now
@@ -173,16 +177,16 @@ class Heartbeats:
             self._incarnation,
             route.node,
             self._seq,
-            now - route.heard_at <= self._timing.support_s,
+            now - route.last_received_at <= self._timing.grant_s,
             self._view.number,
         )
-        return SendBeat(route.network, route.address, route.port, beat)
+        return SendHeartbeat(route.network, route.address, route.port, beat)
 
     # ---- receiving
 
-    def hear(
-        self, network: NetworkName, beat: Heartbeat, may_support: bool, now: float
-    ) -> list[SendBeat]:
+    def on_heartbeat(
+        self, network: NetworkName, beat: Heartbeat, may_grant: bool, now: float
+    ) -> list[SendHeartbeat]:
         """Record a peer's heartbeat and answer it, with a lease grant if allowed.
 
         `may_grant` is true if the restart wait is over and no pending view excludes the sender.
@@ -191,16 +195,16 @@ class Heartbeats:
         view = self._view
         if route is None or view is None or beat.cluster != self._cluster or beat.to != self._node:
             return []
-        support_s = witness_s = 0.0
+        grant_s = witness_s = 0.0
         if beat.incarnation == route.incarnation:
-            route.heard_at = now
-            route.hears_us = beat.hears
-            if may_support:
-                support_s = self._timing.support_s
-                self.promises.promise(beat.incarnation, now + self._timing.outlast_s)
-                witness_s = max(0.0, min(support_s, self.carried_until_s - now))
+            route.last_received_at = now
+            route.peer_receives = beat.hears
+            if may_grant:
+                grant_s = self._timing.grant_s
+                self.grants.grant(beat.incarnation, now + self._timing.grant_expiry_s)
+                witness_s = max(0.0, min(grant_s, self.witness_held_until_s - now))
                 if witness_s > 0.0:
-                    self._spend(now + self._timing.outlast_s)
+                    self._extend_witness_use(now + self._timing.grant_expiry_s)
         answer = HeartbeatAnswer(
             self._cluster,
             self._node,
@@ -210,15 +214,15 @@ class Heartbeats:
             beat.seq,
             view.number,
             view.votes.index,
-            support_s,
+            grant_s,
             witness_s,
         )
-        return [SendBeat(network, route.address, route.port, answer)]
+        return [SendHeartbeat(network, route.address, route.port, answer)]
 
-    def _spend(self, until_s: float) -> None:
-        self.carried_spent_s = max(self.carried_spent_s, until_s)
+    def _extend_witness_use(self, until_s: float) -> None:
+        self.witness_used_until_s = max(self.witness_used_until_s, until_s)
 
-    def hear_answer(self, network: NetworkName, answer: HeartbeatAnswer, now: float) -> bool:
+    def on_answer(self, network: NetworkName, answer: HeartbeatAnswer, now: float) -> bool:
         """Count a peer's grant from when the heartbeat was sent. Return True if the lease grew."""
         route = self._routes.get((answer.sender, network))
         if (
@@ -234,29 +238,29 @@ class Heartbeats:
         sent_at = route.sent.get(answer.seq)
         if sent_at is None:
             return False
-        end = sent_at + min(answer.support_s, self._timing.support_s)
-        carried_end = sent_at + min(answer.witness_s, self._timing.support_s)
-        is_news = end > self._support_ends.get(answer.sender, NEVER)
-        if answer.witness_s > 0.0 and carried_end > self._witness_end_s:
-            self._witness_end_s, is_news = carried_end, True
-        if not is_news:
+        end = sent_at + min(answer.support_s, self._timing.grant_s)
+        witness_end = sent_at + min(answer.witness_s, self._timing.grant_s)
+        is_extended = end > self._grant_ends.get(answer.sender, NEVER)
+        if answer.witness_s > 0.0 and witness_end > self._witness_end_s:
+            self._witness_end_s, is_extended = witness_end, True
+        if not is_extended:
             return False
-        self._support_ends[answer.sender] = max(end, self._support_ends.get(answer.sender, NEVER))
+        self._grant_ends[answer.sender] = max(end, self._grant_ends.get(answer.sender, NEVER))
         return self._renew(now)
 
-    def carry(self, until_s: float, now: float) -> None:
+    def hold_witness(self, until_s: float, now: float) -> None:
         """Allow granting and counting the witness vote until `until_s` (`NEVER`: not at all)."""
-        self.carried_until_s = until_s
+        self.witness_held_until_s = until_s
         if self._view is not None and now < until_s:
             self._renew(now)
 
     def _renew(self, now: float) -> bool:
         assert self._view is not None
-        ends, witness_end = self._support_ends, self._witness_end_s
-        ends[self._node] = now + self._timing.support_s
-        if now < self.carried_until_s:
-            own_end = min(now + self._timing.support_s, self.carried_until_s)
-            self._spend(own_end)
+        ends, witness_end = self._grant_ends, self._witness_end_s
+        ends[self._node] = now + self._timing.grant_s
+        if now < self.witness_held_until_s:
+            own_end = min(now + self._timing.grant_s, self.witness_held_until_s)
+            self._extend_witness_use(own_end)
             witness_end = max(witness_end, own_end)
         end = lease_end(self._view.votes, ends, witness_end)
         if end <= self.lease_end_s:
@@ -266,32 +270,30 @@ class Heartbeats:
 
     # ---- witness
 
-    def around(self, now: float) -> Around:
+    def snapshot(self, now: float) -> LeaseSnapshot:
         """Return the state that determines whether this node needs the witness vote."""
-        silence_s = self._timing.support_s
-        return Around(
+        timeout_s = self._timing.grant_s
+        return LeaseSnapshot(
             self.lease_end_s,
-            frozenset(
-                {self._node, *(node for node, end in self._support_ends.items() if end > now)}
-            ),
+            frozenset({self._node, *(node for node, end in self._grant_ends.items() if end > now)}),
             self._witness_end_s > now,
-            {route.node for route in self._ring if route.is_up(now, silence_s)},
-            self.carried_spent_s,
+            {route.node for route in self._ring if route.is_up(now, timeout_s)},
+            self.witness_used_until_s,
         )
 
     # ---- reports
 
     def routes(self, now: float) -> tuple[RouteReport, ...]:
         """Report each route as up or down. New routes are omitted until they are up or time out."""
-        silence_s = self._timing.support_s
+        timeout_s = self._timing.grant_s
         return tuple(
             RouteReport(route.node, route.network, is_up)
             for route in self._ring
-            if (is_up := route.is_up(now, silence_s)) or now - route.begun_at > silence_s
+            if (is_up := route.is_up(now, timeout_s)) or now - route.begun_at > timeout_s
         )
 
 
-def _kept(old: Route | None, new: Route) -> Route:
+def _merge_route(old: Route | None, new: Route) -> Route:
     """Keep the state of a route to the same incarnation. A new incarnation starts afresh."""
     if old is None or old.incarnation != new.incarnation:
         return new

@@ -11,7 +11,7 @@ NEVER = float("-inf")
 
 
 def lease_end(
-    votes: VoteConfig, support_ends: Mapping[NodeName, float], witness_end: float = NEVER
+    votes: VoteConfig, grant_ends: Mapping[NodeName, float], witness_end: float = NEVER
 ) -> float:
     """Return the latest time until which the grants form a quorum, or `NO_LEASE`.
 
@@ -21,9 +21,9 @@ def lease_end(
     needed = votes.needed
     counted = 0
     ends = [
-        (support_ends[node], weight)
+        (grant_ends[node], weight)
         for node, weight in votes.votes
-        if weight > 0 and node in support_ends
+        if weight > 0 and node in grant_ends
     ]
     if votes.witness is not None and votes.witness_votes > 0 and witness_end > NEVER:
         ends.append((witness_end, votes.witness_votes))
@@ -35,12 +35,12 @@ def lease_end(
     return NO_LEASE
 
 
-def suffices_alone(votes: VoteConfig, node: NodeName, carries_witness: bool = False) -> bool:
+def is_quorum_alone(votes: VoteConfig, node: NodeName, holds_witness: bool = False) -> bool:
     """Return whether the node's own votes, plus the witness vote if it holds it, are a quorum.
 
     Examples are a one-node cluster, the survivor of two nodes with a witness, and disk-only mode.
     """
     own = dict(votes.votes).get(node, 0)
-    if carries_witness and votes.witness is not None:
+    if holds_witness and votes.witness is not None:
         own += votes.witness_votes
     return own >= votes.needed

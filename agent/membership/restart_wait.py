@@ -15,11 +15,11 @@ from protocol.names import Timing
 FOREVER = float("inf")
 
 
-def wait_s(record: NodeRecord) -> float:
+def restart_wait_s(record: NodeRecord) -> float:
     """Return how long the next incarnation must wait before it grants leases or acks a view."""
     if is_brand_new(record):
         return 0.0
-    return max(record.outlast_s, record.timing.outlast_s)
+    return max(record.outlast_s, record.timing.grant_expiry_s)
 
 
 def is_brand_new(record: NodeRecord) -> bool:
@@ -27,31 +27,31 @@ def is_brand_new(record: NodeRecord) -> bool:
     return record.cluster is None and record.outlast_s == 0.0
 
 
-def forgotten(record: NodeRecord) -> NodeRecord:
+def evicted_record(record: NodeRecord) -> NodeRecord:
     """Return the record of an evicted node, which keeps only its restart wait and installation."""
-    return NodeRecord(outlast_s=wait_s(record), installation=record.installation)
+    return NodeRecord(outlast_s=restart_wait_s(record), installation=record.installation)
 
 
-class Pledges:
+class RestartWait:
     """Tracks when the longer restart wait can be dropped from the node record."""
 
-    def __init__(self, record: NodeRecord, born_s: float) -> None:
-        self.drop_s = born_s + wait_s(record) if record.outlast_s else FOREVER
+    def __init__(self, record: NodeRecord, started_s: float) -> None:
+        self.expires_at_s = started_s + restart_wait_s(record) if record.outlast_s else FOREVER
 
-    def retimed(self, record: NodeRecord, timing: Timing, now: float) -> NodeRecord:
+    def apply_timing(self, record: NodeRecord, timing: Timing, now: float) -> NodeRecord:
         """Return the record updated to `timing`, which applies to all grants from now on."""
         if timing == record.timing:
             return record
-        before_s = wait_s(record)
-        if before_s <= timing.outlast_s:
-            self.drop_s = FOREVER
+        before_s = restart_wait_s(record)
+        if before_s <= timing.grant_expiry_s:
+            self.expires_at_s = FOREVER
             return replace(record, timing=timing, outlast_s=0.0)
-        self.drop_s = now + before_s
+        self.expires_at_s = now + before_s
         return replace(record, timing=timing, outlast_s=before_s)
 
-    def dropped(self, record: NodeRecord, now: float) -> NodeRecord:
+    def drop_if_expired(self, record: NodeRecord, now: float) -> NodeRecord:
         """Return the record without the longer wait if all longer grants have expired."""
-        if now < self.drop_s:
+        if now < self.expires_at_s:
             return record
-        self.drop_s = FOREVER
+        self.expires_at_s = FOREVER
         return replace(record, outlast_s=0.0)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 
 @dataclass(slots=True)
-class Patience:
+class FreezeAwareTimeout:
     """A timeout that started at `since_s`.
 
     If it is first checked more than `slack_s` after its deadline, the process itself was frozen and
@@ -13,8 +13,8 @@ class Patience:
 
     since_s: float
 
-    def is_over(self, end_s: float, now: float, slack_s: float) -> bool:
-        if now <= end_s + slack_s:
-            return now >= end_s
+    def has_expired(self, deadline_s: float, now: float, slack_s: float) -> bool:
+        if now <= deadline_s + slack_s:
+            return now >= deadline_s
         self.since_s = now
         return False

@@ -7,7 +7,7 @@ delayed until all grants to excluded nodes, and those of the previous incarnatio
 import enum
 from dataclasses import dataclass
 
-from agent.membership.heartbeat import Promises
+from agent.membership.heartbeat import LeaseGrants
 from agent.membership.lease import NEVER
 from protocol.names import Incarnation, NodeName, Term, View, ViewNumber
 
@@ -45,18 +45,18 @@ class Views:
         self._node = node
         self._incarnation = incarnation
         self._acked = acked
-        self._was_in_one = False
+        self._was_member = False
 
     @property
     def number(self) -> ViewNumber:
         """The highest view number that this node has acknowledged, in any incarnation."""
         return self._acked
 
-    def wait_until(self, s: float) -> None:
+    def extend_restart_wait(self, until_s: float) -> None:
         """Extend the restart wait to at least `until_s`."""
-        self.waits_until_s = max(self.waits_until_s, s)
+        self.waits_until_s = max(self.waits_until_s, until_s)
 
-    def propose(self, term: Term, view: View, promises: Promises, brand_new: bool) -> Verdict:
+    def propose(self, term: Term, view: View, grants: LeaseGrants, brand_new: bool) -> Verdict:
         """Evaluate a leader's proposal.
 
         A `brand_new` node has no outstanding grants from earlier incarnations, so it skips the
@@ -67,18 +67,18 @@ class Views:
         if view.number <= self._acked:
             return Verdict.OLD
         if view.incarnation_of(self._node) != self._incarnation:
-            return Verdict.LEFT_OUT if self._was_in_one else Verdict.NOT_IN_YET
+            return Verdict.LEFT_OUT if self._was_member else Verdict.NOT_IN_YET
         if self.pending is not None and view.number < self.pending.view.number:
             return Verdict.OLD
-        self._was_in_one = True
+        self._was_member = True
         if brand_new and view.number == 1:
             self.waits_until_s = NEVER
         members = frozenset(member.incarnation for member in view.members)
-        ready_s = max(self.waits_until_s, promises.ran_out_at(members))
+        ready_s = max(self.waits_until_s, grants.last_expiry(members))
         self.pending = Pending(term, view, ready_s, members)
         return Verdict.PENDING
 
-    def may_support(self, incarnation: Incarnation, now: float) -> bool:
+    def may_grant(self, incarnation: Incarnation, now: float) -> bool:
         """Return whether the restart wait and any pending view allow a grant to `incarnation`."""
         if now < self.waits_until_s:
             return False
@@ -88,7 +88,7 @@ class Views:
     def ready_s(self) -> float:
         return float("inf") if self.pending is None else self.pending.ready_s
 
-    def take_ready(self, now: float) -> View | None:
+    def adopt_if_ready(self, now: float) -> View | None:
         """Adopt and return the pending view if it may be acknowledged now."""
         if self.pending is None or now < self.pending.ready_s:
             return None

@@ -12,12 +12,12 @@ import numpy as np
 
 from agent.memory.page_runs import PageMap, Runs, no_runs, runs_from_map, union
 
-STRETCH_PAGES = 512
+REGION_PAGES = 512
 """2 MiB, the range of one page table."""
 
-LOOKS_SPARED = 4
+UNPROTECTED_SCANS = 4
 
-SOON_S = 0.25
+SCAN_INTERVAL_MAX_S = 0.25
 """If scans are further apart, faults are too rare to matter and the guest's pattern may have
 changed.
 """
@@ -28,46 +28,46 @@ class HotPages:
 
     def __init__(self, pages: int) -> None:
         self._pages = pages
-        self._warm: PageMap = np.zeros(pages // STRETCH_PAGES, np.bool_)
-        self._looks_left = np.zeros(len(self._warm), np.uint8)
+        self._candidates: PageMap = np.zeros(pages // REGION_PAGES, np.bool_)
+        self._scans_left = np.zeros(len(self._candidates), np.uint8)
         """For each region, the number of scans for which it stays unprotected."""
 
-        self._looked_s = -math.inf
+        self._last_scan_s = -math.inf
 
-    def warm(self, now_s: float) -> Runs:
+    def candidates(self, now_s: float) -> Runs:
         """Return the regions that become hot if they have been completely rewritten again."""
-        if now_s - self._looked_s > SOON_S:
-            self._warm[:] = False
-            self._looks_left[:] = 0
-        return _pages_of(self._warm)
+        if now_s - self._last_scan_s > SCAN_INTERVAL_MAX_S:
+            self._candidates[:] = False
+            self._scans_left[:] = 0
+        return _regions_to_runs(self._candidates)
 
-    def spared(self, written: Runs) -> tuple[Runs, Runs]:
+    def partition(self, written: Runs) -> tuple[Runs, Runs]:
         """Return the (unprotected, protected) pages for the next interval.
 
         `written`: the dirty pages among the candidates.
         """
-        self._looks_left[self._looks_left > 0] -= 1
-        self._looks_left[self._warm & self._whole_in(written)] = LOOKS_SPARED
-        spared = self._looks_left > 0
-        behind = len(spared) * STRETCH_PAGES
-        rest = Runs(np.array([behind]), np.array([self._pages - behind]))
-        watched = _pages_of(~spared)
-        return _pages_of(spared), union(watched, rest if rest.pages else no_runs())
+        self._scans_left[self._scans_left > 0] -= 1
+        self._scans_left[self._candidates & self._full_regions(written)] = UNPROTECTED_SCANS
+        unprotected = self._scans_left > 0
+        tail_start = len(unprotected) * REGION_PAGES
+        rest = Runs(np.array([tail_start]), np.array([self._pages - tail_start]))
+        protected = _regions_to_runs(~unprotected)
+        return _regions_to_runs(unprotected), union(protected, rest if rest.pages else no_runs())
 
-    def looked(self, written: Runs, now_s: float) -> None:
+    def record_scan(self, written: Runs, now_s: float) -> None:
         """Record the pages that this scan reported as dirty."""
-        self._warm = self._whole_in(written) & (self._looks_left == 0)
-        self._looked_s = now_s
+        self._candidates = self._full_regions(written) & (self._scans_left == 0)
+        self._last_scan_s = now_s
 
-    def _whole_in(self, written: Runs) -> PageMap:
+    def _full_regions(self, written: Runs) -> PageMap:
         """Return a mask of the regions that lie entirely within `written`."""
-        firsts = np.arange(len(self._warm)) * STRETCH_PAGES
+        firsts = np.arange(len(self._candidates)) * REGION_PAGES
         if len(written) == 0:
             return np.zeros(len(firsts), np.bool_)
         nearest = np.searchsorted(written.starts, firsts, side="right") - 1
-        return (nearest >= 0) & (written.ends[nearest] >= firsts + STRETCH_PAGES)
+        return (nearest >= 0) & (written.ends[nearest] >= firsts + REGION_PAGES)
 
 
-def _pages_of(stretches: PageMap) -> Runs:
-    runs = runs_from_map(stretches)
-    return Runs(runs.starts * STRETCH_PAGES, runs.counts * STRETCH_PAGES)
+def _regions_to_runs(regions: PageMap) -> Runs:
+    runs = runs_from_map(regions)
+    return Runs(runs.starts * REGION_PAGES, runs.counts * REGION_PAGES)

@@ -84,27 +84,27 @@ def runs_from_numbers(numbers: Pages) -> Runs:
     return Runs(numbers[first].astype(np.int64), (after - first).astype(np.int64))
 
 
-def union(one: Runs, other: Runs) -> Runs:
+def union(left_set: Runs, right_set: Runs) -> Runs:
     """Return the pages in either set, merging runs that overlap or touch."""
-    starts = np.concatenate((one.starts, other.starts))
+    starts = np.concatenate((left_set.starts, right_set.starts))
     if len(starts) == 0:
         return no_runs()
     order = np.argsort(starts, kind="stable")
     starts = starts[order]
-    ends = np.maximum.accumulate(np.concatenate((one.ends, other.ends))[order])
+    ends = np.maximum.accumulate(np.concatenate((left_set.ends, right_set.ends))[order])
     heads = np.concatenate(([True], starts[1:] > ends[:-1]))
     tails = np.concatenate((heads[1:], [True]))
     return Runs(starts[heads], ends[tails] - starts[heads])
 
 
-def minus(one: Runs, other: Runs) -> Runs:
+def minus(left_set: Runs, right_set: Runs) -> Runs:
     """Return the pages of the first set that are not in the second."""
-    if len(one) == 0 or len(other) == 0:
-        return one
-    numbers = one.numbers()
-    nearest = np.searchsorted(other.starts, numbers, side="right") - 1
-    inside = (nearest >= 0) & (numbers < other.ends[nearest])
-    return runs_from_numbers(numbers[~inside]) if inside.any() else one
+    if len(left_set) == 0 or len(right_set) == 0:
+        return left_set
+    numbers = left_set.numbers()
+    nearest = np.searchsorted(right_set.starts, numbers, side="right") - 1
+    inside = (nearest >= 0) & (numbers < right_set.ends[nearest])
+    return runs_from_numbers(numbers[~inside]) if inside.any() else left_set
 
 
 def spans(runs: Runs, gap_pages: int) -> list[tuple[int, int]]:
@@ -119,7 +119,7 @@ def spans(runs: Runs, gap_pages: int) -> list[tuple[int, int]]:
     return list(zip(firsts.tolist(), ends.tolist(), strict=True))
 
 
-def joined(runs: Runs, gap_pages: int) -> Runs:
+def fill_gaps(runs: Runs, gap_pages: int) -> Runs:
     """Return the set with all gaps of at most `gap_pages` filled."""
     if len(runs) < 2:
         return runs
@@ -140,7 +140,7 @@ def batches(runs: Runs, pages_max: int) -> list[Runs]:
         starts = np.arange(runs.starts[0], runs.ends[0], pages_max)
         counts = np.minimum(pages_max, runs.ends[0] - starts)
         return [Runs(starts[at : at + 1], counts[at : at + 1]) for at in range(len(starts))]
-    pieces, cells = _cut(runs, np.cumsum(runs.counts) - runs.counts, pages_max)
+    pieces, cells = _split_at_grid(runs, np.cumsum(runs.counts) - runs.counts, pages_max)
     borders = [0, *(np.flatnonzero(cells[1:] != cells[:-1]) + 1).tolist(), len(cells)]
     return [
         Runs(pieces.starts[low:high], pieces.counts[low:high])
@@ -151,8 +151,8 @@ def batches(runs: Runs, pages_max: int) -> list[Runs]:
 def without_first(runs: Runs, pages: int) -> Runs:
     """Return the set without its lowest `pages` pages."""
     left = np.minimum(np.cumsum(runs.counts) - pages, runs.counts)
-    some = left > 0
-    return Runs((runs.ends - left)[some], left[some])
+    nonempty = left > 0
+    return Runs((runs.ends - left)[nonempty], left[nonempty])
 
 
 def stripes(runs: Runs, count: int, stripe_pages: int) -> list[Runs]:
@@ -163,12 +163,12 @@ def stripes(runs: Runs, count: int, stripe_pages: int) -> list[Runs]:
     """
     if count == 1 or len(runs) == 0:
         return [runs, *(no_runs() for _ in range(count - 1))]
-    pieces, cells = _cut(runs, runs.starts, stripe_pages)
+    pieces, cells = _split_at_grid(runs, runs.starts, stripe_pages)
     shares = [cells % count == stream for stream in range(count)]
     return [Runs(pieces.starts[share], pieces.counts[share]) for share in shares]
 
 
-def _cut(runs: Runs, offsets: Pages, grid: int) -> tuple[Runs, Pages]:
+def _split_at_grid(runs: Runs, offsets: Pages, grid: int) -> tuple[Runs, Pages]:
     """Split runs at multiples of `grid`, given their start `offsets`.
 
     Return the pieces and their cells.

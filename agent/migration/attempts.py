@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from agent.actions import Action, DestroyVm, SendToCoordinator, SetHolds
 from agent.config import Limits
 from agent.migration import source, source_states, target, target_states
-from agent.migration.context import LeaderHeard, NodeContext, VmLost, carried_out, gave_up
+from agent.migration.context import LeaderConnected, NodeContext, VmLost, build_ended, build_gave_up
 from agent.migration.postcopy.events import LoseVm, PeerLeft, Superseded
-from agent.vm.registry import Outcome, Phase, Vms
+from agent.vm.registry import Outcome, Phase, VmRegistry
 from protocol.messages import AttemptReport, Decided, Ended, Migrate, Reserve
 from protocol.names import AttemptId, Decision, Epoch, Step, View, VmName, VmSpec
 
@@ -42,17 +42,17 @@ class TargetSide:
 
 Side = SourceSide | TargetSide
 
-Awaited = (
+BlackoutState = (
     source_states.Pausing
     | source_states.Draining
-    | source_states.SendingLast
+    | source_states.SendingLastPages
     | source_states.Digesting
-    | source_states.AwaitingState
+    | source_states.AwaitingStateAck
     | source_states.OpeningStorage
-    | source_states.Deciding
-    | target_states.Gathering
-    | target_states.Preparing
-    | target_states.Opening
+    | source_states.AwaitingDecision
+    | target_states.AwaitingLastPages
+    | target_states.OpeningDisksEarly
+    | target_states.OpeningDisks
     | target_states.Prepared
     | target_states.Resuming
 )
@@ -63,14 +63,14 @@ A post-copy target enters some of them just before the pause. `Receiving` has it
 
 
 @dataclass(frozen=True, slots=True)
-class Memory:
+class FinishedAttempt:
     """The result of a finished attempt. `epoch` is the VM's epoch before the migration."""
 
     vm: VmName
     epoch: Epoch
     told: Ended
 
-    def is_of(self, decided: Decided) -> bool:
+    def matches(self, decided: Decided) -> bool:
         same = (self.vm, self.epoch + 1, self.told.decision)
         return same == (decided.vm, decided.epoch, decided.decision)
 
@@ -79,32 +79,39 @@ SideEvent = source_states.Event | target_states.Event
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class TransitionRecord:
     """One state transition of an attempt, kept for diagnosing assertion failures."""
 
     at_s: float
     attempt: AttemptId
-    was: str
+    before: str
     event: str
-    now: str
+    after: str
 
     def __str__(self) -> str:
-        return f"{self.at_s:10.3f}  attempt {self.attempt}: {self.was} + {self.event} -> {self.now}"
+        return (
+            f"{self.at_s:10.3f}  attempt {self.attempt}: {self.before} + {self.event} -> "
+            f"{self.after}"
+        )
 
 
 class Attempts:
     """Routes events to each attempt's state machine and applies its actions to the VM registry."""
 
     def __init__(
-        self, vms: Vms, memory_bytes: int, limits: Limits, context: Callable[[VmName], NodeContext]
+        self,
+        vms: VmRegistry,
+        memory_bytes: int,
+        limits: Limits,
+        context: Callable[[VmName], NodeContext],
     ) -> None:
         self.sides: dict[AttemptId, Side] = {}
-        self.story: collections.deque[Line] = collections.deque(maxlen=256)
-        self._ended: dict[AttemptId, Memory] = {}
+        self.history: collections.deque[TransitionRecord] = collections.deque(maxlen=256)
+        self._ended: dict[AttemptId, FinishedAttempt] = {}
         self._vms = vms
         self._memory_bytes = memory_bytes
         self._limits = limits
-        self._here = context
+        self._get_context = context
 
     # ---- Coordinator orders
 
@@ -115,12 +122,14 @@ class Attempts:
         coordinator aborts it too.
         """
         if self._is_known(order):
-            return self._told_again(order.attempt, now)
-        context = self._here(order.vm)
-        if reason := self._why_no_place(order):
-            told = gave_up(order, context, Step.RESERVE, reason)
-            self.sides[order.attempt] = TargetSide(order, target_states.GivenUp(told, cleared=True))
-            return [SendToCoordinator(told)]
+            return self._resend_report(order.attempt, now)
+        context = self._get_context(order.vm)
+        if reason := self._check_reserve(order):
+            report = build_gave_up(order, context, Step.RESERVE, reason)
+            self.sides[order.attempt] = TargetSide(
+                order, target_states.AbortedLocally(report, cleared=True)
+            )
+            return [SendToCoordinator(report)]
         self._vms.reserve(order.vm, order.epoch, order.spec)
         state, actions = target.begin(order, context)
         self.sides[order.attempt] = TargetSide(order, state)
@@ -129,21 +138,23 @@ class Attempts:
     def migrate(self, order: Migrate, now: float) -> Outcome:
         """Start an attempt as the source (S4). Failures are handled as in `reserve`."""
         if self._is_known(order):
-            return self._told_again(order.attempt, now)
-        context = self._here(order.vm)
-        if reason := self._why_no_start(order) or context.policies.why_not(order.policy):
-            told = gave_up(order, context, Step.CONNECT, reason)
+            return self._resend_report(order.attempt, now)
+        context = self._get_context(order.vm)
+        if reason := self._check_migrate(order) or context.policies.why_not(order.policy):
+            report = build_gave_up(order, context, Step.CONNECT, reason)
             # This attempt must not pause or resume a VM that is absent or belongs to another
             # attempt.
-            lost = order.vm not in self._vms.vms or self.moves(order.vm)
-            self.sides[order.attempt] = SourceSide(order, source_states.GivenUp(told, lost))
-            return [SendToCoordinator(told)]
-        self._vms.see(order.vm, order.epoch)
+            lost = order.vm not in self._vms.vms or self.is_migrating(order.vm)
+            self.sides[order.attempt] = SourceSide(
+                order, source_states.AbortedLocally(report, lost)
+            )
+            return [SendToCoordinator(report)]
+        self._vms.note_epoch(order.vm, order.epoch)
         state, actions = source.begin(order, context)
         self.sides[order.attempt] = SourceSide(order, state)
         return list(actions)
 
-    def decided(self, decided: Decided, now: float) -> Outcome:
+    def on_decision(self, decided: Decided, now: float) -> Outcome:
         """Apply the coordinator's decision.
 
         One for an unknown or finished attempt is acknowledged.
@@ -151,25 +162,30 @@ class Attempts:
         if decided.attempt in self.sides:
             return self.feed(decided.attempt, decided, now)
         known = self._ended.get(decided.attempt)
-        if known is not None and known.is_of(decided):
-            return self._told_again(decided.attempt, now)
+        if known is not None and known.matches(decided):
+            return self._resend_report(decided.attempt, now)
         vm = self._vms.vms.get(decided.vm)
         is_source = vm is not None and vm.phase is Phase.HERE
-        context = self._here(decided.vm)
+        context = self._get_context(decided.vm)
         stays = is_source == (decided.decision is Decision.ABORTED)
-        ended = carried_out(decided, context, stays)
-        self._remember(Memory(decided.vm, Epoch(decided.epoch - 1), ended))
-        if vm is None or not ended.is_source or decided.epoch <= vm.epoch or self.moves(vm.vm):
+        ended = build_ended(decided, context, stays)
+        self._remember(FinishedAttempt(decided.vm, Epoch(decided.epoch - 1), ended))
+        if (
+            vm is None
+            or not ended.is_source
+            or decided.epoch <= vm.epoch
+            or self.is_migrating(vm.vm)
+        ):
             return [SendToCoordinator(ended)]
         return [
-            *self._carried([SetHolds(vm.vm, decided.epoch, vm.holds)]),
+            *self._apply_to_vms([SetHolds(vm.vm, decided.epoch, vm.holds)]),
             SendToCoordinator(ended),
         ]
 
-    def _why_no_place(self, order: Reserve) -> str | None:
+    def _check_reserve(self, order: Reserve) -> str | None:
         if self._vms.is_stale(order.vm, order.epoch):
             return f"Epoch {order.epoch} of {order.vm} is stale: this node has seen a newer one."
-        if busy := self._busy(order.at_once):
+        if busy := self._blocking_attempt(order.max_concurrent):
             return f"This node is busy with attempt {busy}; try again when it has ended."
         if order.vm in self._vms.vms:
             return (
@@ -184,13 +200,13 @@ class Attempts:
             )
         return None
 
-    def _why_no_start(self, order: Migrate) -> str | None:
+    def _check_migrate(self, order: Migrate) -> str | None:
         vm = self._vms.vms.get(order.vm)
         if self._vms.is_stale(order.vm, order.epoch):
             return f"Epoch {order.epoch} of {order.vm} is stale: this node has seen a newer one."
-        if busy := self._busy(order.at_once):
+        if busy := self._blocking_attempt(order.max_concurrent):
             return f"This node is busy with attempt {busy}; try again when it has ended."
-        if self.moves(order.vm):
+        if self.is_migrating(order.vm):
             return f"Another attempt is migrating {order.vm}; try again when it has ended."
         if vm is not None and vm.saving:
             return f"{order.vm} is being saved; wait for that, start it again and then migrate it."
@@ -198,19 +214,19 @@ class Attempts:
             return f"This node has no instance of {order.vm} at epoch {order.epoch} to migrate."
         return None
 
-    def _busy(self, at_once: int) -> AttemptId | None:
+    def _blocking_attempt(self, slots: int) -> AttemptId | None:
         """Return the oldest active attempt if all migration slots are in use, otherwise None."""
-        moving = [attempt for attempt, side in self.sides.items() if _is_moving(side)]
-        return moving[0] if len(moving) >= max(at_once, 1) else None
+        active = [attempt for attempt, side in self.sides.items() if _is_active(side)]
+        return active[0] if len(active) >= max(slots, 1) else None
 
-    def moves(self, vm: VmName) -> bool:
+    def is_migrating(self, vm: VmName) -> bool:
         """Return whether the VM belongs to an attempt that has not been aborted locally."""
-        return any(side.order.vm == vm and _is_moving(side) for side in self.sides.values())
+        return any(side.order.vm == vm and _is_active(side) for side in self.sides.values())
 
     @property
-    def are_awaited(self) -> bool:
+    def in_blackout(self) -> bool:
         """Whether a guest is paused for one of the attempts, or is about to be."""
-        return any(_is_awaited(side) for side in self.sides.values())
+        return any(_in_blackout(side) for side in self.sides.values())
 
     # ---- Events
 
@@ -219,24 +235,24 @@ class Attempts:
         side = self.sides.get(attempt)
         if side is None:
             return []
-        context, was = self._here(side.order.vm), side.state
+        context, before = self._get_context(side.order.vm), side.state
         actions: Iterable[Action]
         try:
             match side:
                 case SourceSide(order, state):
                     assert isinstance(event, source_states.Event)
                     side.state, actions = source.step(state, event, order, context, now)
-                case TargetSide(order, place):
+                case TargetSide(order, target_state):
                     assert isinstance(event, target_states.Event)
-                    side.state, actions = target.step(place, event, order, context, now)
+                    side.state, actions = target.step(target_state, event, order, context, now)
         except AssertionError as bug:
-            bug.add_note("\n".join(map(str, self.story)))
+            bug.add_note("\n".join(map(str, self.history)))
             raise
-        self._write_down(now, attempt, was, event, side.state)
+        self._record_transition(now, attempt, before, event, side.state)
         if isinstance(side.state, source_states.Done | target_states.Done):
             del self.sides[attempt]
-            self._remember(Memory(side.order.vm, side.order.epoch, side.state.ended))
-        return self._carried(actions)
+            self._remember(FinishedAttempt(side.order.vm, side.order.epoch, side.state.ended))
+        return self._apply_to_vms(actions)
 
     def feed_vm(self, vm: VmName, event: SideEvent, now: float) -> Outcome:
         """Pass a VM's event to every open attempt for that VM."""
@@ -245,13 +261,13 @@ class Attempts:
 
     def start(self, vm: VmName, epoch: Epoch, spec: VmSpec, now: float) -> Outcome:
         """Start a VM on this node, and stop serving post-copy pages of its older epochs."""
-        over = [
+        superseded = [
             attempt
             for attempt, side in self.sides.items()
             if side.order.vm == vm and epoch > side.order.epoch + 1
         ]
-        out = [action for each in over for action in self.feed(each, Superseded(), now)]
-        return [*out, *self._vms.start(vm, epoch, spec, self.moves(vm))]
+        out = [action for each in superseded for action in self.feed(each, Superseded(), now)]
+        return [*out, *self._vms.start(vm, epoch, spec, self.is_migrating(vm))]
 
     def stop(self, vm: VmName, epoch: Epoch, now: float, failure: str = "") -> Outcome:
         """Stop a VM on this node and notify its attempts."""
@@ -261,12 +277,12 @@ class Attempts:
             out += self.feed_vm(vm, VmLost(reason), now)
         return out
 
-    def vm_failed(self, vm: VmName, reason: str, now: float) -> Outcome:
+    def on_vm_failed(self, vm: VmName, reason: str, now: float) -> Outcome:
         if self._vms.is_leaving(vm):
             return []  # already being destroyed; VmDestroyed follows
-        return [*self._vms.failed(vm, reason), *self.feed_vm(vm, VmLost(reason), now)]
+        return [*self._vms.on_failed(vm, reason), *self.feed_vm(vm, VmLost(reason), now)]
 
-    def live_by(self, view: View, now: float) -> Outcome:
+    def on_view(self, view: View, now: float) -> Outcome:
         """Notify the attempts whose peer is not in the new view."""
         out: Outcome = []
         members = {member.incarnation for member in view.members}
@@ -280,11 +296,11 @@ class Attempts:
     def feed_all(self, event: SideEvent, now: float) -> Outcome:
         return [action for attempt in list(self.sides) for action in self.feed(attempt, event, now)]
 
-    def _told_again(self, attempt: AttemptId, now: float) -> Outcome:
+    def _resend_report(self, attempt: AttemptId, now: float) -> Outcome:
         if attempt in self.sides:
-            return self.feed(attempt, LeaderHeard(), now)
+            return self.feed(attempt, LeaderConnected(), now)
         ended = self._ended[attempt].told
-        return [SendToCoordinator(replace(ended, term=self._here(VmName("")).term))]
+        return [SendToCoordinator(replace(ended, term=self._get_context(VmName("")).term))]
 
     def _is_known(self, order: Reserve | Migrate) -> bool:
         """Return whether this attempt has already started on this node.
@@ -299,27 +315,27 @@ class Attempts:
             del self._ended[order.attempt]
         return order.attempt in self._ended
 
-    def _carried(self, actions: Iterable[Action]) -> Outcome:
+    def _apply_to_vms(self, actions: Iterable[Action]) -> Outcome:
         out: Outcome = []
         for action in actions:
             if isinstance(action, LoseVm):
-                out += self._vms.lose(action.vm, action.epoch, action.reason)
+                out += self._vms.on_memory_lost(action.vm, action.epoch, action.reason)
                 continue
             out.append(action)
             if isinstance(action, SetHolds | DestroyVm):
-                out += self._vms.carry(action)
+                out += self._vms.apply_migration_action(action)
         return out
 
-    def _remember(self, ended: Memory) -> None:
+    def _remember(self, ended: FinishedAttempt) -> None:
         self._ended[ended.told.attempt] = ended
         if len(self._ended) > ENDED_MAX:
             del self._ended[next(iter(self._ended))]
 
-    def _write_down(
-        self, now: float, attempt: AttemptId, was: object, event: object, state: object
+    def _record_transition(
+        self, now: float, attempt: AttemptId, before: object, event: object, state: object
     ) -> None:
-        names = (type(was).__name__, type(event).__name__, type(state).__name__)
-        self.story.append(Line(now, attempt, *names))
+        names = (type(before).__name__, type(event).__name__, type(state).__name__)
+        self.history.append(TransitionRecord(now, attempt, *names))
 
     # ---- Deadlines and reports
 
@@ -333,8 +349,8 @@ class Attempts:
         match side:
             case SourceSide(state=state):
                 return source_states.deadline_s(state, self._limits)
-            case TargetSide(state=place):
-                return target_states.deadline_s(place, self._limits)
+            case TargetSide(state=target_state):
+                return target_states.deadline_s(target_state, self._limits)
 
     def reports(self) -> tuple[AttemptReport, ...]:
         return tuple(
@@ -343,26 +359,26 @@ class Attempts:
                 side.order.vm,
                 side.order.epoch,
                 isinstance(side, SourceSide),
-                _step_of(side),
-                isinstance(side.state, source_states.AfterConsent),
+                _current_step(side),
+                isinstance(side.state, source_states.AfterCommitRequest),
             )
             for attempt, side in sorted(self.sides.items())
         )
 
 
-def _is_awaited(side: Side) -> bool:
+def _in_blackout(side: Side) -> bool:
     if isinstance(side.state, target_states.Receiving):
-        return side.state.is_awaited
-    return isinstance(side.state, Awaited)
+        return side.state.in_blackout
+    return isinstance(side.state, BlackoutState)
 
 
-def _is_moving(side: Side) -> bool:
-    return not isinstance(side.state, source_states.GivenUp | target_states.GivenUp)
+def _is_active(side: Side) -> bool:
+    return not isinstance(side.state, source_states.AbortedLocally | target_states.AbortedLocally)
 
 
-def _step_of(side: Side) -> Step:
+def _current_step(side: Side) -> Step:
     match side:
         case SourceSide(state=state):
-            return source_states.step_of(state)
-        case TargetSide(state=place):
-            return target_states.step_of(place)
+            return source_states.current_step(state)
+        case TargetSide(state=target_state):
+            return target_states.current_step(target_state)

@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from agent.config import Limits
-from agent.policies import BUILT_IN, Shelf
-from protocol.messages import Decided, Ended, GaveUp, Migrate, Reserve
+from agent.policies import BUILT_IN, PolicyRegistry
+from protocol.messages import AttemptAbandoned, Decided, Ended, Migrate, Reserve
 from protocol.names import ClusterId, Hold, Incarnation, Step, Term
 
 
@@ -32,7 +32,7 @@ class NodeContext:
     holds: Hold
     pages_total: int
     limits: Limits
-    policies: Shelf = BUILT_IN
+    policies: PolicyRegistry = BUILT_IN
     has_files: bool = False
     """The VM has files on a volume, whose owner must be asked before another node opens them."""
 
@@ -41,7 +41,7 @@ class NodeContext:
 
 
 @dataclass(frozen=True, slots=True)
-class LeaderHeard:
+class LeaderConnected:
     """A leader has welcomed this agent. Messages sent to an earlier leader may have been lost."""
 
 
@@ -60,12 +60,14 @@ class VmLost:
 # ---- Reports to the coordinator
 
 
-def gave_up(order: Migrate | Reserve, here: NodeContext, at: Step, reason: str) -> GaveUp:
+def build_gave_up(
+    order: Migrate | Reserve, context: NodeContext, at: Step, reason: str
+) -> AttemptAbandoned:
     """Build the report that this side aborted the attempt at step `at`."""
-    return GaveUp(
-        here.cluster,
-        here.term,
-        here.incarnation,
+    return AttemptAbandoned(
+        context.cluster,
+        context.term,
+        context.incarnation,
         order.attempt,
         order.vm,
         order.epoch,
@@ -75,12 +77,12 @@ def gave_up(order: Migrate | Reserve, here: NodeContext, at: Step, reason: str) 
     )
 
 
-def carried_out(decided: Decided, here: NodeContext, is_source: bool) -> Ended:
+def build_ended(decided: Decided, context: NodeContext, is_source: bool) -> Ended:
     """Build the report that this side has applied the decision."""
     return Ended(
-        here.cluster,
-        here.term,
-        here.incarnation,
+        context.cluster,
+        context.term,
+        context.incarnation,
         decided.attempt,
         is_source,
         decided.decision,
@@ -92,19 +94,21 @@ def carried_out(decided: Decided, here: NodeContext, is_source: bool) -> Ended:
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class Transition:
     """One edge of a state diagram."""
 
-    was: str
+    before: str
     on: str
-    now: str
+    after: str
 
 
-def mermaid(moves: Iterable[Move], first: str, last: str) -> str:
+def render_mermaid(transitions: Iterable[Transition], first: str, last: str) -> str:
     """Render a Mermaid state diagram. Edges between the same two states are merged."""
-    arrows: dict[tuple[str, str], list[str]] = {}
-    for move in moves:
-        arrows.setdefault((move.was, move.now), []).append(move.on)
+    edges: dict[tuple[str, str], list[str]] = {}
+    for transition in transitions:
+        edges.setdefault((transition.before, transition.after), []).append(transition.on)
     lines = ["stateDiagram-v2", f"    [*] --> {first}"]
-    lines += [f"    {was} --> {now} : {', '.join(on)}" for (was, now), on in arrows.items()]
+    lines += [
+        f"    {before} --> {after} : {', '.join(on)}" for (before, after), on in edges.items()
+    ]
     return "\n".join([*lines, f"    {last} --> [*]"]) + "\n"

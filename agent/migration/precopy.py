@@ -9,18 +9,18 @@ from dataclasses import replace
 
 from agent.actions import Action, Log, SendRound, SetThrottle
 from agent.migration.context import NodeContext
-from agent.migration.reconnect_events import CopyBroke, Reconnect, Reconnected
+from agent.migration.reconnect_events import ConnectionBroken, Reconnect, Reconnected
 from agent.migration.source_states import (
+    AwaitingRoundAck,
     Copying,
     Event,
-    Landing,
-    Next,
     PrecopyProgress,
-    Ready,
+    ReadyToPause,
     Reconnecting,
     State,
-    progress,
-    throttle_of,
+    StepResult,
+    current_throttle,
+    progress_report,
 )
 from agent.policies import Another, Decision, Failed, Seen, ask
 from protocol.errors import Refused
@@ -31,7 +31,7 @@ RESUMES_MAX = 20
 """The attempt is aborted if the connection breaks more often than this in one round."""
 
 
-def decision_on(
+def ask_policy(
     precopy: PrecopyProgress, order: Migrate, context: NodeContext, lag_s: float = 0.0
 ) -> Decision | Failed:
     """Ask the policy what to do next. It sees the rate limit of the network in use."""
@@ -56,88 +56,89 @@ def decision_on(
     return ask(policy, seen)
 
 
-def another(
-    precopy: PrecopyProgress, asked: Another, order: Migrate
+def start_round(
+    precopy: PrecopyProgress, decision: Another, order: Migrate
 ) -> tuple[Copying, tuple[Action, ...]]:
     """Start the next round with the policy's throttle and rate, capped by the migration's limit."""
     actions: list[Action] = []
-    if asked.throttle != precopy.throttle:
-        said = f"Attempt {order.attempt}: {asked.reason}"
-        actions += [SetThrottle(order.vm, asked.throttle), Log("info", said, order.vm)]
-    rates = (order.rate_on(precopy.network), int(asked.rate_bytes_per_s))
-    least = min((rate for rate in rates if rate), default=0)
-    actions.append(SendRound(order.attempt, len(precopy.rounds), least))
-    return Copying(replace(precopy, asked=asked, throttle=asked.throttle)), tuple(actions)
+    if decision.throttle != precopy.throttle:
+        message = f"Attempt {order.attempt}: {decision.reason}"
+        actions += [SetThrottle(order.vm, decision.throttle), Log("info", message, order.vm)]
+    rates = (order.rate_on(precopy.network), int(decision.rate_bytes_per_s))
+    rate_limit = min((rate for rate in rates if rate), default=0)
+    actions.append(SendRound(order.attempt, len(precopy.rounds), rate_limit))
+    return Copying(replace(precopy, decision=decision, throttle=decision.throttle)), tuple(actions)
 
 
-def unthrottled(state: State, order: Migrate) -> tuple[Action, ...]:
+def clear_throttle(state: State, order: Migrate) -> tuple[Action, ...]:
     """Return the action that removes the throttle, if the guest is throttled in `state`."""
-    return (SetThrottle(order.vm, 0.0),) if throttle_of(state) else ()
+    return (SetThrottle(order.vm, 0.0),) if current_throttle(state) else ()
 
 
 # ---- Resuming a round after its connection broke
 
 
-def resume(
+def handle_reconnect(
     state: State, event: Event, order: Migrate, context: NodeContext, now: float
-) -> Next | None:
+) -> StepResult | None:
     """Handle connection loss and reconnection. Return None to use the default handling."""
     match state, event:
-        case ((Copying(precopy) | Landing(precopy) | Ready(precopy)), CopyBroke(_, reason)) if (
-            context.limits.resume_grace_s > 0 and precopy.resumed < RESUMES_MAX
-        ):
-            return _cut(state, precopy, reason, order, context, now)
-        case Reconnecting(), CopyBroke():
+        case (
+            (Copying(precopy) | AwaitingRoundAck(precopy) | ReadyToPause(precopy)),
+            ConnectionBroken(_, reason),
+        ) if context.limits.resume_grace_s > 0 and precopy.reconnects < RESUMES_MAX:
+            return _on_connection_broken(state, precopy, reason, order, context, now)
+        case Reconnecting(), ConnectionBroken():
             return state, ()  # from a connection that was never fully established
         case Reconnecting(precopy, since_s), Reconnected(_, network):
-            stood_s = precopy.stood_s + now - since_s
+            stalled_s = precopy.stalled_s + now - since_s
             precopy = replace(
-                precopy, network=network, resumed=precopy.resumed + 1, stood_s=stood_s
+                precopy, network=network, reconnects=precopy.reconnects + 1, stalled_s=stalled_s
             )
-            said = f"Attempt {order.attempt} resumed over {network} after {now - since_s:.1f} s."
-            after, actions = another(precopy, precopy.asked, order)
-            told = progress(order, context, _at(precopy), precopy)
-            return after, (Log("info", said, order.vm), told, *actions)
+            message = f"Attempt {order.attempt} resumed over {network} after {now - since_s:.1f} s."
+            after, actions = start_round(precopy, precopy.decision, order)
+            report = progress_report(order, context, _round_step(precopy), precopy)
+            return after, (Log("info", message, order.vm), report, *actions)
     return None
 
 
-def _cut(
-    state: Copying | Landing | Ready,
+def _on_connection_broken(
+    state: Copying | AwaitingRoundAck | ReadyToPause,
     precopy: PrecopyProgress,
     reason: str,
     order: Migrate,
     context: NodeContext,
     now: float,
-) -> Next:
+) -> StepResult:
     """Unthrottle the guest and reconnect. An unacknowledged round counts as still in progress."""
-    calm = replace(precopy, throttle=0.0)
+    updated = replace(precopy, throttle=0.0)
     match state:
-        case Landing():
-            calm = replace(calm, rounds=precopy.rounds[:-1])
-        case Ready(since_s=since_s):
-            calm = replace(calm, waited_s=precopy.waited_s + now - since_s)
-    said = f"The connection of attempt {order.attempt} over {precopy.network} broke: {reason}"
-    return Reconnecting(calm, now, reason), (
-        *unthrottled(state, order),
-        Log("warning", said, order.vm),
-        progress(order, context, _at(calm), calm, reason=said),
-        Reconnect(order.attempt, len(calm.rounds), precopy.network),
+        case AwaitingRoundAck():
+            updated = replace(updated, rounds=precopy.rounds[:-1])
+        case ReadyToPause(since_s=since_s):
+            updated = replace(updated, waited_s=precopy.waited_s + now - since_s)
+    message = f"The connection of attempt {order.attempt} over {precopy.network} broke: {reason}"
+    return Reconnecting(updated, now, reason), (
+        *clear_throttle(state, order),
+        Log("warning", message, order.vm),
+        progress_report(order, context, _round_step(updated), updated, reason=message),
+        Reconnect(order.attempt, len(updated.rounds), precopy.network),
     )
 
 
-def stamped(record: RoundRecord, precopy: PrecopyProgress) -> RoundRecord:
+def with_reconnect_stats(record: RoundRecord, precopy: PrecopyProgress) -> RoundRecord:
     """Add the round's reconnect count and stall time to its record."""
-    if not precopy.resumed:
+    if not precopy.reconnects:
         return record
     return replace(
-        record, resumed=precopy.resumed, stood_s=precopy.stood_s, resumed_over=precopy.network
+        record, resumed=precopy.reconnects, stood_s=precopy.stalled_s, resumed_over=precopy.network
     )
 
 
-def landed(precopy: PrecopyProgress) -> PrecopyProgress:
+def reset_reconnect_stats(precopy: PrecopyProgress) -> PrecopyProgress:
     """Reset the reconnect statistics for the next round."""
-    return replace(precopy, resumed=0, stood_s=0.0)
+    return replace(precopy, reconnects=0, stalled_s=0.0)
 
 
-def _at(precopy: PrecopyProgress) -> Step:
+def _round_step(precopy: PrecopyProgress) -> Step:
     return Step.ROUND if precopy.rounds else Step.FIRST_ROUND

@@ -35,7 +35,7 @@ class AwaitSource:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyBroke:
+class ConnectionBroken:
     """The migration connection broke, or the peer closed it without a message.
 
     On the target this is also emitted if the source reconnects first. No further events come from
@@ -55,11 +55,11 @@ class Reconnected:
 
 
 @dataclass(frozen=True, slots=True)
-class SourceReturned:
+class SourceReconnected:
     """All streams from the source are connected again and continue with the rest of `round`."""
 
     attempt: AttemptId
     round: int
 
 
-ResumeEvent = CopyBroke | Reconnected | SourceReturned
+ReconnectEvent = ConnectionBroken | Reconnected | SourceReconnected

@@ -7,25 +7,40 @@ from agent.actions import Action, SendToCoordinator
 from agent.config import Limits
 from agent.events import (
     Connected,
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     LastPagesSent,
     MemoryDigested,
-    PagesMoved,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
+    RoundProgressed,
     RoundSent,
     VmDestroyed,
 )
-from agent.migration.context import DeadlinePassed, LeaderHeard, Move, NodeContext, VmLost, mermaid
-from agent.migration.postcopy.events import SourcePullEvent
-from agent.migration.reconnect_events import CopyBroke, Reconnected
+from agent.migration.context import (
+    DeadlinePassed,
+    LeaderConnected,
+    NodeContext,
+    Transition,
+    VmLost,
+    render_mermaid,
+)
+from agent.migration.postcopy.events import PostcopySourceEvent
+from agent.migration.reconnect_events import ConnectionBroken, Reconnected
 from agent.policies import Another
-from protocol.messages import Decided, Ended, GaveUp, Migrate, Part, Progress, RoundRecord
+from protocol.messages import (
+    AttemptAbandoned,
+    BlackoutPart,
+    Decided,
+    Ended,
+    Migrate,
+    Progress,
+    RoundRecord,
+)
 from protocol.names import NetworkName, Step
 
-NOTHING_ASKED = Another("The policy has not been asked yet.")
+NO_DECISION_YET = Another("The policy has not been asked yet.")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +57,12 @@ class PrecopyProgress:
     rounds: tuple[RoundRecord, ...] = ()
     waited_s: float = 0.0
     stop_reason: str = ""
-    asked: Another = NOTHING_ASKED
+    decision: Another = NO_DECISION_YET
     throttle: float = 0.0
     post_copy: bool = False
-    opened: bool = False
-    resumed: int = 0
-    stood_s: float = 0.0
+    storage_opened: bool = False
+    reconnects: int = 0
+    stalled_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,19 +73,19 @@ class Switchover:
     """
 
     precopy: PrecopyProgress
-    asked_s: float
+    requested_s: float
     part_s: float
     steps: int = 0
-    parts: tuple[Part, ...] = ()
+    parts: tuple[BlackoutPart, ...] = ()
     digest: bytes = b""
     verify_s: float = 0.0
-    at_once: bool = False
+    pipelined: bool = False
     """The device state and the request to open storage went in one message, which gets one
     reply.
     """
 
-    def ended(self, now: float, *names_and_seconds: tuple[str, float]) -> "Switchover":
-        parts = tuple(Part(name, max(0.0, seconds)) for name, seconds in names_and_seconds)
+    def with_parts(self, now: float, *names_and_seconds: tuple[str, float]) -> "Switchover":
+        parts = tuple(BlackoutPart(name, max(0.0, seconds)) for name, seconds in names_and_seconds)
         return replace(self, parts=self.parts + parts, part_s=now)
 
 
@@ -84,11 +99,11 @@ class Copying:
     """Sending a round (S5, S6). `acked`: the target's acknowledgement overtook `RoundSent`."""
 
     precopy: PrecopyProgress
-    landed: bool = False
+    acked: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Landing:
+class AwaitingRoundAck:
     """A round was sent at `since_s` and is not yet acknowledged (S5, S6)."""
 
     precopy: PrecopyProgress
@@ -108,7 +123,7 @@ class Reconnecting:
 
 
 @dataclass(frozen=True, slots=True)
-class Ready:
+class ReadyToPause:
     """Pre-copy is finished (S7), but no leader is connected to commit, so the guest keeps
     running.
     """
@@ -118,7 +133,7 @@ class Ready:
 
 
 @dataclass(frozen=True, slots=True)
-class Listing:
+class PreparingPostcopy:
     """Preparing a post-copy (S7) while the guest still runs.
 
     The target discards the dirty pages, and then those dirtied meanwhile (`second_bitmap`). It
@@ -130,7 +145,7 @@ class Listing:
     since_s: float
     opening: bool = False
     ready: bool = False
-    again: bool = False
+    second_bitmap: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,14 +164,14 @@ class Draining:
 
 
 @dataclass(frozen=True, slots=True)
-class SendingLast:
+class SendingLastPages:
     """Sending the paused guest's last pages and device state (S9).
 
     `storage_opened`: the target's reply to a pipelined request overtook `LastPagesSent`.
     """
 
     switchover: Switchover
-    opened: bool = False
+    storage_opened: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +184,7 @@ class Digesting:
 
 
 @dataclass(frozen=True, slots=True)
-class AwaitingState:
+class AwaitingStateAck:
     """Waiting for the target to confirm the last pages and return its digest (S9)."""
 
     switchover: Switchover
@@ -183,14 +198,14 @@ class OpeningStorage:
 
 
 @dataclass(frozen=True, slots=True)
-class Consenting:
+class ReadyToCommit:
     """Ready to request the commit (S11), but no leader is connected. The source can still abort."""
 
     switchover: Switchover
 
 
 @dataclass(frozen=True, slots=True)
-class Deciding:
+class AwaitingDecision:
     """The commit was requested (S11). Only the coordinator's store knows which node owns the VM."""
 
     switchover: Switchover
@@ -200,7 +215,7 @@ class Deciding:
 
 
 @dataclass(frozen=True, slots=True)
-class Serving:
+class ServingPages:
     """Post-copy (S14): the target runs the VM, and this node only serves its pages.
 
     `broken_s`: when the connection was lost. `has_left`: the target's incarnation is no longer in
@@ -214,20 +229,20 @@ class Serving:
 
 
 @dataclass(frozen=True, slots=True)
-class Leaving:
+class CleaningUp:
     """The target owns the VM (S13), and the local instance is being destroyed."""
 
     ended: Ended
 
 
 @dataclass(frozen=True, slots=True)
-class GivenUp:
+class AbortedLocally:
     """The source aborted and the guest keeps running.
 
     The coordinator has not yet closed the attempt.
     """
 
-    told: GaveUp
+    report: AttemptAbandoned
     lost: bool = False
 
 
@@ -238,68 +253,82 @@ class Done:
     ended: Ended
 
 
-Switching = (
-    Pausing | Draining | SendingLast | Digesting | AwaitingState | OpeningStorage | Consenting
+SwitchoverState = (
+    Pausing
+    | Draining
+    | SendingLastPages
+    | Digesting
+    | AwaitingStateAck
+    | OpeningStorage
+    | ReadyToCommit
 )
-BeforeConsent = Connecting | Copying | Landing | Reconnecting | Ready | Listing | Switching
-AfterConsent = Deciding | Serving | Leaving
-OfTheEdge = Connected | Reconnected | RoundSent | LastPagesSent | MemoryDigested
-State = BeforeConsent | AfterConsent | GivenUp | Done
+BeforeCommitRequest = (
+    Connecting
+    | Copying
+    | AwaitingRoundAck
+    | Reconnecting
+    | ReadyToPause
+    | PreparingPostcopy
+    | SwitchoverState
+)
+AfterCommitRequest = AwaitingDecision | ServingPages | CleaningUp
+IoCompletion = Connected | Reconnected | RoundSent | LastPagesSent | MemoryDigested
+State = BeforeCommitRequest | AfterCommitRequest | AbortedLocally | Done
 Event = (
     Connected
-    | PagesMoved
+    | RoundProgressed
     | RoundSent
     | LastPagesSent
     | MemoryDigested
-    | PeerSaid
+    | PeerMessageReceived
     | PeerLost
-    | CopyBroke
+    | ConnectionBroken
     | Reconnected
     | GuestPaused
     | GuestResumed
-    | GuestSettled
+    | GuestIoDrained
     | VmDestroyed
     | Decided
-    | LeaderHeard
+    | LeaderConnected
     | DeadlinePassed
     | VmLost
-    | SourcePullEvent
+    | PostcopySourceEvent
 )
-Next = tuple[State, tuple[Action, ...]]
+StepResult = tuple[State, tuple[Action, ...]]
 
 STEPS: Mapping[type[State], Step] = {
     Connecting: Step.CONNECT,
     Copying: Step.ROUND,
-    Landing: Step.ROUND,
+    AwaitingRoundAck: Step.ROUND,
     Reconnecting: Step.ROUND,
-    Ready: Step.STOP_DECISION,
-    Listing: Step.STOP_DECISION,
+    ReadyToPause: Step.STOP_DECISION,
+    PreparingPostcopy: Step.STOP_DECISION,
     Pausing: Step.PAUSE,
     Draining: Step.PAUSE,
-    SendingLast: Step.LAST_PAGES,
+    SendingLastPages: Step.LAST_PAGES,
     Digesting: Step.LAST_PAGES,
-    AwaitingState: Step.LAST_PAGES,
+    AwaitingStateAck: Step.LAST_PAGES,
     OpeningStorage: Step.STORAGE,
-    Consenting: Step.COMMIT,
-    Deciding: Step.COMMIT,
-    Serving: Step.PULL,
-    Leaving: Step.ANNOUNCE,
+    ReadyToCommit: Step.COMMIT,
+    AwaitingDecision: Step.COMMIT,
+    ServingPages: Step.PULL,
+    CleaningUp: Step.ANNOUNCE,
     Done: Step.ANNOUNCE,
 }
 
 
-def step_of(state: State) -> Step:
+def current_step(state: State) -> Step:
     match state:
-        case GivenUp(told):
-            return told.step
+        case AbortedLocally(report):
+            return report.step
         case Copying(precopy) | Reconnecting(precopy) if not precopy.rounds:
             return Step.FIRST_ROUND
-        case Landing(precopy) if len(precopy.rounds) == 1:
+        case AwaitingRoundAck(precopy) if len(precopy.rounds) == 1:
             return Step.FIRST_ROUND
     return STEPS[type(state)]
 
 
-def progress(
+def progress_report(
     order: Migrate,
     context: NodeContext,
     at: Step,
@@ -307,7 +336,7 @@ def progress(
     record: RoundRecord | None = None,
     reason: str = "",
     moved_pages: int = 0,
-    parts: tuple[Part, ...] = (),
+    parts: tuple[BlackoutPart, ...] = (),
 ) -> SendToCoordinator:
     return SendToCoordinator(
         Progress(
@@ -326,12 +355,16 @@ def progress(
     )
 
 
-def throttle_of(state: State) -> float:
+def current_throttle(state: State) -> float:
     """Return the guest's throttle in `state`."""
     match state:
-        case Copying(precopy=precopy) | Landing(precopy=precopy) | Ready(precopy=precopy):
+        case (
+            Copying(precopy=precopy)
+            | AwaitingRoundAck(precopy=precopy)
+            | ReadyToPause(precopy=precopy)
+        ):
             return precopy.throttle
-        case _ if isinstance(state, Switching | Deciding):
+        case _ if isinstance(state, SwitchoverState | AwaitingDecision):
             return state.switchover.precopy.throttle
     return 0.0
 
@@ -339,15 +372,15 @@ def throttle_of(state: State) -> float:
 def deadline_s(state: State, limits: Limits) -> float:
     """Return the time at which `state` times out, or infinity."""
     match state:
-        case Serving(broken_s=float(since_s)):
+        case ServingPages(broken_s=float(since_s)):
             # Longer than the target's timeout, so that the target is the one to give up.
             return since_s + 2 * limits.pull_grace_s
         case Reconnecting(_, since_s):
             return since_s + limits.resume_grace_s
         case Draining(switchover):
-            return switchover.asked_s + min(limits.drain_max_s, limits.switch_max_s)
-        case _ if isinstance(state, Switching):
-            return state.switchover.asked_s + limits.switch_max_s
+            return switchover.requested_s + min(limits.drain_max_s, limits.switch_max_s)
+        case _ if isinstance(state, SwitchoverState):
+            return state.switchover.requested_s + limits.switch_max_s
     return float("inf")
 
 
@@ -355,82 +388,89 @@ def deadline_s(state: State, limits: Limits) -> float:
 
 _FORWARD = (
     ("Connecting", "Connected", "Copying"),
-    ("Copying", "RoundSent", "Landing"),
-    ("Landing", "RoundReceived: another round", "Copying"),
-    ("Landing", "RoundReceived: stop", "Pausing"),
-    ("Landing", "RoundReceived: stop, no leader", "Ready"),
+    ("Copying", "RoundSent", "AwaitingRoundAck"),
+    ("AwaitingRoundAck", "RoundReceived: another round", "Copying"),
+    ("AwaitingRoundAck", "RoundReceived: stop", "Pausing"),
+    ("AwaitingRoundAck", "RoundReceived: stop, no leader", "ReadyToPause"),
     ("Copying", "RoundSent: already acknowledged, stop", "Pausing"),
-    ("Copying", "RoundSent: already acknowledged, stop, no leader", "Ready"),
-    ("Ready", "LeaderHeard", "Copying"),
-    ("Copying", "CopyBroke: resumable", "Reconnecting"),
-    ("Landing", "CopyBroke: resumable", "Reconnecting"),
-    ("Ready", "CopyBroke: resumable", "Reconnecting"),
+    ("Copying", "RoundSent: already acknowledged, stop, no leader", "ReadyToPause"),
+    ("ReadyToPause", "LeaderConnected", "Copying"),
+    ("Copying", "ConnectionBroken: resumable", "Reconnecting"),
+    ("AwaitingRoundAck", "ConnectionBroken: resumable", "Reconnecting"),
+    ("ReadyToPause", "ConnectionBroken: resumable", "Reconnecting"),
     ("Reconnecting", "Reconnected", "Copying"),
-    ("Reconnecting", "DeadlinePassed", "GivenUp"),
-    ("Pausing", "GuestPaused", "SendingLast"),
+    ("Reconnecting", "DeadlinePassed", "AbortedLocally"),
+    ("Pausing", "GuestPaused", "SendingLastPages"),
     ("Pausing", "GuestPaused: disk I/O in flight", "Draining"),
-    ("Draining", "GuestSettled", "SendingLast"),
-    ("SendingLast", "LastPagesSent", "AwaitingState"),
-    ("SendingLast", "LastPagesSent: pipelined", "OpeningStorage"),
-    ("SendingLast", "LastPagesSent: storage open", "Deciding"),
-    ("SendingLast", "LastPagesSent: storage open, no leader", "Consenting"),
-    ("AwaitingState", "StateReceived: digest matches", "OpeningStorage"),
-    ("OpeningStorage", "StorageOpened", "Deciding"),
-    ("OpeningStorage", "StorageOpened: no leader", "Consenting"),
-    ("Consenting", "LeaderHeard", "Deciding"),
-    ("Deciding", "Decided committed", "Leaving"),
-    ("Deciding", "Decided aborted", "Done"),
-    ("Deciding", "Decided committed: VM lost", "Done"),
-    ("Landing", "RoundReceived: post-copy", "Listing"),
-    ("Copying", "RoundSent: already acknowledged, post-copy", "Listing"),
-    ("Listing", "MissingTaken: storage opens later", "Pausing"),
-    ("Listing", "StorageOpened", "Pausing"),
-    ("Listing", "LeaderHeard: ready", "Pausing"),
+    ("Draining", "GuestIoDrained", "SendingLastPages"),
+    ("SendingLastPages", "LastPagesSent", "AwaitingStateAck"),
+    ("SendingLastPages", "LastPagesSent: pipelined", "OpeningStorage"),
+    ("SendingLastPages", "LastPagesSent: storage open", "AwaitingDecision"),
+    ("SendingLastPages", "LastPagesSent: storage open, no leader", "ReadyToCommit"),
+    ("AwaitingStateAck", "StateReceived: digest matches", "OpeningStorage"),
+    ("OpeningStorage", "StorageOpened", "AwaitingDecision"),
+    ("OpeningStorage", "StorageOpened: no leader", "ReadyToCommit"),
+    ("ReadyToCommit", "LeaderConnected", "AwaitingDecision"),
+    ("AwaitingDecision", "Decided committed", "CleaningUp"),
+    ("AwaitingDecision", "Decided aborted", "Done"),
+    ("AwaitingDecision", "Decided committed: VM lost", "Done"),
+    ("AwaitingRoundAck", "RoundReceived: post-copy", "PreparingPostcopy"),
+    ("Copying", "RoundSent: already acknowledged, post-copy", "PreparingPostcopy"),
+    ("PreparingPostcopy", "MissingTaken: storage opens later", "Pausing"),
+    ("PreparingPostcopy", "StorageOpened", "Pausing"),
+    ("PreparingPostcopy", "LeaderConnected: ready", "Pausing"),
     ("Pausing", "GuestPaused: post-copy", "OpeningStorage"),
-    ("Pausing", "GuestPaused: post-copy, storage open", "Deciding"),
-    ("Pausing", "GuestPaused: post-copy, storage open, no leader", "Consenting"),
-    ("Draining", "GuestSettled: post-copy", "OpeningStorage"),
-    ("Draining", "GuestSettled: post-copy, storage open", "Deciding"),
-    ("Draining", "GuestSettled: post-copy, storage open, no leader", "Consenting"),
+    ("Pausing", "GuestPaused: post-copy, storage open", "AwaitingDecision"),
+    ("Pausing", "GuestPaused: post-copy, storage open, no leader", "ReadyToCommit"),
+    ("Draining", "GuestIoDrained: post-copy", "OpeningStorage"),
+    ("Draining", "GuestIoDrained: post-copy, storage open", "AwaitingDecision"),
+    ("Draining", "GuestIoDrained: post-copy, storage open, no leader", "ReadyToCommit"),
     ("Pausing", "GuestPaused: post-copy with verification", "Digesting"),
-    ("Draining", "GuestSettled: post-copy with verification", "Digesting"),
-    ("Digesting", "MemoryDigested", "AwaitingState"),
-    ("Deciding", "Decided committed: post-copy", "Serving"),
-    ("Serving", "PullServed", "Leaving"),
-    ("Serving", "PullBroke: target aborted", "Leaving"),
-    ("Serving", "PeerLeft: unreachable", "Leaving"),
-    ("Serving", "Superseded", "Leaving"),
-    ("Serving", "DeadlinePassed", "Leaving"),
-    ("Serving", "VmLost", "Done"),
-    ("Leaving", "VmDestroyed", "Done"),
-    ("GivenUp", "Decided aborted", "Done"),
+    ("Draining", "GuestIoDrained: post-copy with verification", "Digesting"),
+    ("Digesting", "MemoryDigested", "AwaitingStateAck"),
+    ("AwaitingDecision", "Decided committed: post-copy", "ServingPages"),
+    ("ServingPages", "PostcopyServed", "CleaningUp"),
+    ("ServingPages", "PostcopyDisconnected: target aborted", "CleaningUp"),
+    ("ServingPages", "PeerLeft: unreachable", "CleaningUp"),
+    ("ServingPages", "Superseded", "CleaningUp"),
+    ("ServingPages", "DeadlinePassed", "CleaningUp"),
+    ("ServingPages", "VmLost", "Done"),
+    ("CleaningUp", "VmDestroyed", "Done"),
+    ("AbortedLocally", "Decided aborted", "Done"),
 )
 _SWITCHING = (
     "Pausing",
     "Draining",
-    "SendingLast",
+    "SendingLastPages",
     "Digesting",
-    "AwaitingState",
+    "AwaitingStateAck",
     "OpeningStorage",
-    "Consenting",
+    "ReadyToCommit",
 )
-_STREAMING = ("Connecting", "Copying", "Landing", "Ready", "Listing", *_SWITCHING)
-_BEFORE_CONSENT = (*_STREAMING, "Reconnecting")
+_STREAMING = (
+    "Connecting",
+    "Copying",
+    "AwaitingRoundAck",
+    "ReadyToPause",
+    "PreparingPostcopy",
+    *_SWITCHING,
+)
+_BEFORE_COMMIT_REQUEST = (*_STREAMING, "Reconnecting")
 
-MOVES: tuple[Move, ...] = (
-    *(Move(*move) for move in _FORWARD),
+TRANSITIONS: tuple[Transition, ...] = (
+    *(Transition(*move) for move in _FORWARD),
     *(
-        Move(was, on, "GivenUp")
-        for was in _BEFORE_CONSENT
+        Transition(was, on, "AbortedLocally")
+        for was in _BEFORE_COMMIT_REQUEST
         for on in ("PeerLost", "Abandoned", "unexpected message", "VmLost")
     ),
-    *(Move(was, "CopyBroke", "GivenUp") for was in _STREAMING),
-    *(Move(was, "DeadlinePassed", "GivenUp") for was in _SWITCHING),
-    Move("AwaitingState", "StateReceived: digest differs", "GivenUp"),
-    *(Move(was, "Decided aborted", "Done") for was in _BEFORE_CONSENT),
+    *(Transition(was, "ConnectionBroken", "AbortedLocally") for was in _STREAMING),
+    *(Transition(was, "DeadlinePassed", "AbortedLocally") for was in _SWITCHING),
+    Transition("AwaitingStateAck", "StateReceived: digest differs", "AbortedLocally"),
+    *(Transition(was, "Decided aborted", "Done") for was in _BEFORE_COMMIT_REQUEST),
 )
 """Every state change that `source.step` can make. Text after a colon is the condition."""
 
 
 def diagram() -> str:
-    return mermaid(MOVES, "Connecting", "Done")
+    return render_mermaid(TRANSITIONS, "Connecting", "Done")

@@ -19,82 +19,82 @@ from agent.actions import (
     SetHolds,
 )
 from agent.events import (
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     MemoryDigested,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
     ReserveDone,
     ReserveFailed,
-    RoundLanded,
+    RoundArrived,
     SourceConnected,
-    StorageDone,
     StorageFailed,
+    StorageReady,
     VmDestroyed,
 )
 from agent.migration.context import (
     DeadlinePassed,
     IllegalEvent,
-    LeaderHeard,
+    LeaderConnected,
     NodeContext,
     VmLost,
-    carried_out,
-    gave_up,
+    build_ended,
+    build_gave_up,
 )
 from agent.migration.postcopy.events import (
     AfterCommit,
-    CountMissing,
-    LateLanded,
-    MissingCounted,
-    PullPages,
-    PunchPages,
+    DiscardPages,
+    FetchPages,
+    FinishDiscard,
+    LatePagesArrived,
+    PagesDiscarded,
 )
 from agent.migration.postcopy.target import (
+    accepts_discards,
     awaits_late,
-    compared,
-    pull,
-    takes_names,
-    why_not_missing,
+    discard_failure_message,
+    start_verification,
+    step_fetching,
 )
-from agent.migration.reconnect_events import AwaitSource, CopyBroke, SourceReturned
+from agent.migration.reconnect_events import AwaitSource, ConnectionBroken, SourceReconnected
 from agent.migration.target_states import (
+    AbortedLocally,
+    AwaitingLastPages,
     AwaitingSource,
     BeforePrepared,
-    Clearing,
     Digesting,
     Done,
     Event,
-    Gathering,
-    GivenUp,
+    FetchingPages,
+    FetchProgress,
     Listening,
     Missing,
-    Next,
-    Opening,
+    OpeningDisks,
+    OpeningDisksEarly,
     Prepared,
-    Preparing,
-    Pull,
-    Pulling,
     Received,
     Receiving,
     Reserving,
     Resuming,
+    RollingBack,
     State,
-    opens_storage,
-    patience_s,
-    step_of,
+    StepResult,
+    current_step,
+    is_opening_storage,
+    reconnect_timeout_s,
 )
-from agent.vm.holds import released
+from agent.vm.holds import without_hold
 from protocol.messages import (
     Abandoned,
+    BlackoutPart,
     Decided,
     DeviceState,
+    DiscardReply,
+    DiscardRequest,
     Ended,
-    MissingNamed,
     MissingPages,
-    MissingTaken,
     OpenStorage,
-    Part,
     Reserve,
     Reserved,
     RoundEnded,
@@ -105,20 +105,20 @@ from protocol.messages import (
 )
 from protocol.names import Decision, Epoch, Hold, Verify
 
-OfTheEdge = (
+IoCompletion = (
     ReserveDone
     | ReserveFailed
     | SourceConnected
-    | SourceReturned
-    | RoundLanded
+    | SourceReconnected
+    | RoundArrived
     | MemoryDigested
-    | StorageDone
+    | StorageReady
     | StorageFailed
 )
 """Completion events of actions that only states before `Prepared` issue."""
 
 
-def begin(order: Reserve, context: NodeContext) -> Next:
+def begin(order: Reserve, context: NodeContext) -> StepResult:
     """Return the initial state and the action that reserves the VM."""
     reserve = agent.actions.Reserve(
         order.cluster,
@@ -135,165 +135,181 @@ def begin(order: Reserve, context: NodeContext) -> Next:
     return Reserving(), (reserve,)
 
 
-def step(state: State, event: Event, order: Reserve, context: NodeContext, now: float) -> Next:
+def step(
+    state: State, event: Event, order: Reserve, context: NodeContext, now: float
+) -> StepResult:
     """Return the next state and its actions. Raises `IllegalEvent` for an impossible event."""
     match state, event:
         case Reserving(), ReserveDone():
-            return Listening(now), (_reserved(order, context),)
-        case Listening(), LeaderHeard():
-            return state, (_reserved(order, context),)
+            return Listening(now), (_report_reserved(order, context),)
+        case Listening(), LeaderConnected():
+            return state, (_report_reserved(order, context),)
         case Listening(), SourceConnected():
             return Receiving(), ()
-        case Receiving(), RoundLanded(_, number, pages):
-            return Receiving(number, state.is_awaited), (_round_received(order, number, pages),)
-        case Receiving(landed), PeerSaid(_, StopDecided()):
-            return Receiving(landed, is_awaited=True), ()
-        case Receiving(landed), PeerSaid(_, DeviceState(digest=b"", with_storage=True) as device):
-            return Opening() if landed >= device.round else Preparing(device), (_open(order),)
-        case Receiving(landed), PeerSaid(_, DeviceState() as device):
-            return _gathered(device, order) if landed >= device.round else (Gathering(device), ())
-        case Gathering(device), RoundLanded(_, number, pages):
+        case Receiving(), RoundArrived(_, number, pages):
+            return Receiving(number, state.in_blackout), (_ack_round(order, number, pages),)
+        case Receiving(last_round), PeerMessageReceived(_, StopDecided()):
+            return Receiving(last_round, in_blackout=True), ()
+        case Receiving(last_round), PeerMessageReceived(
+            _, DeviceState(digest=b"", with_storage=True) as device
+        ):
+            return OpeningDisks() if last_round >= device.round else OpeningDisksEarly(device), (
+                _open_storage(order),
+            )
+        case Receiving(last_round), PeerMessageReceived(_, DeviceState() as device):
+            return (
+                _on_state_complete(device, order)
+                if last_round >= device.round
+                else (AwaitingLastPages(device), ())
+            )
+        case AwaitingLastPages(device), RoundArrived(_, number, pages):
             if number < device.round:
-                return state, (_round_received(order, number, pages),)
-            after, actions = _gathered(device, order)
-            return after, (_round_received(order, number, pages), *actions)
-        case Preparing(are_open=False), StorageDone():
+                return state, (_ack_round(order, number, pages),)
+            after, actions = _on_state_complete(device, order)
+            return after, (_ack_round(order, number, pages), *actions)
+        case OpeningDisksEarly(are_open=False), StorageReady():
             return replace(state, are_open=True), ()
-        case Preparing(device, are_open), RoundLanded(_, number, pages):
+        case OpeningDisksEarly(device, are_open), RoundArrived(_, number, pages):
             if number < device.round:
-                return state, (_round_received(order, number, pages),)
-            return _all_here(are_open, order)
-        case Receiving(), CopyBroke(_, reason) if context.limits.resume_grace_s > 0:
+                return state, (_ack_round(order, number, pages),)
+            return _on_last_pages_arrived(are_open, order)
+        case Receiving(), ConnectionBroken(_, reason) if context.limits.resume_grace_s > 0:
             return AwaitingSource(now, reason), (AwaitSource(order.attempt),)
-        case AwaitingSource(), SourceReturned(_, number):
+        case AwaitingSource(), SourceReconnected(_, number):
             return Receiving(number - 1), ()
-        case _, PeerSaid(_, MissingPages(_, first, bitmap)) if takes_names(state):
-            return state, (PunchPages(order.attempt, first, bitmap),)
-        case _, PeerSaid(_, MissingNamed()) if takes_names(state):
-            return state, (CountMissing(order.attempt),)
-        case _, MissingCounted(_, pages, reason, is_whole) if takes_names(state):
+        case _, PeerMessageReceived(_, MissingPages(_, first, bitmap)) if accepts_discards(state):
+            return state, (DiscardPages(order.attempt, first, bitmap),)
+        case _, PeerMessageReceived(_, DiscardRequest()) if accepts_discards(state):
+            return state, (FinishDiscard(order.attempt),)
+        case _, PagesDiscarded(_, pages, reason, is_whole) if accepts_discards(state):
             if reason and not is_whole:
-                return _give_up(state, why_not_missing(reason), order, context)
+                return _abort(state, discard_failure_message(reason), order, context)
             after = state if reason else Received(Missing(pages))
-            return after, (SendToPeer(order.attempt, MissingTaken(order.attempt, pages, reason)),)
-        case ((Received() | Opening() | Prepared()), LateLanded(_, pages)) if awaits_late(state):
+            return after, (SendToPeer(order.attempt, DiscardReply(order.attempt, pages, reason)),)
+        case ((Received() | OpeningDisks() | Prepared()), LatePagesArrived(_, pages)) if (
+            awaits_late(state)
+        ):
             return replace(state, missing=Missing(pages, has_late=True)), ()
-        case Received(Missing() as missing), PeerSaid(_, DeviceState(digest=digest)) if digest:
-            return compared(missing, order)
-        case Digesting(), LateLanded(_, pages) if awaits_late(state):
-            return compared(Missing(pages, has_late=True), order)
+        case Received(Missing() as missing), PeerMessageReceived(_, DeviceState(digest=digest)) if (
+            digest
+        ):
+            return start_verification(missing, order)
+        case Digesting(), LatePagesArrived(_, pages) if awaits_late(state):
+            return start_verification(Missing(pages, has_late=True), order)
         case Digesting(missing), MemoryDigested(_, digest, verify_s):
-            said = StateReceived(order.attempt, digest, verify_s)
-            return Received(missing), (SendToPeer(order.attempt, said),)
-        case Received(missing), PeerSaid(_, OpenStorage()):
-            return Opening(missing), (_open(order),)
-        case Opening(missing), StorageDone():
+            reply = StateReceived(order.attempt, digest, verify_s)
+            return Received(missing), (SendToPeer(order.attempt, reply),)
+        case Received(missing), PeerMessageReceived(_, OpenStorage()):
+            return OpeningDisks(missing), (_open_storage(order),)
+        case OpeningDisks(missing), StorageReady():
             opened = SendToPeer(order.attempt, StorageOpened(order.attempt))
             return Prepared(missing=missing), (opened,)
     if isinstance(state, BeforePrepared):
-        return _before_prepared(state, event, order, context)
-    return _after_prepared(state, event, order, context, now)
+        return _step_before_prepared(state, event, order, context)
+    return _step_after_prepared(state, event, order, context, now)
 
 
-def _before_prepared(
+def _step_before_prepared(
     state: BeforePrepared, event: Event, order: Reserve, context: NodeContext
-) -> Next:
+) -> StepResult:
     """Handle failures before `Prepared`, while the target can still abort on its own."""
     match event:
         case ReserveFailed(_, reason) if isinstance(state, Reserving):
-            return _give_up(state, reason, order, context, cleared=True)
-        case StorageFailed(_, reason) if opens_storage(state):
-            why = f"The target could not open the disks of {order.vm}: {reason}"
-            return _give_up(state, why, order, context)
-        case CopyBroke() if isinstance(state, AwaitingSource):
+            return _abort(state, reason, order, context, cleared=True)
+        case StorageFailed(_, reason) if is_opening_storage(state):
+            text = f"The target could not open the disks of {order.vm}: {reason}"
+            return _abort(state, text, order, context)
+        case ConnectionBroken() if isinstance(state, AwaitingSource):
             return state, ()  # from a connection that was never fully established
-        case PeerLost(_, reason) | CopyBroke(_, reason):
-            return _give_up(state, f"Lost the source: {reason}", order, context, tells_peer=False)
-        case PeerSaid(_, Abandoned(_, reason)):
-            return _give_up(
-                state, f"The source aborted: {reason}", order, context, tells_peer=False
+        case PeerLost(_, reason) | ConnectionBroken(_, reason):
+            return _abort(state, f"Lost the source: {reason}", order, context, notifies_peer=False)
+        case PeerMessageReceived(_, Abandoned(_, reason)):
+            return _abort(
+                state, f"The source aborted: {reason}", order, context, notifies_peer=False
             )
-        case PeerSaid(_, RoundEnded()):
+        case PeerMessageReceived(_, RoundEnded()):
             return state, ()  # the page streams report when the round is complete
-        case PeerSaid(_, message):
-            said = type(message).__name__
-            return _give_up(state, f"Unexpected message {said} from the source.", order, context)
+        case PeerMessageReceived(_, message):
+            reply = type(message).__name__
+            return _abort(state, f"Unexpected message {reply} from the source.", order, context)
         case VmLost(reason):
-            return _give_up(state, reason, order, context, cleared=True)
+            return _abort(state, reason, order, context, cleared=True)
         case DeadlinePassed():
             if isinstance(state, AwaitingSource):
-                waited = f"it did not reconnect within {patience_s(context.limits):g} s"
-                why = f"Lost the source: {state.reason}; {waited}."
-                return _give_up(state, why, order, context, tells_peer=False)
+                waited = f"it did not reconnect within {reconnect_timeout_s(context.limits):g} s"
+                text = f"Lost the source: {state.reason}; {waited}."
+                return _abort(state, text, order, context, notifies_peer=False)
             if not isinstance(state, Listening):
                 return state, ()
             waited = f"within {context.limits.listen_max_s:g} s"
-            return _give_up(state, f"The source did not connect {waited}.", order, context)
+            return _abort(state, f"The source did not connect {waited}.", order, context)
         case Decided(decision=Decision.ABORTED):
-            return _clear(event, order, context, opened=opens_storage(state))
-        case GuestPaused() | GuestSettled() | GuestResumed() | VmDestroyed() | LeaderHeard():
+            return _roll_back(event, order, context, opened=is_opening_storage(state))
+        case GuestPaused() | GuestIoDrained() | GuestResumed() | VmDestroyed() | LeaderConnected():
             return state, ()
-        case _ if isinstance(event, AfterCommit | MissingCounted | LateLanded):
+        case _ if isinstance(event, AfterCommit | PagesDiscarded | LatePagesArrived):
             return state, ()  # post-copy results that the source did not wait for
     raise IllegalEvent(state, event)
 
 
-def _after_prepared(
-    state: Prepared | Resuming | Pulling | GivenUp | Clearing | Done,
+def _step_after_prepared(
+    state: Prepared | Resuming | FetchingPages | AbortedLocally | RollingBack | Done,
     event: Event,
     order: Reserve,
     context: NodeContext,
     now: float,
-) -> Next:
+) -> StepResult:
     """Handle events once only the coordinator can decide, whatever the source sends or suffers."""
     match state, event:
         case Prepared(), VmLost():
             return replace(state, lost=True), ()
         case Prepared(lost, missing), Decided() as decided:
             if decided.decision is Decision.ABORTED:
-                return _clear(decided, order, context, opened=True, cleared=lost)
-            ended = carried_out(decided, context, False)
+                return _roll_back(decided, order, context, opened=True, cleared=lost)
+            ended = build_ended(decided, context, False)
             if lost:
                 return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
-            return _resuming(ended, decided.epoch, missing, order, context, now)
-        case Resuming(pull=pulled), GuestResumed() if pulled is None or not pulled.awaits_late:
-            return _resumed(state, order, context, now - event.ago_s)
-        case GivenUp(told), VmDestroyed() | VmLost():
-            return GivenUp(told, cleared=True), ()
-        case GivenUp(told), LeaderHeard():
-            return state, (SendToCoordinator(replace(told, term=context.term)),)
-        case GivenUp(_, cleared), Decided(decision=Decision.ABORTED) as decided:
-            ended = carried_out(decided, context, False)
-            return (Done(ended), (SendToCoordinator(ended),)) if cleared else (Clearing(ended), ())
-        case Clearing(ended), VmDestroyed():
+            return _resume_guest(ended, decided.epoch, missing, order, context, now)
+        case Resuming(fetch=fetch), GuestResumed() if fetch is None or not fetch.awaits_late:
+            return _on_guest_resumed(state, order, context, now - event.ago_s)
+        case AbortedLocally(report), VmDestroyed() | VmLost():
+            return AbortedLocally(report, cleared=True), ()
+        case AbortedLocally(report), LeaderConnected():
+            return state, (SendToCoordinator(replace(report, term=context.term)),)
+        case AbortedLocally(_, cleared), Decided(decision=Decision.ABORTED) as decided:
+            ended = build_ended(decided, context, False)
+            return (
+                (Done(ended), (SendToCoordinator(ended),)) if cleared else (RollingBack(ended), ())
+            )
+        case RollingBack(ended), VmDestroyed():
             ended = replace(ended, term=context.term)
             return Done(ended), (SendToCoordinator(ended),)
         case Done(ended), Decided(decision=decision) if decision is ended.decision:
             return state, (SendToCoordinator(replace(ended, term=context.term)),)
-        case ((Resuming(ended) | Pulling(ended)), Decided(decision=decision)) if (
+        case ((Resuming(ended) | FetchingPages(ended)), Decided(decision=decision)) if (
             decision is ended.decision
         ):
             return state, ()
-        case Clearing(ended), Decided(decision=decision) if decision is ended.decision:
+        case RollingBack(ended), Decided(decision=decision) if decision is ended.decision:
             return state, ()
 
         # A decision never changes, and a locally aborted attempt is never committed.
         case _, Decided():
             raise IllegalEvent(state, event)
-        case ((Prepared() | Resuming() | Pulling()), _) if isinstance(event, OfTheEdge):
+        case ((Prepared() | Resuming() | FetchingPages()), _) if isinstance(event, IoCompletion):
             raise IllegalEvent(state, event)
-        case ((Resuming(ended) | Pulling(ended)), VmLost()):
+        case ((Resuming(ended) | FetchingPages(ended)), VmLost()):
             ended = replace(ended, term=context.term)
             return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
-        case ((Resuming(pull=Pull()) | Pulling()), _):
-            return pull(state, event, order, context, now)
+        case ((Resuming(fetch=FetchProgress()) | FetchingPages()), _):
+            return step_fetching(state, event, order, context, now)
     return state, ()
 
 
 # ---- Transitions
 
 
-def _reserved(order: Reserve, context: NodeContext) -> SendToCoordinator:
+def _report_reserved(order: Reserve, context: NodeContext) -> SendToCoordinator:
     return SendToCoordinator(
         Reserved(
             context.cluster, context.term, context.incarnation, order.attempt, order.vm, order.epoch
@@ -301,90 +317,94 @@ def _reserved(order: Reserve, context: NodeContext) -> SendToCoordinator:
     )
 
 
-def _round_received(order: Reserve, number: int, pages: int) -> SendToPeer:
+def _ack_round(order: Reserve, number: int, pages: int) -> SendToPeer:
     return SendToPeer(order.attempt, RoundReceived(order.attempt, number, pages))
 
 
-def _gathered(device: DeviceState, order: Reserve) -> Next:
+def _on_state_complete(device: DeviceState, order: Reserve) -> StepResult:
     """Confirm the pages and the device state, with a digest if the source sent one."""
     if order.verify is Verify.OFF or not device.digest:
         return Received(), (SendToPeer(order.attempt, StateReceived(order.attempt, b"", 0.0)),)
     return Digesting(), (DigestMemory(order.attempt, order.verify),)
 
 
-def _all_here(are_open: bool, order: Reserve) -> Next:
+def _on_last_pages_arrived(are_open: bool, order: Reserve) -> StepResult:
     """Handle the last pages of a pipelined switchover.
 
     One reply confirms both pages and storage.
     """
     if not are_open:
-        return Opening(), ()
+        return OpeningDisks(), ()
     return Prepared(), (SendToPeer(order.attempt, StorageOpened(order.attempt)),)
 
 
-def _open(order: Reserve) -> Action:
+def _open_storage(order: Reserve) -> Action:
     """Open the disks under the next epoch, which both a commit and an abort lead to."""
     return agent.actions.OpenStorage(order.attempt, order.vm, Epoch(order.epoch + 1))
 
 
-def _resuming(
+def _resume_guest(
     ended: Ended,
     epoch: Epoch,
     missing: Missing | None,
     order: Reserve,
     context: NodeContext,
     now: float,
-) -> Next:
+) -> StepResult:
     """Resume the guest after the commit (S12); in post-copy, once the missing pages are known."""
-    release = SetHolds(order.vm, epoch, released(context.holds, Hold.ATTEMPT))
+    release = SetHolds(order.vm, epoch, without_hold(context.holds, Hold.ATTEMPT))
     if missing is None:
         return Resuming(ended, epoch, now), (release,)
-    state = Resuming(ended, epoch, now, Pull(missing.pages, awaits_late=not missing.has_late))
-    pulls = PullPages(order.attempt)
-    return state, (release, pulls) if missing.has_late else (pulls,)
+    state = Resuming(
+        ended, epoch, now, FetchProgress(missing.pages, awaits_late=not missing.has_late)
+    )
+    fetch_pages = FetchPages(order.attempt)
+    return state, (release, fetch_pages) if missing.has_late else (fetch_pages,)
 
 
-def _resumed(state: Resuming, order: Reserve, context: NodeContext, at_s: float) -> Next:
+def _on_guest_resumed(
+    state: Resuming, order: Reserve, context: NodeContext, at_s: float
+) -> StepResult:
     """Record that the guest resumed at `at_s`.
 
     A post-copy continues until the last page arrives.
     """
-    parts = (*state.ended.parts, Part("resume", max(0.0, at_s - state.since_s)))
+    parts = (*state.ended.parts, BlackoutPart("resume", max(0.0, at_s - state.since_s)))
     ended = replace(state.ended, term=context.term, parts=parts)
     announce = Announce(order.vm, state.epoch)
-    if state.pull is not None and not state.pull.is_done:
-        return Pulling(ended, state.epoch, state.pull), (announce,)
+    if state.fetch is not None and not state.fetch.is_done:
+        return FetchingPages(ended, state.epoch, state.fetch), (announce,)
     return Done(ended), (announce, CloseAttempt(order.attempt), SendToCoordinator(ended))
 
 
-def _give_up(
+def _abort(
     state: BeforePrepared,
     reason: str,
     order: Reserve,
     context: NodeContext,
     *,
     cleared: bool = False,
-    tells_peer: bool = True,
-) -> Next:
-    told = gave_up(order, context, step_of(state), reason)
+    notifies_peer: bool = True,
+) -> StepResult:
+    report = build_gave_up(order, context, current_step(state), reason)
     actions: list[Action] = []
-    if tells_peer:
+    if notifies_peer:
         actions.append(SendToPeer(order.attempt, Abandoned(order.attempt, reason)))
-    if opens_storage(state):
+    if is_opening_storage(state):
         actions.append(CloseStorage(order.vm, order.attempt))
     actions.append(CloseAttempt(order.attempt))
     if not cleared:
         actions.append(DestroyVm(order.vm))
-    return GivenUp(told, cleared), (*actions, SendToCoordinator(told))
+    return AbortedLocally(report, cleared), (*actions, SendToCoordinator(report))
 
 
-def _clear(
+def _roll_back(
     decided: Decided, order: Reserve, context: NodeContext, *, opened: bool, cleared: bool = False
-) -> Next:
+) -> StepResult:
     """Roll back an attempt that the coordinator aborted."""
-    ended = carried_out(decided, context, False)
+    ended = build_ended(decided, context, False)
     actions: tuple[Action, ...] = (CloseStorage(order.vm, order.attempt),) if opened else ()
     actions = (*actions, CloseAttempt(order.attempt))
     if cleared:
         return Done(ended), (*actions, SendToCoordinator(ended))
-    return Clearing(ended), (*actions, DestroyVm(order.vm))
+    return RollingBack(ended), (*actions, DestroyVm(order.vm))

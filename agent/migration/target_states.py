@@ -6,24 +6,30 @@ from dataclasses import dataclass
 from agent.actions import Action
 from agent.config import Limits
 from agent.events import (
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     MemoryDigested,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
     ReserveDone,
     ReserveFailed,
-    RoundLanded,
+    RoundArrived,
     SourceConnected,
-    StorageDone,
     StorageFailed,
+    StorageReady,
     VmDestroyed,
 )
-from agent.migration.context import DeadlinePassed, LeaderHeard, Move, VmLost, mermaid
-from agent.migration.postcopy.events import TargetPullEvent
-from agent.migration.reconnect_events import CopyBroke, SourceReturned
-from protocol.messages import Decided, DeviceState, Ended, GaveUp
+from agent.migration.context import (
+    DeadlinePassed,
+    LeaderConnected,
+    Transition,
+    VmLost,
+    render_mermaid,
+)
+from agent.migration.postcopy.events import PostcopyTargetEvent
+from agent.migration.reconnect_events import ConnectionBroken, SourceReconnected
+from protocol.messages import AttemptAbandoned, Decided, DeviceState, Ended
 from protocol.names import Epoch, Step
 
 
@@ -47,8 +53,8 @@ class Receiving:
     guest is paused while the remaining pages arrive.
     """
 
-    landed: int = -1
-    is_awaited: bool = False
+    last_round: int = -1
+    in_blackout: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,14 +69,14 @@ class AwaitingSource:
 
 
 @dataclass(frozen=True, slots=True)
-class Gathering:
+class AwaitingLastPages:
     """The device state arrived before the last pages (S9)."""
 
     device: DeviceState
 
 
 @dataclass(frozen=True, slots=True)
-class Preparing:
+class OpeningDisksEarly:
     """Receiving the last pages (S9) while opening the disks (S10).
 
     `are_open`: the disks are open. The source gets one reply when both are done.
@@ -109,7 +115,7 @@ class Received:
 
 
 @dataclass(frozen=True, slots=True)
-class Opening:
+class OpeningDisks:
     """Opening the VM's disks (S10)."""
 
     missing: Missing | None = None
@@ -127,7 +133,7 @@ class Prepared:
 
 
 @dataclass(frozen=True, slots=True)
-class Pull:
+class FetchProgress:
     """Progress of fetching the missing pages.
 
     `awaits_late`: the guest cannot resume until the final set of missing pages is known.
@@ -149,31 +155,31 @@ class Resuming:
     ended: Ended
     epoch: Epoch
     since_s: float
-    pull: Pull | None = None
+    fetch: FetchProgress | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Pulling:
+class FetchingPages:
     """Post-copy (S14): the guest runs and blocks on pages that have not arrived."""
 
     ended: Ended
     epoch: Epoch
-    pull: Pull
+    fetch: FetchProgress
 
 
 @dataclass(frozen=True, slots=True)
-class GivenUp:
+class AbortedLocally:
     """The target aborted, and the coordinator has not yet closed the attempt.
 
     `cleared`: the reserved VM has been destroyed.
     """
 
-    told: GaveUp
+    report: AttemptAbandoned
     cleared: bool
 
 
 @dataclass(frozen=True, slots=True)
-class Clearing:
+class RollingBack:
     """The coordinator aborted the attempt, and the reserved VM is being destroyed."""
 
     ended: Ended
@@ -191,70 +197,70 @@ BeforePrepared = (
     | Listening
     | Receiving
     | AwaitingSource
-    | Gathering
-    | Preparing
+    | AwaitingLastPages
+    | OpeningDisksEarly
     | Digesting
     | Received
-    | Opening
+    | OpeningDisks
 )
-State = BeforePrepared | Prepared | Resuming | Pulling | GivenUp | Clearing | Done
+State = BeforePrepared | Prepared | Resuming | FetchingPages | AbortedLocally | RollingBack | Done
 Event = (
     ReserveDone
     | ReserveFailed
     | SourceConnected
-    | SourceReturned
-    | RoundLanded
+    | SourceReconnected
+    | RoundArrived
     | MemoryDigested
-    | StorageDone
+    | StorageReady
     | StorageFailed
-    | PeerSaid
+    | PeerMessageReceived
     | PeerLost
-    | CopyBroke
+    | ConnectionBroken
     | GuestPaused
     | GuestResumed
-    | GuestSettled
+    | GuestIoDrained
     | VmDestroyed
     | Decided
-    | LeaderHeard
+    | LeaderConnected
     | DeadlinePassed
     | VmLost
-    | TargetPullEvent
+    | PostcopyTargetEvent
 )
-Next = tuple[State, tuple[Action, ...]]
+StepResult = tuple[State, tuple[Action, ...]]
 
 STEPS: Mapping[type[State], Step] = {
     Reserving: Step.RESERVE,
     Listening: Step.CONNECT,
     Receiving: Step.ROUND,
     AwaitingSource: Step.ROUND,
-    Gathering: Step.LAST_PAGES,
-    Preparing: Step.LAST_PAGES,
+    AwaitingLastPages: Step.LAST_PAGES,
+    OpeningDisksEarly: Step.LAST_PAGES,
     Digesting: Step.LAST_PAGES,
     Received: Step.LAST_PAGES,
-    Opening: Step.STORAGE,
+    OpeningDisks: Step.STORAGE,
     Prepared: Step.COMMIT,
     Resuming: Step.RESUME,
-    Pulling: Step.PULL,
-    Clearing: Step.COMMIT,
+    FetchingPages: Step.PULL,
+    RollingBack: Step.COMMIT,
     Done: Step.ANNOUNCE,
 }
 
 
-def step_of(state: State) -> Step:
+def current_step(state: State) -> Step:
     match state:
-        case GivenUp(told):
-            return told.step
-        case Receiving(landed) if landed < 0:
+        case AbortedLocally(report):
+            return report.step
+        case Receiving(last_round) if last_round < 0:
             return Step.FIRST_ROUND
     return STEPS[type(state)]
 
 
-def opens_storage(state: State) -> bool:
+def is_opening_storage(state: State) -> bool:
     """Return whether some of the VM's disks may be open although that has not been reported."""
-    return isinstance(state, Opening | Preparing)
+    return isinstance(state, OpeningDisks | OpeningDisksEarly)
 
 
-def patience_s(limits: Limits) -> float:
+def reconnect_timeout_s(limits: Limits) -> float:
     """Return how long memory is kept for a disconnected source.
 
     The source may notice the break later and then has its own timeout. This one is longer, so that
@@ -269,10 +275,10 @@ def deadline_s(state: State, limits: Limits) -> float:
         case Listening(since_s):
             return since_s + limits.listen_max_s
         case AwaitingSource(since_s):
-            return since_s + patience_s(limits)
-        case Resuming(pull=Pull(broken_s=float(since_s), is_done=False)):
+            return since_s + reconnect_timeout_s(limits)
+        case Resuming(fetch=FetchProgress(broken_s=float(since_s), is_done=False)):
             return since_s + limits.pull_grace_s
-        case Pulling(pull=Pull(broken_s=float(since_s))):
+        case FetchingPages(fetch=FetchProgress(broken_s=float(since_s))):
             return since_s + limits.pull_grace_s
     return float("inf")
 
@@ -282,74 +288,77 @@ def deadline_s(state: State, limits: Limits) -> float:
 _FORWARD = (
     ("Reserving", "ReserveDone", "Listening"),
     ("Listening", "SourceConnected", "Receiving"),
-    ("Receiving", "CopyBroke: resumable", "AwaitingSource"),
-    ("AwaitingSource", "SourceReturned", "Receiving"),
-    ("AwaitingSource", "DeadlinePassed", "GivenUp"),
+    ("Receiving", "ConnectionBroken: resumable", "AwaitingSource"),
+    ("AwaitingSource", "SourceReconnected", "Receiving"),
+    ("AwaitingSource", "DeadlinePassed", "AbortedLocally"),
     ("Receiving", "DeviceState", "Digesting"),
     ("Receiving", "DeviceState: no verification", "Received"),
-    ("Receiving", "DeviceState: before the last pages", "Gathering"),
-    ("Gathering", "RoundLanded", "Digesting"),
-    ("Gathering", "RoundLanded: no verification", "Received"),
-    ("Receiving", "DeviceState: with storage", "Opening"),
-    ("Receiving", "DeviceState: with storage, before the last pages", "Preparing"),
-    ("Preparing", "RoundLanded", "Opening"),
-    ("Preparing", "RoundLanded: storage open", "Prepared"),
-    ("Preparing", "StorageFailed", "GivenUp"),
+    ("Receiving", "DeviceState: before the last pages", "AwaitingLastPages"),
+    ("AwaitingLastPages", "RoundArrived", "Digesting"),
+    ("AwaitingLastPages", "RoundArrived: no verification", "Received"),
+    ("Receiving", "DeviceState: with storage", "OpeningDisks"),
+    ("Receiving", "DeviceState: with storage, before the last pages", "OpeningDisksEarly"),
+    ("OpeningDisksEarly", "RoundArrived", "OpeningDisks"),
+    ("OpeningDisksEarly", "RoundArrived: storage open", "Prepared"),
+    ("OpeningDisksEarly", "StorageFailed", "AbortedLocally"),
     ("Digesting", "MemoryDigested", "Received"),
-    ("Received", "OpenStorage", "Opening"),
-    ("Opening", "StorageDone", "Prepared"),
+    ("Received", "OpenStorage", "OpeningDisks"),
+    ("OpeningDisks", "StorageReady", "Prepared"),
     ("Prepared", "Decided committed", "Resuming"),
     ("Prepared", "Decided committed: VM lost", "Done"),
-    ("Prepared", "Decided aborted", "Clearing"),
+    ("Prepared", "Decided aborted", "RollingBack"),
     ("Prepared", "Decided aborted: VM lost", "Done"),
     ("Resuming", "GuestResumed", "Done"),
     ("Resuming", "VmLost", "Done"),
-    ("Receiving", "MissingCounted", "Received"),
-    *((was, "MissingCounted: discard failed", "GivenUp") for was in ("Receiving", "Received")),
+    ("Receiving", "PagesDiscarded", "Received"),
+    *(
+        (was, "PagesDiscarded: discard failed", "AbortedLocally")
+        for was in ("Receiving", "Received")
+    ),
     ("Received", "DeviceState: post-copy with verification", "Digesting"),
-    ("Resuming", "GuestResumed: pages missing", "Pulling"),
+    ("Resuming", "GuestResumed: pages missing", "FetchingPages"),
     *(
         (was, on, "Done")
-        for was in ("Resuming", "Pulling")
+        for was in ("Resuming", "FetchingPages")
         for on in (
-            "PullBroke: permanently",
+            "PostcopyDisconnected: permanently",
             "PeerLeft: unreachable",
             "DeadlinePassed: source unreachable",
         )
     ),
-    ("Pulling", "PullDone", "Done"),
-    ("Pulling", "VmLost", "Done"),
-    ("GivenUp", "Decided aborted", "Clearing"),
-    ("GivenUp", "Decided aborted: already cleaned up", "Done"),
-    ("Clearing", "VmDestroyed", "Done"),
-    ("Reserving", "ReserveFailed", "GivenUp"),
-    ("Opening", "StorageFailed", "GivenUp"),
-    ("Listening", "DeadlinePassed", "GivenUp"),
+    ("FetchingPages", "PostcopyDone", "Done"),
+    ("FetchingPages", "VmLost", "Done"),
+    ("AbortedLocally", "Decided aborted", "RollingBack"),
+    ("AbortedLocally", "Decided aborted: already cleaned up", "Done"),
+    ("RollingBack", "VmDestroyed", "Done"),
+    ("Reserving", "ReserveFailed", "AbortedLocally"),
+    ("OpeningDisks", "StorageFailed", "AbortedLocally"),
+    ("Listening", "DeadlinePassed", "AbortedLocally"),
 )
 _STREAMING = (
     "Reserving",
     "Listening",
     "Receiving",
-    "Gathering",
-    "Preparing",
+    "AwaitingLastPages",
+    "OpeningDisksEarly",
     "Digesting",
     "Received",
-    "Opening",
+    "OpeningDisks",
 )
 _BEFORE_PREPARED = (*_STREAMING, "AwaitingSource")
 
-MOVES: tuple[Move, ...] = (
-    *(Move(*move) for move in _FORWARD),
+TRANSITIONS: tuple[Transition, ...] = (
+    *(Transition(*move) for move in _FORWARD),
     *(
-        Move(was, on, "GivenUp")
+        Transition(was, on, "AbortedLocally")
         for was in _BEFORE_PREPARED
         for on in ("PeerLost", "Abandoned", "unexpected message", "VmLost")
     ),
-    *(Move(was, "CopyBroke", "GivenUp") for was in _STREAMING),
-    *(Move(was, "Decided aborted", "Clearing") for was in _BEFORE_PREPARED),
+    *(Transition(was, "ConnectionBroken", "AbortedLocally") for was in _STREAMING),
+    *(Transition(was, "Decided aborted", "RollingBack") for was in _BEFORE_PREPARED),
 )
 """Every state change that `target.step` can make. Text after a colon is the condition."""
 
 
 def diagram() -> str:
-    return mermaid(MOVES, "Reserving", "Done")
+    return render_mermaid(TRANSITIONS, "Reserving", "Done")

@@ -9,13 +9,13 @@ import struct
 from collections import deque
 from collections.abc import Iterator
 
-from agent.network.tcp_state import PLACES, PORTS, ConnectionsLost
+from agent.network.tcp_state import CONNECTION_SLOTS, PORTS, ConnectionStateError
 from protocol.errors import BadFrame
-from protocol.messages.cables import Carried, ClientAt, Datagram, Rehomed
-from protocol.proxy_stream import CLIENTS_MAX, WINDOW_BYTES, End, port_of
+from protocol.messages.tunnel import ClientOffset, Datagram, TunnelData, TunnelResumed
+from protocol.proxy_stream import CLIENTS_MAX, WINDOW_BYTES, ProxyStream, client_port
 
 DATAGRAMS_MAX = 1024
-NOWHERE = PLACES
+NO_SLOT = CONNECTION_SLOTS
 """The slot of a client that the guest has closed, until the relay acknowledges that."""
 
 _HEAD = struct.Struct("<QHBQQI")
@@ -27,202 +27,208 @@ class ProxiedClients:
 
     def __init__(self, stored: bytes = b"") -> None:
         """Restore from the output of `serialize`. Raises ConnectionStateError if it is invalid."""
-        self._ends, self._places, self._lost = _unpacked(stored)
-        self._clients = {place: client for client, place in self._places.items()}
+        self._streams, self._slots, self._lost = _deserialize(stored)
+        self._clients = {slot: client for client, slot in self._slots.items()}
         taken = {*self._clients, *self._lost}
-        self._free = [place for place in range(PLACES - 1, -1, -1) if place not in taken]
-        self._news: dict[int, None] = {}
+        self._free = [slot for slot in range(CONNECTION_SLOTS - 1, -1, -1) if slot not in taken]
+        self._readable: dict[int, None] = {}
         self._due: dict[int, None] = {}
         self._is_resumed = False
         self._datagrams = deque[Datagram](maxlen=DATAGRAMS_MAX)
-        self._sent_back: list[Datagram] = []
+        self._outgoing_datagrams: list[Datagram] = []
 
     # ---- guest side
 
-    def asking(self) -> Iterator[int]:
+    def readable_slots(self) -> Iterator[int]:
         """Yield the slots whose client has sent data or disconnected."""
         yield from tuple(self._lost)
-        for client in tuple(self._news):
-            if client in self._places:
-                yield self._places[client]
+        for client in tuple(self._readable):
+            if client in self._slots:
+                yield self._slots[client]
 
-    def port(self, place: int) -> int:
-        return port_of(self._clients[place])
+    def port(self, slot: int) -> int:
+        return client_port(self._clients[slot])
 
-    def hear(self, place: int, most: int) -> bytes | None:
+    def recv(self, slot: int, max_bytes: int) -> bytes | None:
         """Read from a client.
 
         Return None if no data is available, and b"" if it has disconnected.
         """
-        if place not in self._clients:
+        if slot not in self._clients:
             return b""
-        client = self._clients[place]
-        said = self._ends[client].hear(most)
-        if not self._ends[client].has_news:
-            self._news.pop(client, None)
+        client = self._clients[slot]
+        received = self._streams[client].read(max_bytes)
+        if not self._streams[client].is_readable:
+            self._readable.pop(client, None)
         self._due[client] = None
-        return said
+        return received
 
-    def say(self, place: int, data: bytes) -> bool:
+    def send(self, slot: int, data: bytes) -> bool:
         """Queue data.
 
         Return False if the send window is full, rather than wait for a slow client.
         """
-        client = self._clients.get(place)
-        if client is None or len(data) > self._ends[client].room_bytes:
+        client = self._clients.get(slot)
+        if client is None or len(data) > self._streams[client].room_bytes:
             return False
-        self._ends[client].say(data)
+        self._streams[client].write(data)
         self._due[client] = None
         return True
 
-    def leave(self, place: int) -> None:
-        client = self._clients.pop(place, None)
+    def close_slot(self, slot: int) -> None:
+        client = self._clients.pop(slot, None)
         if client is None:
-            self._lost.remove(place)
+            self._lost.remove(slot)
         else:
-            self._let_go(client)
-        self._free.append(place)
+            self._close_stream(client)
+        self._free.append(slot)
 
-    def datagram(self) -> tuple[bytes, tuple[str, int]] | None:
+    def recv_datagram(self) -> tuple[bytes, tuple[str, int]] | None:
         if not self._datagrams:
             return None
-        came = self._datagrams.popleft()
-        return came.data, (came.host, came.port)
+        datagram = self._datagrams.popleft()
+        return datagram.data, (datagram.host, datagram.port)
 
-    def send_back(self, data: bytes, peer: tuple[str, int]) -> None:
-        self._sent_back.append(Datagram(*peer, data))
+    def send_datagram(self, data: bytes, peer: tuple[str, int]) -> None:
+        self._outgoing_datagrams.append(Datagram(*peer, data))
 
-    def _let_go(self, client: int) -> None:
+    def _close_stream(self, client: int) -> None:
         """Close a client's stream. It is kept until the relay has acknowledged the close."""
-        self._places.pop(client, None)
-        self._news.pop(client, None)
-        self._ends[client].leave()
+        self._slots.pop(client, None)
+        self._readable.pop(client, None)
+        self._streams[client].close()
         self._due[client] = None
 
     # ---- tunnel side
 
-    def plugged_in(self) -> tuple[ClientAt, ...]:
+    def on_tunnel_open(self) -> tuple[ClientOffset, ...]:
         """Return all stream offsets for a new tunnel. No stream data is sent until `on_resumed`."""
         self._is_resumed = False
-        self._news.clear()
-        for end in self._ends.values():
-            end.cut()
-        return tuple(ClientAt(client, end.heard) for client, end in self._ends.items())
+        self._readable.clear()
+        for stream in self._streams.values():
+            stream.on_disconnect()
+        return tuple(
+            ClientOffset(client, stream.read_offset) for client, stream in self._streams.items()
+        )
 
-    def rehomed(self, answer: Rehomed) -> None:
+    def on_resumed(self, answer: TunnelResumed) -> None:
         """Resume the streams in the relay's reply, and drop all others."""
-        heard = {one.client: one.heard for one in answer.clients}
-        for client, end in tuple(self._ends.items()):
-            if client not in heard or not end.resume(heard[client]):
-                self._lose(client)
-        self._due = dict.fromkeys(self._ends)
+        read_offset = {entry.client: entry.read_offset for entry in answer.clients}
+        for client, stream in tuple(self._streams.items()):
+            if client not in read_offset or not stream.resume(read_offset[client]):
+                self._drop_stream(client)
+        self._due = dict.fromkeys(self._streams)
         self._is_resumed = True
 
-    def _lose(self, client: int) -> None:
+    def _drop_stream(self, client: int) -> None:
         """Drop a stream.
 
         If its slot is still open, the guest sees the disconnect in its next step.
         """
-        del self._ends[client]
-        place = self._places.pop(client, None)
-        if place is not None:
-            del self._clients[place]
-            self._lost.append(place)
+        del self._streams[client]
+        slot = self._slots.pop(client, None)
+        if slot is not None:
+            del self._clients[slot]
+            self._lost.append(slot)
 
-    def arrived(self, said: Carried) -> None:
+    def on_segment(self, received: TunnelData) -> None:
         """Process a segment. Raises BadFrame if it is invalid, which makes the tunnel unusable."""
         if not self._is_resumed:
             raise BadFrame(
-                f"data for client {said.client} arrived before the relay's handshake reply"
+                f"data for client {received.client} arrived before the relay's handshake reply"
             )
-        client = said.client
-        if client not in self._ends:
-            if said.at or said.heard or len(self._ends) >= 2 * CLIENTS_MAX:
+        client = received.client
+        if client not in self._streams:
+            if received.offset or received.ack or len(self._streams) >= 2 * CLIENTS_MAX:
                 raise BadFrame(f"unknown client {client} cannot continue a stream")
-            if port_of(client) not in PORTS:
+            if client_port(client) not in PORTS:
                 raise BadFrame(f"client {client} connected to a closed port")
-            self._ends[client] = End()
+            self._streams[client] = ProxyStream()
             if self._free:
-                place = self._free.pop()
-                self._places[client], self._clients[place] = place, client
+                slot = self._free.pop()
+                self._slots[client], self._clients[slot] = slot, client
             else:
-                self._let_go(client)
-        end = self._ends[client]
-        end.arrived(said)
-        if end.has_news:
-            self._news[client] = None
+                self._close_stream(client)
+        stream = self._streams[client]
+        stream.on_segment(received)
+        if stream.is_readable:
+            self._readable[client] = None
         self._due[client] = None
 
-    def thrown(self, datagram: Datagram) -> None:
+    def on_datagram(self, datagram: Datagram) -> None:
         """Queue a datagram. The oldest is dropped if the queue is full."""
         self._datagrams.append(datagram)
 
-    def next(self) -> Iterator[Carried | Datagram]:
+    def outgoing(self) -> Iterator[TunnelData | Datagram]:
         """Yield all messages that are due to be sent over the tunnel."""
-        yield from self._sent_back
-        self._sent_back.clear()
+        yield from self._outgoing_datagrams
+        self._outgoing_datagrams.clear()
         if not self._is_resumed:
             return
         for client in tuple(self._due):
-            if client in self._ends:
-                end = self._ends[client]
-                while said := end.next(client):
-                    yield said
-                if end.is_over:
-                    del self._ends[client]
+            if client in self._streams:
+                stream = self._streams[client]
+                while received := stream.next_segment(client):
+                    yield received
+                if stream.is_finished:
+                    del self._streams[client]
         self._due.clear()
 
     # ---- checkpointing
 
-    def packed(self, room_bytes: int) -> bytes:
+    def serialize(self, room_bytes: int) -> bytes:
         """Serialise as many streams as fit. The rest appear disconnected when the guest resumes."""
         parts, gone = [], list(self._lost)
-        used = _COUNTS.size + 2 * PLACES
-        for client, end in self._ends.items():
-            place, unheard = self._places.get(client, NOWHERE), end.unheard
-            used += _HEAD.size + len(unheard)
+        used = _COUNTS.size + 2 * CONNECTION_SLOTS
+        for client, stream in self._streams.items():
+            slot, unacked = self._slots.get(client, NO_SLOT), stream.unacked
+            used += _HEAD.size + len(unacked)
             if used > room_bytes:
-                used -= _HEAD.size + len(unheard)
-                gone += [place] if place != NOWHERE else []
+                used -= _HEAD.size + len(unacked)
+                gone += [slot] if slot != NO_SLOT else []
                 continue
-            flags = end.has_ended | end.has_heard_all << 1 | end.is_deaf << 2
-            head = _HEAD.pack(client, place, flags, end.heard, end.first, len(unheard))
-            parts.append(head + unheard)
+            flags = stream.is_write_closed | stream.has_read_eof << 1 | stream.is_discarding << 2
+            head = _HEAD.pack(
+                client, slot, flags, stream.read_offset, stream.acked_offset, len(unacked)
+            )
+            parts.append(head + unacked)
         counts = _COUNTS.pack(len(parts), len(gone))
         return b"".join((counts, struct.pack(f"<{len(gone)}H", *gone), *parts))
 
 
-def _unpacked(data: bytes) -> tuple[dict[int, End], dict[int, int], list[int]]:
+def _deserialize(data: bytes) -> tuple[dict[int, ProxyStream], dict[int, int], list[int]]:
     """Return the streams and slots by client id, and the slots of disconnected clients."""
-    ends: dict[int, End] = {}
-    places: dict[int, int] = {}
+    streams: dict[int, ProxyStream] = {}
+    slots: dict[int, int] = {}
     if not data:
-        return ends, places, []
+        return streams, slots, []
     try:
         count, gone_count = _COUNTS.unpack_from(data)
-        gone = list(struct.unpack_from(f"<{min(gone_count, PLACES)}H", data, _COUNTS.size))
+        gone = list(
+            struct.unpack_from(f"<{min(gone_count, CONNECTION_SLOTS)}H", data, _COUNTS.size)
+        )
         at = _COUNTS.size + 2 * len(gone)
         for _ in range(count):
-            client, place, flags, heard, first, length = _HEAD.unpack_from(data, at)
+            client, slot, flags, read_offset, first, length = _HEAD.unpack_from(data, at)
             at += _HEAD.size
-            if length > WINDOW_BYTES + 1 or at + length > len(data) or client in ends:
-                raise ConnectionsLost(f"The saved stream of client {client} is invalid.")
-            if port_of(client) not in PORTS:
-                raise ConnectionsLost(f"Saved client {client} uses a port that is not served.")
-            ends[client] = End(
-                heard,
+            if length > WINDOW_BYTES + 1 or at + length > len(data) or client in streams:
+                raise ConnectionStateError(f"The saved stream of client {client} is invalid.")
+            if client_port(client) not in PORTS:
+                raise ConnectionStateError(f"Saved client {client} uses a port that is not served.")
+            streams[client] = ProxyStream(
+                read_offset,
                 first,
                 data[at : at + length],
-                has_ended=bool(flags & 1),
-                has_heard_all=bool(flags & 2),
-                is_deaf=bool(flags & 4),
+                is_write_closed=bool(flags & 1),
+                has_read_eof=bool(flags & 2),
+                is_discarding=bool(flags & 4),
             )
             at += length
-            if place != NOWHERE:
-                places[client] = place
+            if slot != NO_SLOT:
+                slots[client] = slot
     except struct.error:
-        raise ConnectionsLost("The VM's saved connection state is truncated.") from None
-    taken = [*gone, *places.values()]
-    if len({*taken}) < len(taken) or max(taken, default=0) >= PLACES:
-        raise ConnectionsLost("The VM's saved connections have a duplicate or invalid slot.")
-    return ends, places, gone
+        raise ConnectionStateError("The VM's saved connection state is truncated.") from None
+    taken = [*gone, *slots.values()]
+    if len({*taken}) < len(taken) or max(taken, default=0) >= CONNECTION_SLOTS:
+        raise ConnectionStateError("The VM's saved connections have a duplicate or invalid slot.")
+    return streams, slots, gone

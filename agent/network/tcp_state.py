@@ -12,15 +12,15 @@ from protocol.errors import ClusterError
 _HEAD = struct.Struct("<HH4sHIIHBBBI20sIII")
 _COUNTS = struct.Struct("<II")
 QUEUE_BYTES_MAX = 1 << 20
-PLACES = 1024
+CONNECTION_SLOTS = 1024
 """Maximum number of connections per VM."""
 
-ECHO_PORT, WEB_PORT, KEYS_PORT = 7, 80, 6379
-PORTS = (ECHO_PORT, WEB_PORT, KEYS_PORT)
+ECHO_PORT, HTTP_PORT, REDIS_PORT = 7, 80, 6379
+PORTS = (ECHO_PORT, HTTP_PORT, REDIS_PORT)
 """The ports on which a VM serves clients."""
 
 
-class ConnectionsLost(ClusterError):
+class ConnectionStateError(ClusterError):
     """The connection state in the VM's memory is invalid."""
 
     definite = True
@@ -39,90 +39,90 @@ class Connection:
     - `window`: the kernel's `tcp_repair_window` structure.
     """
 
-    place: int
+    slot: int
     port: int
     peer: tuple[bytes, int]
-    heard: int
-    said: int
+    rcv_nxt: int
+    write_seq: int
     segment_bytes: int
     scales: tuple[int, int]
     has_sack: bool
-    has_clock: bool
-    clock: int
+    has_timestamps: bool
+    timestamp: int
     window: bytes
     unread: bytes = b""
-    unheard: bytes = b""
+    unacked: bytes = b""
     unsent: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class SavedConnections:
     """An adapter's saved state. `gone` lists slots whose disconnect the guest has not seen yet."""
 
     connections: tuple[Connection, ...] = ()
     gone: tuple[int, ...] = ()
 
 
-def packed(
+def serialize_connections(
     connections: Iterable[Connection], gone: Sequence[int], room_bytes: int
 ) -> tuple[bytes, tuple[int, ...]]:
     """Serialise as many connections as fit. Return the data and the slots of those dropped."""
-    parts, left = [], []
-    used = _COUNTS.size + 2 * PLACES
-    for one in connections:
-        queues = (one.unread, one.unheard, one.unsent)
-        host, port = one.peer
-        options = one.has_sack | one.has_clock << 1
+    parts, dropped = [], []
+    used = _COUNTS.size + 2 * CONNECTION_SLOTS
+    for connection in connections:
+        queues = (connection.unread, connection.unacked, connection.unsent)
+        host, port = connection.peer
+        options = connection.has_sack | connection.has_timestamps << 1
         head = _HEAD.pack(
-            one.place,
-            one.port,
+            connection.slot,
+            connection.port,
             host,
             port,
-            one.heard,
-            one.said,
-            one.segment_bytes,
-            *one.scales,
+            connection.rcv_nxt,
+            connection.write_seq,
+            connection.segment_bytes,
+            *connection.scales,
             options,
-            one.clock,
-            one.window,
+            connection.timestamp,
+            connection.window,
             *map(len, queues),
         )
         length = len(head) + sum(map(len, queues))
         if used + length > room_bytes:
-            left.append(one.place)
+            dropped.append(connection.slot)
             continue
         parts += [head, *queues]
         used += length
-    places = (*gone, *left)
-    counts = _COUNTS.pack(len(parts) // 4, len(places))
-    return b"".join((counts, struct.pack(f"<{len(places)}H", *places), *parts)), tuple(left)
+    slots = (*gone, *dropped)
+    counts = _COUNTS.pack(len(parts) // 4, len(slots))
+    return b"".join((counts, struct.pack(f"<{len(slots)}H", *slots), *parts)), tuple(dropped)
 
 
-def unpacked(data: bytes) -> Stored:
+def deserialize_connections(data: bytes) -> SavedConnections:
     """Parse the output of `serialize_connections`, ignoring trailing bytes.
 
     Raises ConnectionStateError if it is invalid.
     """
     if not data:
-        return Stored()
+        return SavedConnections()
     try:
         count, gone_count = _COUNTS.unpack_from(data)
-        gone = struct.unpack_from(f"<{min(gone_count, PLACES)}H", data, _COUNTS.size)
-        found: list[Connection] = []
+        gone = struct.unpack_from(f"<{min(gone_count, CONNECTION_SLOTS)}H", data, _COUNTS.size)
+        connections: list[Connection] = []
         at = _COUNTS.size + 2 * len(gone)
-        while len(found) < count:
+        while len(connections) < count:
             (
-                place,
-                own,
+                slot,
+                local_port,
                 host,
                 port,
-                heard,
-                said,
+                rcv_nxt,
+                write_seq,
                 segment,
-                sends,
-                hears,
+                send_scale,
+                receive_scale,
                 options,
-                clock,
+                timestamp,
                 window,
                 *lengths,
             ) = _HEAD.unpack_from(data, at)
@@ -132,30 +132,32 @@ def unpacked(data: bytes) -> Stored:
                 queues.append(data[at : at + length])
                 at += length
             if max(lengths) > QUEUE_BYTES_MAX or at > len(data):
-                raise ConnectionsLost(f"Saved connection {len(found) + 1} has an invalid length.")
-            found.append(
+                raise ConnectionStateError(
+                    f"Saved connection {len(connections) + 1} has an invalid length."
+                )
+            connections.append(
                 Connection(
-                    place=place,
-                    port=own,
+                    slot=slot,
+                    port=local_port,
                     peer=(host, port),
-                    heard=heard,
-                    said=said,
+                    rcv_nxt=rcv_nxt,
+                    write_seq=write_seq,
                     segment_bytes=segment,
-                    scales=(sends, hears),
+                    scales=(send_scale, receive_scale),
                     has_sack=bool(options & 1),
-                    has_clock=bool(options & 2),
-                    clock=clock,
+                    has_timestamps=bool(options & 2),
+                    timestamp=timestamp,
                     window=window,
                     unread=queues[0],
-                    unheard=queues[1],
+                    unacked=queues[1],
                     unsent=queues[2],
                 )
             )
     except struct.error:
-        raise ConnectionsLost("The VM's saved connection state is truncated.") from None
-    places = {*gone, *(one.place for one in found)}
-    if len(places) < len(gone) + len(found) or max(places, default=0) >= PLACES:
-        raise ConnectionsLost("The VM's saved connections have a duplicate or invalid slot.")
-    if not {one.port for one in found} <= {*PORTS}:
-        raise ConnectionsLost("A saved connection uses a port that is not served.")
-    return Stored(tuple(found), gone)
+        raise ConnectionStateError("The VM's saved connection state is truncated.") from None
+    slots = {*gone, *(connection.slot for connection in connections)}
+    if len(slots) < len(gone) + len(connections) or max(slots, default=0) >= CONNECTION_SLOTS:
+        raise ConnectionStateError("The VM's saved connections have a duplicate or invalid slot.")
+    if not {connection.port for connection in connections} <= {*PORTS}:
+        raise ConnectionStateError("A saved connection uses a port that is not served.")
+    return SavedConnections(tuple(connections), gone)

@@ -7,7 +7,10 @@ side effects, and its only input is `Seen`, so it can be replayed and simulated.
 
 from agent.policies.interface import Another, Decision, Policy, PostCopy, Seen, Stop
 from agent.policies.invoke import Failed, ask
-from agent.policies.registry import BUILT_IN, DEFAULT_POLICY, Shelf
+from agent.policies.registry import BUILT_IN, DEFAULT_POLICY, PolicyRegistry
+
+Shelf = PolicyRegistry
+"""An alias for compatibility with version 0.1.0."""
 
 __all__ = (
     "BUILT_IN",
@@ -16,6 +19,7 @@ __all__ = (
     "Decision",
     "Failed",
     "Policy",
+    "PolicyRegistry",
     "PostCopy",
     "Seen",
     "Shelf",

@@ -42,20 +42,20 @@ class AutoConverge(Policy):
         if stop := short_enough(seen, seen.downtime_s):
             return stop
         share = self.throttle(seen)
-        left = too_long(seen, seen.downtime_s)
+        reason = too_long(seen, seen.downtime_s)
         if not share:
-            return Another(left)
-        return Another(f"{left} The guest is throttled by {share * 100:.0f} %.", throttle=share)
+            return Another(reason)
+        return Another(f"{reason} The guest is throttled by {share * 100:.0f} %.", throttle=share)
 
     def throttle(self, seen: Seen) -> float:
         """Derive the throttle by replaying the rounds.
 
         As in QEMU, a quiet round does not reset the count.
         """
-        share, too_many = 0.0, 0
+        share, busy_rounds = 0.0, 0
         for record in seen.rounds:
-            too_many += record.dirty_pages_at_end > self.threshold * travelled(record)
-            if too_many >= self.patience:
-                too_many = 0
+            busy_rounds += record.dirty_pages_at_end > self.threshold * travelled(record)
+            if busy_rounds >= self.patience:
+                busy_rounds = 0
                 share = min(self.most, round(share + self.step, 9) if share else self.initial)
         return share

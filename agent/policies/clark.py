@@ -53,11 +53,11 @@ class Clark(Policy):
                 f"Only {seen.left_bytes} bytes remain, within the threshold of "
                 f"{self.enough_bytes:g}."
             )
-        wanted, high = seen.dirty_bytes_per_s + self.delta_bytes_per_s, self._high(seen)
-        if wanted > high:
+        needed, high = seen.dirty_bytes_per_s + self.delta_bytes_per_s, self._high(seen)
+        if needed > high:
             return Stop(
                 f"The guest wrote {format_rate(seen.dirty_bytes_per_s)}, and the next round would "
                 f"need more than {format_rate(high)}."
             )
-        rate = min(max(wanted, self.low_bytes_per_s), high)
+        rate = min(max(needed, self.low_bytes_per_s), high)
         return Another(f"The guest wrote {format_rate(seen.dirty_bytes_per_s)}.", rate)

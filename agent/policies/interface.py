@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, MigrationOptions
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 THROTTLE_MAX = 0.99
@@ -61,7 +61,7 @@ class Seen:
 
     rounds: Sequence[RoundRecord]
     pages: int
-    travel: MigrationOptions = AS_USUAL
+    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     pause_max_s: float = 0.05
     rounds_max: int = 10
     bound_rounds: int = 200

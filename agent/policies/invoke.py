@@ -40,21 +40,23 @@ def ask(policy: Policy, seen: Seen) -> Decision | Failed:
     """
     try:
         decision = policy.decide(seen) if seen.rounds else policy.first(seen)
-        reason = _wrong(decision, seen)
+        reason = _validate(decision, seen)
     except (Exception, SystemExit) as error:  # plug-ins can raise anything
         after = (
             f"after {plural(len(seen.rounds), 'round')}"
             if seen.rounds
             else "before the first round"
         )
-        said = f"{type(error).__name__}: {error}".rstrip(": .")
-        return Failed(_line(f"The migration policy {policy.name!r} failed {after}: {said}."))
+        detail = f"{type(error).__name__}: {error}".rstrip(": .")
+        return Failed(
+            _to_single_line(f"The migration policy {policy.name!r} failed {after}: {detail}.")
+        )
     if reason:
-        return Failed(_line(f"The migration policy {policy.name!r} returned {reason}."))
-    return _bounded(decision, seen)
+        return Failed(_to_single_line(f"The migration policy {policy.name!r} returned {reason}."))
+    return _apply_hard_limits(decision, seen)
 
 
-def _wrong(decision: Any, seen: Seen) -> str:
+def _validate(decision: Any, seen: Seen) -> str:
     """Return what is wrong with the decision, or an empty string if it is valid."""
     if not isinstance(decision, Another | Stop | PostCopy):
         return f"{type(decision).__name__} instead of Another, Stop or PostCopy"
@@ -74,9 +76,9 @@ def _wrong(decision: Any, seen: Seen) -> str:
     return ""
 
 
-def _bounded(decision: Decision, seen: Seen) -> Decision:
+def _apply_hard_limits(decision: Decision, seen: Seen) -> Decision:
     """Normalise the decision's types, and turn it into `Stop` if a hard limit has been reached."""
-    reason = _line(decision.reason)
+    reason = _to_single_line(decision.reason)
     match decision:
         case Stop():
             return Stop(reason)
@@ -90,7 +92,7 @@ def _bounded(decision: Decision, seen: Seen) -> Decision:
     return Another(reason, float(decision.rate_bytes_per_s), float(decision.throttle))
 
 
-def _line(text: str) -> str:
+def _to_single_line(text: str) -> str:
     """Collapse the text to one line that fits in any message."""
     line = " ".join(text.split())
     return line if len(line) <= REASON_MAX else f"{line[: REASON_MAX - 1]}…"

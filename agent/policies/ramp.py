@@ -37,13 +37,13 @@ class Ramp(Policy):
 
     def step(self, seen: Seen) -> int:
         """Return the current multiple of the downtime target, starting at 1."""
-        step, stalled, mark = 1, 0, float("inf")
+        step, stalled, baseline = 1, 0, float("inf")
         for record in seen.rounds:
             left = record.dirty_pages_at_end
-            if left <= self.shrinks * mark:
-                stalled, mark = 0, left
+            if left <= self.shrinks * baseline:
+                stalled, baseline = 0, left
                 continue
             stalled += 1
             if stalled >= self.patience:
-                stalled, mark, step = 0, left, min(step + 1, self.steps)
+                stalled, baseline, step = 0, left, min(step + 1, self.steps)
         return step

@@ -17,7 +17,7 @@ DEFAULT_POLICY = names.POLICIES[0]
 
 
 @dataclass(frozen=True, slots=True)
-class Shelf:
+class PolicyRegistry:
     """A node's policies by name. `broken`: plug-ins that failed to load, with the reason."""
 
     known: Mapping[str, type[Policy]]
@@ -28,7 +28,7 @@ class Shelf:
 
         Raises `Refused` for an unknown name or invalid parameters.
         """
-        name, _, numbers = (text or DEFAULT_POLICY).partition(":")
+        name, _, parameters = (text or DEFAULT_POLICY).partition(":")
         kind = self.known.get(name) or self.known.get(name.lower())
         if kind is None and name in self.broken:
             raise Refused(f"The migration policy {name!r} cannot be used: {self.broken[name]}")
@@ -38,7 +38,7 @@ class Shelf:
                 f"There is no migration policy {name!r} on this node; choose one of {choice}."
             )
         try:
-            return kind(**_chosen(kind, numbers))
+            return kind(**_parse_parameters(kind, parameters))
         except Refused:
             raise
         except Exception as error:  # a plug-in's validation can raise anything
@@ -52,37 +52,37 @@ class Shelf:
             return str(refused)
         return None
 
-    def joined(self, kinds: Iterable[type[Policy]], broken: Mapping[str, str]) -> "Shelf":
+    def joined(self, kinds: Iterable[type[Policy]], broken: Mapping[str, str]) -> "PolicyRegistry":
         """Return a registry with these plug-ins added."""
         known = {**self.known, **{kind.name: kind for kind in kinds}}
-        return Shelf(known, {**self.broken, **broken})
+        return PolicyRegistry(known, {**self.broken, **broken})
 
 
-def _chosen(kind: type[Policy], numbers: str) -> dict[str, float]:
+def _parse_parameters(kind: type[Policy], parameters: str) -> dict[str, float]:
     fields: dict[str, dataclasses.Field[Any]] = {}
     if dataclasses.is_dataclass(kind):
-        fields = {one.name: one for one in dataclasses.fields(kind) if one.init}
-    chosen: dict[str, float] = {}
-    for part in filter(None, numbers.split(",")):
+        fields = {item.name: item for item in dataclasses.fields(kind) if item.init}
+    values: dict[str, float] = {}
+    for part in filter(None, parameters.split(",")):
         name, _, value = part.partition("=")
         if name not in fields:
-            there = ", ".join(fields) or "none"
+            available = ", ".join(fields) or "none"
             raise Refused(
                 f"The migration policy {kind.name!r} has no parameter {name!r}; its parameters: "
-                f"{there}."
+                f"{available}."
             )
         try:
-            is_whole = isinstance(fields[name].default, int)
-            chosen[name] = int(value) if is_whole else float(value)
+            is_integer = isinstance(fields[name].default, int)
+            values[name] = int(value) if is_integer else float(value)
         except ValueError:
-            wanted = "an integer" if is_whole else "a number"
+            expected = "an integer" if is_integer else "a number"
             raise Refused(
-                f"Parameter {name} of {kind.name!r} is {value!r}; it must be {wanted}."
+                f"Parameter {name} of {kind.name!r} is {value!r}; it must be {expected}."
             ) from None
-    return chosen
+    return values
 
 
-BUILT_IN = Shelf(
+BUILT_IN = PolicyRegistry(
     {
         kind.name: kind
         for kind in (Windows2008R2, Downtime, Clark, AutoConverge, Ramp, PostCopyAfter)

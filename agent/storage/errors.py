@@ -129,7 +129,7 @@ class Damaged(NotMountable):
     """Metadata is damaged and the redundant copies cannot repair it."""
 
 
-def told(code: str, message: str) -> VolumeError | MediumError:
+def error_from_code(code: str, message: str) -> VolumeError | MediumError:
     """Rebuild an error sent by a volume's owner. An unknown class name gives a `VolumeError`."""
     kind = globals().get(code)
     if isinstance(kind, type) and issubclass(kind, VolumeError | MediumError):

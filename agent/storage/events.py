@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from protocol.disks import (
     DiskContent,
     DiskId,
-    FencedLife,
-    FolderTrouble,
+    FenceTarget,
     RegistrationKey,
+    RootFolderProblem,
     VolumeMode,
     VolumeStatus,
 )
@@ -44,8 +44,8 @@ class DisksSeen:
 
     disks: tuple[SeenDisk, ...]
     root: str = ""
-    trouble: FolderTrouble = FolderTrouble.NONE
-    trouble_text: str = ""
+    folder_error: RootFolderProblem = RootFolderProblem.NONE
+    folder_error_text: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,16 +66,16 @@ class KeyGivenUp:
 
 
 @dataclass(frozen=True, slots=True)
-class LivesRemoved:
+class IncarnationsFenced:
     """Result of `FenceIncarnations`. If `reason` is set, some keys may remain."""
 
     disk: DiskId
-    lives: tuple[FencedLife, ...]
+    incarnations: tuple[FenceTarget, ...]
     reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class DiskTaken:
+class DiskAcquired:
     """Result of `AcquireDisk`. If `reason` is set, it failed and nothing is served."""
 
     disk: DiskId
@@ -84,7 +84,7 @@ class DiskTaken:
 
 
 @dataclass(frozen=True, slots=True)
-class DiskGiven:
+class DiskRelinquished:
     """Result of `RelinquishDisk`, or notice that ownership could not be kept.
 
     Nothing is served any longer. `is_clean` means that no I/O is in flight either.
@@ -97,7 +97,7 @@ class DiskGiven:
 
 
 @dataclass(frozen=True, slots=True)
-class VolumeMade:
+class FormatFinished:
     """Result of `FormatVolume`."""
 
     disk: DiskId
@@ -107,7 +107,7 @@ class VolumeMade:
 
 
 @dataclass(frozen=True, slots=True)
-class VolumeLookedOver:
+class VolumeCheckFinished:
     """Result of `RunVolumeCheck`."""
 
     disk: DiskId
@@ -130,7 +130,7 @@ class FolderRemoved:
 
 
 @dataclass(frozen=True, slots=True)
-class VolumeTurned:
+class VolumeStatusChanged:
     """The status of a volume on this node has changed."""
 
     status: VolumeStatus
@@ -140,13 +140,13 @@ DiskEvent = (
     DisksSeen
     | DiskConflicted
     | KeyGivenUp
-    | LivesRemoved
-    | DiskTaken
-    | DiskGiven
-    | VolumeMade
-    | VolumeLookedOver
+    | IncarnationsFenced
+    | DiskAcquired
+    | DiskRelinquished
+    | FormatFinished
+    | VolumeCheckFinished
     | FolderRemoved
-    | VolumeTurned
+    | VolumeStatusChanged
 )
 
 # ---- actions
@@ -161,7 +161,7 @@ class UseDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class LetGo:
+class StopUsingDisk:
     """Stop all I/O to the disk, and register no key on new paths."""
 
     disk: DiskId
@@ -176,16 +176,16 @@ class AdmitDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveLives:
+class FenceIncarnations:
     """PREEMPT AND ABORT all keys of these incarnations. Results in `IncarnationsFenced`."""
 
     cluster: ClusterId
     disk: DiskId
-    lives: tuple[FencedLife, ...]
+    incarnations: tuple[FenceTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class TakeDisk:
+class AcquireDisk:
     """Take ownership: reserve the disk and mount its volume, if any. Results in `DiskAcquired`.
 
     `is_private` means that no other node uses the volume.
@@ -199,7 +199,7 @@ class TakeDisk:
 
 
 @dataclass(frozen=True, slots=True)
-class GiveDisk:
+class RelinquishDisk:
     """Give up ownership. Results in `DiskRelinquished`."""
 
     disk: DiskId
@@ -218,7 +218,7 @@ class FormatVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class LookOver:
+class RunVolumeCheck:
     """Check the volume's metadata. Results in `VolumeCheckFinished`."""
 
     disk: DiskId
@@ -240,7 +240,7 @@ class RemoveFolder:
 
 
 @dataclass(frozen=True, slots=True)
-class ReachVolume:
+class AttachVolume:
     """Use the volume through this owner and mode. Reports changes as `VolumeStatusChanged`."""
 
     cluster: ClusterId
@@ -254,7 +254,7 @@ class ReachVolume:
 
 
 @dataclass(frozen=True, slots=True)
-class LeaveVolume:
+class DetachVolume:
     """Stop using the disk as a shared volume."""
 
     disk: DiskId
@@ -269,15 +269,15 @@ class SetMembers:
 
 DiskAction = (
     UseDisk
-    | LetGo
+    | StopUsingDisk
     | AdmitDisk
-    | RemoveLives
-    | TakeDisk
-    | GiveDisk
+    | FenceIncarnations
+    | AcquireDisk
+    | RelinquishDisk
     | FormatVolume
-    | LookOver
+    | RunVolumeCheck
     | RemoveFolder
-    | ReachVolume
-    | LeaveVolume
+    | AttachVolume
+    | DetachVolume
     | SetMembers
 )

@@ -13,32 +13,32 @@ from typing import assert_never
 from agent.actions import Action, Log
 from agent.storage import reports
 from agent.storage.events import (
+    AcquireDisk,
     AdmitDisk,
+    AttachVolume,
+    DetachVolume,
+    DiskAcquired,
     DiskConflicted,
     DiskEvent,
-    DiskGiven,
+    DiskRelinquished,
     DisksSeen,
-    DiskTaken,
+    FenceIncarnations,
     FolderRemoved,
+    FormatFinished,
     FormatVolume,
-    GiveDisk,
+    IncarnationsFenced,
     KeyGivenUp,
-    LeaveVolume,
-    LetGo,
-    LivesRemoved,
-    LookOver,
-    ReachVolume,
+    RelinquishDisk,
     RemoveFolder,
-    RemoveLives,
+    RunVolumeCheck,
     SeenDisk,
     SetMembers,
-    TakeDisk,
+    StopUsingDisk,
     UseDisk,
-    VolumeLookedOver,
-    VolumeMade,
-    VolumeTurned,
+    VolumeCheckFinished,
+    VolumeStatusChanged,
 )
-from agent.storage.reports import Said
+from agent.storage.reports import PendingReport
 from protocol.disks import (
     GENERATION_FIRST,
     GENERATION_LAST,
@@ -60,17 +60,17 @@ from protocol.messages import (
     RemoveFiles,
     StorageOrder,
     UseDisks,
-    VolumeAt,
-    VolumeGone,
+    VolumeLocation,
+    VolumeRemoved,
 )
 from protocol.names import ClusterId, Epoch, Incarnation, View, VolumeName
 
 NO_VOLUME = VolumeName("")
 
-Outcome = list[Action | Said]
+Outcome = list[Action | PendingReport]
 
 
-class Owning(enum.Enum):
+class OwnershipState(enum.Enum):
     NOT = "not owned by this node"
     TAKING = "being acquired"
     OWNED = "owned by this node"
@@ -78,7 +78,7 @@ class Owning(enum.Enum):
 
 
 @dataclass(slots=True)
-class DiskHere:
+class DiskState:
     """This incarnation's state for one disk."""
 
     disk: DiskId
@@ -87,21 +87,21 @@ class DiskHere:
     key: RegistrationKey = NO_KEY
     """The key that the I/O layer was told to register, or `NO_KEY`."""
 
-    unclean_at: Epoch | None = None
+    unclean_epoch: Epoch | None = None
     """The epoch of an unclean release. It is reported until a higher epoch is seen."""
 
     unclean_generation: int = 0
     """Generation of the key that must be removed before the disk is owned at a higher epoch."""
 
     granted: int = 0
-    lost: str = ""
+    lost_reason: str = ""
     """Why this incarnation lost the disk; empty if it has not."""
 
-    owning: Owning = Owning.NOT
+    ownership: OwnershipState = OwnershipState.NOT
     epoch: Epoch = Epoch(0)
     """The epoch at which the disk is owned, or is being acquired or released."""
 
-    over: Epoch = Epoch(0)
+    ended_epoch: Epoch = Epoch(0)
     """The disk is never owned again at this epoch or an older one."""
 
     failure: str = ""
@@ -111,9 +111,9 @@ class DiskHere:
     seen: SeenDisk | None = None
 
 
-def status_of(here: DiskHere, seen: SeenDisk) -> DiskStatus:
+def build_disk_status(state: DiskState, seen: SeenDisk) -> DiskStatus:
     return DiskStatus(
-        here.disk,
+        state.disk,
         seen.size_bytes,
         seen.block_bytes,
         seen.product,
@@ -122,11 +122,11 @@ def status_of(here: DiskHere, seen: SeenDisk) -> DiskStatus:
         seen.content,
         seen.label,
         seen.epoch,
-        seen.key if seen.key == here.key else NO_KEY,
+        seen.key if seen.key == state.key else NO_KEY,
         seen.registrations,
-        here.granted,
-        bool(here.lost),
-        here.lost or seen.reason,
+        state.granted,
+        bool(state.lost_reason),
+        state.lost_reason or seen.reason,
     )
 
 
@@ -135,17 +135,17 @@ class Storage:
 
     def __init__(self, me: Incarnation) -> None:
         self.me = me
-        self.disks: dict[DiskId, DiskHere] = {}
+        self.disks: dict[DiskId, DiskState] = {}
         self.volumes: dict[DiskId, VolumeStatus] = {}
-        self._placed: dict[DiskId, Epoch] = {}
+        self._volume_epochs: dict[DiskId, Epoch] = {}
         self._members: frozenset[Incarnation] = frozenset()
-        self._folder: DisksSeen | None = None
+        self._last_scan: DisksSeen | None = None
         """The latest disk scan; None on a node without access to shared storage."""
         self._cluster = ClusterId("")
 
     # ---- orders
 
-    def told(self, order: StorageOrder) -> Outcome:
+    def on_order(self, order: StorageOrder) -> Outcome:
         self._cluster = order.cluster
         if isinstance(order, OwnDisk | FormatDisk) and self.me not in self._members:
             return []  # without a view no key counts as a member's; the order is resent
@@ -153,128 +153,135 @@ class Storage:
             case UseDisks():
                 return self._use(order)
             case GrantDisk(disk=disk, registrations=registrations):
-                return self._granted(self._of(disk), registrations)
-            case FenceDisk(cluster=cluster, disk=disk, lives=lives):
-                return [RemoveLives(cluster, disk, lives)]
+                return self._on_grant(self._disk_state(disk), registrations)
+            case FenceDisk(cluster=cluster, disk=disk, lives=incarnations):
+                return [FenceIncarnations(cluster, disk, incarnations)]
             case OwnDisk():
-                return self._own(self._of(order.disk), _take(order))
+                return self._own(self._disk_state(order.disk), _acquire_action(order))
             case ReleaseDisk():
-                return self._release(self._of(order.disk), order)
+                return self._release(self._disk_state(order.disk), order)
             case FormatDisk():
-                return self._format(self._of(order.disk), order)
+                return self._format(self._disk_state(order.disk), order)
             case CheckVolume(disk=disk, epoch=epoch, check=check):
-                if why := self._not_owned(disk, epoch):
-                    return [reports.checked(disk, epoch, check, 0, (), why)]
-                return [LookOver(disk, epoch, check)]
+                if error := self._ownership_error(disk, epoch):
+                    return [reports.checked(disk, epoch, check, 0, (), error)]
+                return [RunVolumeCheck(disk, epoch, check)]
             case RemoveFiles(disk=disk, epoch=epoch, vm=vm, vm_epoch=vm_epoch):
-                if why := self._not_owned(disk, epoch):
-                    return [reports.files_removed(disk, epoch, vm, vm_epoch, why)]
+                if error := self._ownership_error(disk, epoch):
+                    return [reports.files_removed(disk, epoch, vm, vm_epoch, error)]
                 return [RemoveFolder(disk, epoch, vm, vm_epoch)]
-            case VolumeAt():
-                return self._volume_at(order)
-            case VolumeGone(disk=disk):
-                self._placed.pop(disk, None)
+            case VolumeLocation():
+                return self._on_volume_at(order)
+            case VolumeRemoved(disk=disk):
+                self._volume_epochs.pop(disk, None)
                 self.volumes.pop(disk, None)
-                return [LeaveVolume(disk), *self._report()]
+                return [DetachVolume(disk), *self._report()]
         assert_never(order)
 
-    def _of(self, disk: DiskId) -> DiskHere:
-        return self.disks.setdefault(disk, DiskHere(disk))
+    def _disk_state(self, disk: DiskId) -> DiskState:
+        return self.disks.setdefault(disk, DiskState(disk))
 
     def _use(self, order: UseDisks) -> Outcome:
-        named = {use.disk: use.epoch for use in order.disks}
+        epochs = {use.disk: use.epoch for use in order.disks}
         out: Outcome = []
-        for disk, epoch in sorted(named.items()):
-            here = self._of(disk)
-            here.is_used = True
-            out += self._heard_epoch(here, epoch) or self._register(here)
-        for disk, here in sorted(self.disks.items()):
-            if here.is_used and disk not in named:
-                if here.key != NO_KEY:  # a key that was given up is never reused
-                    here.generation += 1
-                here.is_used, here.key, here.granted = False, NO_KEY, 0
-                out.append(LetGo(disk))
+        for disk, epoch in sorted(epochs.items()):
+            state = self._disk_state(disk)
+            state.is_used = True
+            out += self._observe_epoch(state, epoch) or self._register(state)
+        for disk, state in sorted(self.disks.items()):
+            if state.is_used and disk not in epochs:
+                if state.key != NO_KEY:  # a key that was given up is never reused
+                    state.generation += 1
+                state.is_used, state.key, state.granted = False, NO_KEY, 0
+                out.append(StopUsingDisk(disk))
         return out
 
-    def _register(self, here: DiskHere) -> Outcome:
+    def _register(self, state: DiskState) -> Outcome:
         """Register the current key generation, if the disk is in use and not lost."""
-        if not here.is_used or here.lost:
+        if not state.is_used or state.lost_reason:
             return []
-        if here.generation > GENERATION_LAST:
+        if state.generation > GENERATION_LAST:
             return []  # out of key generations: I/O stays redirected until the next incarnation
-        key = registration_key(self._cluster, self.me, here.generation)
-        if key == here.key:
+        key = registration_key(self._cluster, self.me, state.generation)
+        if key == state.key:
             return []
-        here.key = key
-        return [UseDisk(here.disk, key)]
+        state.key = key
+        return [UseDisk(state.disk, key)]
 
-    def _granted(self, here: DiskHere, registrations: int) -> Outcome:
+    def _on_grant(self, state: DiskState, registrations: int) -> Outcome:
         """Apply a grant. Ignore one that is stale, or for a lost or unused disk."""
-        if here.lost or not here.is_used or registrations <= here.granted:
+        if state.lost_reason or not state.is_used or registrations <= state.granted:
             return []
-        here.granted = registrations
-        return [AdmitDisk(here.disk, registrations), *self._report()]
+        state.granted = registrations
+        return [AdmitDisk(state.disk, registrations), *self._report()]
 
-    def _own(self, here: DiskHere, take: TakeDisk) -> Outcome:
-        disk, epoch = take.disk, take.epoch
-        if epoch <= here.over or epoch < here.epoch:
-            if epoch == here.over and here.failure:
-                return [reports.owned(disk, epoch, here.failure)]
-            return [self._released(here, epoch, is_clean=here.unclean_at is None)]
-        again = self._heard_epoch(here, epoch)
-        if here.lost:
-            return [reports.owned(disk, epoch, here.lost)]
-        if epoch == here.epoch and here.owning is not Owning.NOT:
-            return [*again, *self._own_again(here, take)]
-        if not here.granted or here.key == NO_KEY:
+    def _own(self, state: DiskState, acquire: AcquireDisk) -> Outcome:
+        disk, epoch = acquire.disk, acquire.epoch
+        if epoch <= state.ended_epoch or epoch < state.epoch:
+            if epoch == state.ended_epoch and state.failure:
+                return [reports.owned(disk, epoch, state.failure)]
+            return [self._release_report(state, epoch, is_clean=state.unclean_epoch is None)]
+        register_actions = self._observe_epoch(state, epoch)
+        if state.lost_reason:
+            return [reports.owned(disk, epoch, state.lost_reason)]
+        if epoch == state.epoch and state.ownership is not OwnershipState.NOT:
+            return [*register_actions, *self._on_repeated_own(state, acquire)]
+        if not state.granted or state.key == NO_KEY:
             return [
-                *again,
+                *register_actions,
                 reports.owned(disk, epoch, "The disk was not granted to this incarnation."),
             ]
-        here.owning, here.epoch, here.volume = Owning.TAKING, epoch, take.volume
-        return [*again, take]
+        state.ownership, state.epoch, state.volume = OwnershipState.TAKING, epoch, acquire.volume
+        return [*register_actions, acquire]
 
-    def _own_again(self, here: DiskHere, take: TakeDisk) -> Outcome:
-        if here.owning is Owning.GIVING:
+    def _on_repeated_own(self, state: DiskState, acquire: AcquireDisk) -> Outcome:
+        if state.ownership is OwnershipState.GIVING:
             return []  # the release is reported when it completes
-        if here.volume != take.volume:
-            here.owning, here.volume = Owning.TAKING, take.volume
-            return [take]
-        return [reports.owned(take.disk, take.epoch)] if here.owning is Owning.OWNED else []
+        if state.volume != acquire.volume:
+            state.ownership, state.volume = OwnershipState.TAKING, acquire.volume
+            return [acquire]
+        return (
+            [reports.owned(acquire.disk, acquire.epoch)]
+            if state.ownership is OwnershipState.OWNED
+            else []
+        )
 
-    def _format(self, here: DiskHere, order: FormatDisk) -> Outcome:
+    def _format(self, state: DiskState, order: FormatDisk) -> Outcome:
         """Format the disk. If this is the epoch's first order, acquire it without a volume."""
         disk, epoch = order.disk, order.epoch
-        taken: Outcome = []
-        if here.owning is Owning.NOT or here.epoch != epoch:
-            taken = self._own(here, TakeDisk(order.cluster, disk, epoch, NO_VOLUME))
-        if here.owning not in (Owning.TAKING, Owning.OWNED) or here.epoch != epoch:
-            why = here.lost or f"This node cannot own the disk at epoch {epoch}."
-            return [reports.formatted(disk, epoch, order.label, why)]
-        return [*taken, FormatVolume(disk, epoch, order.label, order.force)]
+        acquire_actions: Outcome = []
+        if state.ownership is OwnershipState.NOT or state.epoch != epoch:
+            acquire_actions = self._own(state, AcquireDisk(order.cluster, disk, epoch, NO_VOLUME))
+        if (
+            state.ownership not in (OwnershipState.TAKING, OwnershipState.OWNED)
+            or state.epoch != epoch
+        ):
+            error = state.lost_reason or f"This node cannot own the disk at epoch {epoch}."
+            return [reports.formatted(disk, epoch, order.label, error)]
+        return [*acquire_actions, FormatVolume(disk, epoch, order.label, order.force)]
 
-    def _release(self, here: DiskHere, order: ReleaseDisk) -> Outcome:
-        if here.owning is Owning.NOT or here.epoch > order.epoch:
-            if order.epoch > here.over:
-                here.over, here.failure = order.epoch, ""
-            return [self._released(here, order.epoch, is_clean=here.unclean_at is None)]
-        if here.owning is Owning.GIVING:
+    def _release(self, state: DiskState, order: ReleaseDisk) -> Outcome:
+        if state.ownership is OwnershipState.NOT or state.epoch > order.epoch:
+            if order.epoch > state.ended_epoch:
+                state.ended_epoch, state.failure = order.epoch, ""
+            return [self._release_report(state, order.epoch, is_clean=state.unclean_epoch is None)]
+        if state.ownership is OwnershipState.GIVING:
             return []
-        here.owning = Owning.GIVING
-        return [GiveDisk(order.disk, here.epoch, order.clear)]
+        state.ownership = OwnershipState.GIVING
+        return [RelinquishDisk(order.disk, state.epoch, order.clear)]
 
-    def _not_owned(self, disk: DiskId, epoch: Epoch) -> str:
-        here = self.disks.get(disk)
-        if here is None or here.owning is not Owning.OWNED or here.epoch != epoch:
+    def _ownership_error(self, disk: DiskId, epoch: Epoch) -> str:
+        state = self.disks.get(disk)
+        if state is None or state.ownership is not OwnershipState.OWNED or state.epoch != epoch:
             return f"This node does not own the disk at epoch {epoch}."
         return ""
 
-    def _volume_at(self, order: VolumeAt) -> Outcome:
-        if order.epoch < self._placed.get(order.disk, Epoch(0)):
+    def _on_volume_at(self, order: VolumeLocation) -> Outcome:
+        if order.epoch < self._volume_epochs.get(order.disk, Epoch(0)):
             return []
-        self._placed[order.disk] = order.epoch
-        again = self._heard_epoch(self._of(order.disk), order.epoch)
-        reach = ReachVolume(
+        self._volume_epochs[order.disk] = order.epoch
+        register_actions = self._observe_epoch(self._disk_state(order.disk), order.epoch)
+        attach = AttachVolume(
             order.cluster,
             order.disk,
             order.volume,
@@ -284,123 +291,138 @@ class Storage:
             order.mode,
             order.networks,
         )
-        return [*again, reach]
+        return [*register_actions, attach]
 
-    def _heard_epoch(self, here: DiskHere, epoch: Epoch) -> Outcome:
+    def _observe_epoch(self, state: DiskState, epoch: Epoch) -> Outcome:
         """End an unclean release and register again: a higher epoch proves the old key gone."""
-        if here.unclean_at is None or epoch <= here.unclean_at:
+        if state.unclean_epoch is None or epoch <= state.unclean_epoch:
             return []
-        here.unclean_at = None
-        return self._register(here)
+        state.unclean_epoch = None
+        return self._register(state)
 
-    def live_by(self, view: View) -> list[Action]:
+    def adopt_view(self, view: View) -> list[Action]:
         self._members = frozenset(member.incarnation for member in view.members)
-        return [] if self._folder is None else [SetMembers(self._members)]
+        return [] if self._last_scan is None else [SetMembers(self._members)]
 
     # ---- events
 
-    def happened(self, event: DiskEvent) -> Outcome:
+    def on_event(self, event: DiskEvent) -> Outcome:
         match event:
             case DisksSeen(disks):
-                is_first, self._folder = self._folder is None, event
-                self._see(disks)
+                is_first, self._last_scan = self._last_scan is None, event
+                self._update_seen(disks)
                 return [*([SetMembers(self._members)] if is_first else []), *self._report()]
             case DiskConflicted():
-                return self._conflicted(event)
+                return self._on_conflict(event)
             case KeyGivenUp(disk, key):
-                return self._given_up(disk, key)
-            case LivesRemoved(disk, lives, reason):
-                return [reports.fenced(disk, lives, reason)]
-            case DiskTaken(disk, epoch, reason):
-                return self._taken(disk, epoch, reason)
-            case DiskGiven():
-                return self._given(event)
-            case VolumeMade(disk, epoch, label, reason):
+                return self._on_key_given_up(disk, key)
+            case IncarnationsFenced(disk, incarnations, reason):
+                return [reports.fenced(disk, incarnations, reason)]
+            case DiskAcquired(disk, epoch, reason):
+                return self._on_acquired(disk, epoch, reason)
+            case DiskRelinquished():
+                return self._on_relinquished(event)
+            case FormatFinished(disk, epoch, label, reason):
                 return [reports.formatted(disk, epoch, label, reason)]
-            case VolumeLookedOver(disk, epoch, check, files, findings, reason):
+            case VolumeCheckFinished(disk, epoch, check, files, findings, reason):
                 return [reports.checked(disk, epoch, check, files, findings, reason)]
             case FolderRemoved(disk, epoch, vm, vm_epoch, reason):
                 return [reports.files_removed(disk, epoch, vm, vm_epoch, reason)]
-            case VolumeTurned(status):
-                if status.disk not in self._placed or self.volumes.get(status.disk) == status:
+            case VolumeStatusChanged(status):
+                if (
+                    status.disk not in self._volume_epochs
+                    or self.volumes.get(status.disk) == status
+                ):
                     return []
                 self.volumes[status.disk] = status
                 return self._report()
         assert_never(event)
 
-    def _see(self, disks: Iterable[SeenDisk]) -> None:
-        for here in self.disks.values():
-            here.seen = None
+    def _update_seen(self, disks: Iterable[SeenDisk]) -> None:
+        for state in self.disks.values():
+            state.seen = None
         for seen in disks:
-            self._of(seen.disk).seen = seen
+            self._disk_state(seen.disk).seen = seen
 
-    def _conflicted(self, event: DiskConflicted) -> Outcome:
-        here = self._of(event.disk)
-        if here.lost or event.key != here.key:
+    def _on_conflict(self, event: DiskConflicted) -> Outcome:
+        state = self._disk_state(event.disk)
+        if state.lost_reason or event.key != state.key:
             return []  # preemption of a key that this node gave up is expected
-        here.lost, here.granted = event.reason or "The node's registration key was preempted.", 0
-        here.key = NO_KEY
-        out: Outcome = [LetGo(here.disk), reports.lost(here.disk, event.key, here.lost)]
-        if here.owning is not Owning.NOT:
-            here.over, here.owning, here.failure = here.epoch, Owning.NOT, here.lost
-            out.append(GiveDisk(here.disk, here.epoch, clear=False))
-        note = Log("error", f"Disk {here.disk} is lost for this incarnation: {here.lost}")
-        return [note, *out, *self._report()]
+        state.lost_reason, state.granted = (
+            event.reason or "The node's registration key was preempted.",
+            0,
+        )
+        state.key = NO_KEY
+        out: Outcome = [
+            StopUsingDisk(state.disk),
+            reports.lost(state.disk, event.key, state.lost_reason),
+        ]
+        if state.ownership is not OwnershipState.NOT:
+            state.ended_epoch, state.ownership, state.failure = (
+                state.epoch,
+                OwnershipState.NOT,
+                state.lost_reason,
+            )
+            out.append(RelinquishDisk(state.disk, state.epoch, clear=False))
+        log = Log("error", f"Disk {state.disk} is lost for this incarnation: {state.lost_reason}")
+        return [log, *out, *self._report()]
 
-    def _given_up(self, disk: DiskId, key: RegistrationKey) -> Outcome:
-        here = self._of(disk)
-        if key != here.key or key == NO_KEY:
+    def _on_key_given_up(self, disk: DiskId, key: RegistrationKey) -> Outcome:
+        state = self._disk_state(disk)
+        if key != state.key or key == NO_KEY:
             return []
-        here.generation, here.key, here.granted = here.generation + 1, NO_KEY, 0
-        return [*self._register(here), *self._report()]
+        state.generation, state.key, state.granted = state.generation + 1, NO_KEY, 0
+        return [*self._register(state), *self._report()]
 
-    def _taken(self, disk: DiskId, epoch: Epoch, reason: str) -> Outcome:
-        here = self._of(disk)
-        if here.owning is not Owning.TAKING or here.epoch != epoch:
+    def _on_acquired(self, disk: DiskId, epoch: Epoch, reason: str) -> Outcome:
+        state = self._disk_state(disk)
+        if state.ownership is not OwnershipState.TAKING or state.epoch != epoch:
             return []
         if reason:
-            here.owning, here.over, here.failure = Owning.NOT, epoch, reason
+            state.ownership, state.ended_epoch, state.failure = OwnershipState.NOT, epoch, reason
         else:
-            here.owning = Owning.OWNED
+            state.ownership = OwnershipState.OWNED
         return [reports.owned(disk, epoch, reason)]
 
-    def _given(self, event: DiskGiven) -> Outcome:
-        here = self._of(event.disk)
-        if here.owning is Owning.NOT or here.epoch != event.epoch:
+    def _on_relinquished(self, event: DiskRelinquished) -> Outcome:
+        state = self._disk_state(event.disk)
+        if state.ownership is OwnershipState.NOT or state.epoch != event.epoch:
             return []
-        here.owning, here.over, here.failure = Owning.NOT, event.epoch, ""
-        said = self._released(here, event.epoch, event.is_clean, event.reason)
+        state.ownership, state.ended_epoch, state.failure = OwnershipState.NOT, event.epoch, ""
+        report = self._release_report(state, event.epoch, event.is_clean, event.reason)
         if not event.is_clean:
             # The next UseDisks registers a new key, because this node may be the only one that can
             # remove the old key. It gets no grant until the old key is gone.
-            here.unclean_at, here.unclean_generation = event.epoch, here.generation
-            here.generation, here.key, here.granted = here.generation + 1, NO_KEY, 0
-            return [LetGo(here.disk), said, *self._report()]
-        return [said]
+            state.unclean_epoch, state.unclean_generation = event.epoch, state.generation
+            state.generation, state.key, state.granted = state.generation + 1, NO_KEY, 0
+            return [StopUsingDisk(state.disk), report, *self._report()]
+        return [report]
 
-    def _released(self, here: DiskHere, epoch: Epoch, is_clean: bool, reason: str = "") -> Said:
-        generation = here.generation if here.key != NO_KEY else here.generation - 1
-        if not is_clean and here.unclean_at is not None:
-            generation = here.unclean_generation
-        return reports.released(here.disk, epoch, is_clean, generation, reason)
+    def _release_report(
+        self, state: DiskState, epoch: Epoch, is_clean: bool, reason: str = ""
+    ) -> PendingReport:
+        generation = state.generation if state.key != NO_KEY else state.generation - 1
+        if not is_clean and state.unclean_epoch is not None:
+            generation = state.unclean_generation
+        return reports.released(state.disk, epoch, is_clean, generation, reason)
 
     # ---- reports
 
-    def welcomed(self) -> Outcome:
+    def on_welcome(self) -> Outcome:
         """Report the full storage state to a new leader, if this node has shared storage."""
-        return [] if self._folder is None else self._report()
+        return [] if self._last_scan is None else self._report()
 
     def _report(self) -> Outcome:
         """Build a complete report. A disk that is absent from it is not visible to this node."""
         statuses = tuple(
-            status_of(here, here.seen)
-            for _, here in sorted(self.disks.items())
-            if here.seen is not None
+            build_disk_status(state, state.seen)
+            for _, state in sorted(self.disks.items())
+            if state.seen is not None
         )
         volumes = tuple(status for _, status in sorted(self.volumes.items()))
-        return [reports.report(statuses, volumes, self._folder or DisksSeen(()))]
+        return [reports.disk_report(statuses, volumes, self._last_scan or DisksSeen(()))]
 
 
-def _take(order: OwnDisk) -> TakeDisk:
+def _acquire_action(order: OwnDisk) -> AcquireDisk:
     is_private = order.role is DiskRole.VM
-    return TakeDisk(order.cluster, order.disk, order.epoch, order.volume, is_private)
+    return AcquireDisk(order.cluster, order.disk, order.epoch, order.volume, is_private)

@@ -9,7 +9,7 @@ from typing import Any
 
 from agent.storage.events import DisksSeen
 from protocol import messages
-from protocol.disks import DiskId, DiskStatus, FencedLife, RegistrationKey, VolumeStatus
+from protocol.disks import DiskId, DiskStatus, FenceTarget, RegistrationKey, VolumeStatus
 from protocol.messages import MoveReport, SaveReport, StorageReport, TransferReport
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
 
@@ -17,42 +17,44 @@ Report = StorageReport | MoveReport | SaveReport | TransferReport
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class PendingReport:
     """A report without its first three fields: cluster, term and incarnation."""
 
     kind: Callable[..., Report]
     fields: tuple[Any, ...]
 
-    def addressed(self, cluster: ClusterId, term: Term, me: Incarnation) -> Report:
+    def to_message(self, cluster: ClusterId, term: Term, me: Incarnation) -> Report:
         return self.kind(cluster, term, me, *self.fields)
 
 
-def report(
+def disk_report(
     disks: tuple[DiskStatus, ...], volumes: tuple[VolumeStatus, ...], folder: DisksSeen
-) -> Said:
-    fields = (disks, volumes, folder.root, folder.trouble, folder.trouble_text)
-    return Said(messages.DiskReport, fields)
+) -> PendingReport:
+    fields = (disks, volumes, folder.root, folder.folder_error, folder.folder_error_text)
+    return PendingReport(messages.DiskReport, fields)
 
 
-def fenced(disk: DiskId, lives: tuple[FencedLife, ...], reason: str) -> Said:
-    return Said(messages.DiskFenced, (disk, lives, reason))
+def fenced(disk: DiskId, incarnations: tuple[FenceTarget, ...], reason: str) -> PendingReport:
+    return PendingReport(messages.DiskFenced, (disk, incarnations, reason))
 
 
-def owned(disk: DiskId, epoch: Epoch, reason: str = "") -> Said:
-    return Said(messages.DiskOwned, (disk, epoch, reason))
+def owned(disk: DiskId, epoch: Epoch, reason: str = "") -> PendingReport:
+    return PendingReport(messages.DiskOwned, (disk, epoch, reason))
 
 
-def released(disk: DiskId, epoch: Epoch, is_clean: bool, generation: int, reason: str) -> Said:
+def released(
+    disk: DiskId, epoch: Epoch, is_clean: bool, generation: int, reason: str
+) -> PendingReport:
     fields = (disk, epoch, is_clean, 0 if is_clean else generation, reason)
-    return Said(messages.DiskReleased, fields)
+    return PendingReport(messages.DiskReleased, fields)
 
 
-def lost(disk: DiskId, key: RegistrationKey, reason: str) -> Said:
-    return Said(messages.DiskLost, (disk, key, reason))
+def lost(disk: DiskId, key: RegistrationKey, reason: str) -> PendingReport:
+    return PendingReport(messages.DiskLost, (disk, key, reason))
 
 
-def formatted(disk: DiskId, epoch: Epoch, label: str, reason: str) -> Said:
-    return Said(messages.DiskFormatted, (disk, epoch, label, reason))
+def formatted(disk: DiskId, epoch: Epoch, label: str, reason: str) -> PendingReport:
+    return PendingReport(messages.DiskFormatted, (disk, epoch, label, reason))
 
 
 def checked(
@@ -62,21 +64,23 @@ def checked(
     files: int,
     findings: tuple[str, ...],
     reason: str,
-) -> Said:
-    return Said(messages.VolumeChecked, (disk, epoch, check, files, findings, reason))
+) -> PendingReport:
+    return PendingReport(messages.VolumeChecked, (disk, epoch, check, files, findings, reason))
 
 
-def files_removed(disk: DiskId, epoch: Epoch, vm: VmName, vm_epoch: Epoch, reason: str) -> Said:
-    return Said(messages.FilesRemoved, (disk, epoch, vm, vm_epoch, reason))
+def files_removed(
+    disk: DiskId, epoch: Epoch, vm: VmName, vm_epoch: Epoch, reason: str
+) -> PendingReport:
+    return PendingReport(messages.FilesRemoved, (disk, epoch, vm, vm_epoch, reason))
 
 
-def request_refused(vm: VmName, epoch: Epoch, deed: str) -> Said:
-    return Said(messages.RequestRefused, (vm, epoch, deed))
+def request_refused(vm: VmName, epoch: Epoch, operation: str) -> PendingReport:
+    return PendingReport(messages.RequestRefused, (vm, epoch, operation))
 
 
-def not_saved(vm: VmName, epoch: Epoch, reason: str) -> Said:
-    return Said(messages.VmNotSaved, (vm, epoch, reason))
+def not_saved(vm: VmName, epoch: Epoch, reason: str) -> PendingReport:
+    return PendingReport(messages.VmNotSaved, (vm, epoch, reason))
 
 
-def restored(vm: VmName, epoch: Epoch) -> Said:
-    return Said(messages.VmRestored, (vm, epoch))
+def restored(vm: VmName, epoch: Epoch) -> PendingReport:
+    return PendingReport(messages.VmRestored, (vm, epoch))

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from agent.storage.events import SeenDisk
 from protocol.disks import DiskId
 from protocol.messages import Measure
-from protocol.messages.validations import Listing
+from protocol.messages.validations import InventorySection
 from protocol.names import NodeName
 
 
 @dataclass(frozen=True, slots=True)
-class TakeMeasure:
+class RunMeasurement:
     """Run a measurement and feed its result back to the core.
 
     `seen` lists all visible disks, and `used` those that the node's cluster uses.
@@ -18,6 +18,6 @@ class TakeMeasure:
 
     order: Measure
     node: NodeName
-    services: Listing
+    services: InventorySection
     seen: tuple[SeenDisk, ...]
     used: frozenset[DiskId]

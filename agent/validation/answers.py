@@ -3,21 +3,26 @@
 Validation changes reservations, so a disk that this node uses is never tested, whoever asks.
 """
 
-from agent.validation.actions import TakeMeasure
+from agent.validation.actions import RunMeasurement
 from protocol.messages import Measure, Measured
-from protocol.messages.validations import DiskSaid, Found, Trial, Tried
+from protocol.messages.validations import (
+    DiskTest,
+    DiskTestOutcome,
+    DiskTestResult,
+    ValidationResult,
+)
 
 IN_USE = "This node's cluster is using the disk."
 
 
-def refused(action: TakeMeasure, trial: Trial) -> Tried | None:
+def refuse_if_in_use(action: RunMeasurement, trial: DiskTest) -> DiskTestResult | None:
     """Return a failed result if the disk is in use, or None if the test may run."""
     if trial.disk not in action.used:
         return None
-    return Tried(trial.disk, trial.deed, DiskSaid.FAILED, reason=IN_USE)
+    return DiskTestResult(trial.disk, trial.operation, DiskTestOutcome.FAILED, reason=IN_USE)
 
 
-def answer(order: Measure, found: Found) -> Measured:
+def build_reply(order: Measure, result: ValidationResult) -> Measured:
     """Build the reply, with the request's number so that the coordinator can match it."""
-    who = (order.cluster, order.term, order.incarnation, order.request)
-    return Measured(*who, found)
+    header = (order.cluster, order.term, order.incarnation, order.request)
+    return Measured(*header, result)

@@ -11,9 +11,9 @@ import xxhash
 
 from agent.storage.errors import MediumError
 from agent.storage.iscsi import commands
-from agent.storage.iscsi.exchange import Ask, Talk, asked
+from agent.storage.iscsi.exchange import Command, Exchange, run_command
 from protocol.disks import VALIDATION_KEY
-from protocol.messages.validations import Deed, DiskSaid
+from protocol.messages.validations import DiskTestOp, DiskTestOutcome
 from protocol.scsi.cdbs import cdb
 from protocol.scsi.commands import Inquiry
 from protocol.scsi.errors import BadResponse
@@ -21,96 +21,104 @@ from protocol.scsi.inquiry import SERIAL, SerialNumber
 from protocol.scsi.persistent import Keys, Kind
 
 INQUIRE_SERIAL = cdb(Inquiry(255, SERIAL))
-PLACES = 8
-PIECE_BYTES = 4096
+SAMPLE_COUNT = 8
+SAMPLE_BYTES = 4096
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class OperationResult:
     """The result of a disk operation. `digest` is the hash of the data read, if any."""
 
-    said: DiskSaid
+    status: DiskTestOutcome
     digest: bytes = b""
 
 
-DONE, CONFLICT = Said(DiskSaid.DONE), Said(DiskSaid.CONFLICT)
+DONE, CONFLICT = OperationResult(DiskTestOutcome.DONE), OperationResult(DiskTestOutcome.CONFLICT)
 
 
-def deed(what: Deed, key: int, victim: int, block_bytes: int, blocks: int) -> Talk[Said]:
+def build_exchange(
+    operation: DiskTestOp, key: int, victim: int, block_bytes: int, blocks: int
+) -> Exchange[OperationResult]:
     """Return the exchange for one operation with `key`. It raises `DiskError` on failure."""
-    match what:
-        case Deed.CLEAN:
+    match operation:
+        case DiskTestOp.CLEAN:
             return clean(key)
-        case Deed.REGISTER:
-            return _one(commands.register_anyhow(key, persists=False))
-        case Deed.RESERVE:
-            return _one(commands.reserve(key, Kind.WRITE_EXCLUSIVE))
-        case Deed.PREEMPT:
-            return _one(commands.preempt(key, victim, True, Kind.WRITE_EXCLUSIVE))
-        case Deed.LEAVE:  # unregistering also releases the reservation
-            return _one(commands.register_anyhow(0, persists=False))
-        case Deed.REWRITE:
+        case DiskTestOp.REGISTER:
+            return _reserve_out(commands.register_ignore_existing(key, persists=False))
+        case DiskTestOp.RESERVE:
+            return _reserve_out(commands.reserve(key, Kind.WRITE_EXCLUSIVE))
+        case DiskTestOp.PREEMPT:
+            return _reserve_out(commands.preempt(key, victim, True, Kind.WRITE_EXCLUSIVE))
+        case DiskTestOp.LEAVE:  # unregistering also releases the reservation
+            return _reserve_out(commands.register_ignore_existing(0, persists=False))
+        case DiskTestOp.REWRITE:
             return rewrite(block_bytes, blocks)
 
 
-def _one(request: tuple[bytes, bytes]) -> Talk[Said]:
-    return CONFLICT if (yield from asked(Ask(*request))) is None else DONE
+def _reserve_out(request: tuple[bytes, bytes]) -> Exchange[OperationResult]:
+    return CONFLICT if (yield from run_command(Command(*request))) is None else DONE
 
 
-def clean(key: int) -> Talk[Said]:
+def clean(key: int) -> Exchange[OperationResult]:
     """Remove keys left by unfinished validations, unless other keys are registered too."""
-    found = yield from keys()
-    if not found:
+    registered = yield from read_keys()
+    if not registered:
         return DONE
-    if any(not is_of_validation(one) for one in found):
+    if any(not is_validation_key(other_key) for other_key in registered):
         return CONFLICT
-    yield from _one(commands.register_anyhow(key, persists=False))
-    return (yield from _one(commands.clear(key)))
+    yield from _reserve_out(commands.register_ignore_existing(key, persists=False))
+    return (yield from _reserve_out(commands.clear(key)))
 
 
-def keys() -> Talk[tuple[int, ...]]:
+def read_keys() -> Exchange[tuple[int, ...]]:
     """Read all keys that are registered with the disk."""
-    data = yield from asked(Ask(commands.READ_KEYS, b"", commands.KEYS_BYTES))
+    data = yield from run_command(Command(commands.READ_KEYS, b"", commands.KEYS_BYTES))
     try:
         return Keys.read(data or b"").keys
     except BadResponse as error:
         raise MediumError(error.message) from None
 
 
-def is_of_validation(key: int) -> bool:
+def is_validation_key(key: int) -> bool:
     return key.to_bytes(8, "big").startswith(VALIDATION_KEY)
 
 
-def serial() -> Talk[str]:
+def read_serial() -> Exchange[str]:
     """Read the serial number (VPD page 80h), or an empty string if the disk has none."""
-    data = yield from asked(Ask(INQUIRE_SERIAL, b"", 255))
+    data = yield from run_command(Command(INQUIRE_SERIAL, b"", 255))
     try:
         return SerialNumber.read(data or b"").serial
     except BadResponse:
         return ""
 
 
-def places(block_bytes: int, blocks: int) -> list[int]:
+def sample_lbas(block_bytes: int, blocks: int) -> list[int]:
     """Return the LBAs to test, evenly spaced from the start of the disk to its end."""
-    last = blocks - _piece_blocks(block_bytes)
-    return sorted({last * number // (PLACES - 1) for number in range(PLACES)}) if last >= 0 else []
+    last = blocks - _sample_blocks(block_bytes)
+    return (
+        sorted({last * number // (SAMPLE_COUNT - 1) for number in range(SAMPLE_COUNT)})
+        if last >= 0
+        else []
+    )
 
 
-def _piece_blocks(block_bytes: int) -> int:
-    return max(1, PIECE_BYTES // block_bytes)
+def _sample_blocks(block_bytes: int) -> int:
+    return max(1, SAMPLE_BYTES // block_bytes)
 
 
-def rewrite(block_bytes: int, blocks: int) -> Talk[Said]:
+def rewrite(block_bytes: int, blocks: int) -> Exchange[OperationResult]:
     """Read sample blocks, write them back unchanged, and return their hash."""
-    digest, count = xxhash.xxh64(), _piece_blocks(block_bytes)
-    for lba in places(block_bytes, blocks):
-        data = yield from asked(Ask(commands.read_cdb(lba, count), b"", count * block_bytes))
+    digest, count = xxhash.xxh64(), _sample_blocks(block_bytes)
+    for lba in sample_lbas(block_bytes, blocks):
+        data = yield from run_command(
+            Command(commands.read_cdb(lba, count), b"", count * block_bytes)
+        )
         if data is None:
             return CONFLICT
         if len(data) != count * block_bytes:
             raise MediumError(f"received {len(data)} bytes, expected {count * block_bytes}")
-        written = yield from asked(Ask(commands.write_cdb(lba, count, fua=True), data))
+        written = yield from run_command(Command(commands.write_cdb(lba, count, fua=True), data))
         if written is None:
             return CONFLICT
         digest.update(data)
-    return Said(DiskSaid.DONE, digest.digest())
+    return OperationResult(DiskTestOutcome.DONE, digest.digest())

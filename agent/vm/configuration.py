@@ -12,7 +12,7 @@ def configuration_path(vm: VmName) -> str:
     return f"/{vm}/{vm}.json"
 
 
-def configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:
+def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:
     """Serialise the configuration.
 
     Pass `epoch` only for the node's copy: elsewhere it goes stale.
@@ -30,12 +30,12 @@ def configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:
     return json.dumps(content, indent=1)
 
 
-def exported_disk(vm: VmName, number: int) -> str:
+def export_disk_path(vm: VmName, number: int) -> str:
     """Return the path of a virtual disk in an export. Numbers start at 1."""
     return f"/{vm}/disk{number}.vhd"
 
 
-def exported(vm: VmName, spec: VmSpec) -> str:
+def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
     """Serialise the configuration of an export, which `hvlab vm import` reads."""
     content: dict[str, object] = {
         "name": vm,
@@ -52,20 +52,20 @@ def exported(vm: VmName, spec: VmSpec) -> str:
     return json.dumps(content, indent=1)
 
 
-def is_made(found: str | None, vm: VmName, spec: VmSpec) -> bool:
+def is_provisioned(text: str | None, vm: VmName, spec: VmSpec) -> bool:
     """Return whether the VM's files exist, given the text of its configuration file.
 
     The seed distinguishes VMs of the same name. Raises `Refused` if the file is unreadable or
     belongs to another VM.
     """
-    if not found:  # an empty file was never written completely
+    if not text:  # an empty file was never written completely
         return False
     try:
-        said = json.loads(found)
-        whose = said["name"], said["seed"]
+        data = json.loads(text)
+        identity = data["name"], data["seed"]
     except (ValueError, KeyError, TypeError) as error:
         raise Refused(f"The VM's configuration cannot be read: {error!r}.") from error
-    if whose != (vm, spec.seed):
+    if identity != (vm, spec.seed):
         raise Refused(
             f"{configuration_path(vm)} on {spec.home} belongs to another VM; remove its folder or "
             "choose another name."

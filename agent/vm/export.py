@@ -2,8 +2,14 @@
 
 from dataclasses import dataclass
 
-from agent.storage.reports import Said
-from agent.vm.export_events import CopyFiles, FilesCopied, FilesCopying, StopCopying, TransferEvent
+from agent.storage.reports import PendingReport
+from agent.vm.export_events import (
+    CopyFiles,
+    FileCopyProgress,
+    FilesCopied,
+    StopCopying,
+    TransferEvent,
+)
 from protocol.messages import CancelTransfer, TransferEnded, TransferFiles, TransferProgress
 from protocol.names import VmName
 
@@ -17,9 +23,11 @@ class Transfers:
     """The exports and imports of this incarnation."""
 
     running: set[Key]
-    ended: dict[Key, Said]
+    ended: dict[Key, PendingReport]
 
-    def told(self, order: TransferFiles | CancelTransfer) -> list[CopyFiles | StopCopying | Said]:
+    def on_order(
+        self, order: TransferFiles | CancelTransfer
+    ) -> list[CopyFiles | StopCopying | PendingReport]:
         key = order.vm, order.transfer
         if isinstance(order, CancelTransfer):
             return [StopCopying(*key)] if key in self.running else []
@@ -30,14 +38,14 @@ class Transfers:
         self.running.add(key)
         return [CopyFiles(*key, order.epoch, order.spec, order.folder, order.inwards)]
 
-    def happened(self, event: TransferEvent) -> list[Said]:
-        if isinstance(event, FilesCopying):
+    def on_event(self, event: TransferEvent) -> list[PendingReport]:
+        if isinstance(event, FileCopyProgress):
             fields = event.vm, event.transfer, event.copied_bytes, event.total_bytes
-            return [Said(TransferProgress, fields)]
+            return [PendingReport(TransferProgress, fields)]
         assert isinstance(event, FilesCopied)
         key = event.vm, event.transfer
         self.running.discard(key)
-        self.ended[key] = Said(TransferEnded, (*key, event.reason))
+        self.ended[key] = PendingReport(TransferEnded, (*key, event.reason))
         if len(self.ended) > ENDED_MAX:
             del self.ended[next(iter(self.ended))]
         return [self.ended[key]]

@@ -26,7 +26,7 @@ class StopCopying:
 
 
 @dataclass(frozen=True, slots=True)
-class FilesCopying:
+class FileCopyProgress:
     """Progress of a copy."""
 
     vm: VmName
@@ -45,4 +45,4 @@ class FilesCopied:
 
 
 TransferAction = CopyFiles | StopCopying
-TransferEvent = FilesCopying | FilesCopied
+TransferEvent = FileCopyProgress | FilesCopied

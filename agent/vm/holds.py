@@ -16,13 +16,13 @@ def may_run(holds: Hold, lease_end_s: float, now_s: float) -> bool:
     return not holds and now_s < lease_end_s
 
 
-def held(holds: Hold, by: Hold) -> Hold:
+def with_hold(holds: Hold, hold: Hold) -> Hold:
     """Return `holds` with `hold` set. Idempotent."""
-    assert by & ALL_HOLDS, f"cannot set invalid hold {by!r}"
-    return holds | by
+    assert hold & ALL_HOLDS, f"cannot set invalid hold {hold!r}"
+    return holds | hold
 
 
-def released(holds: Hold, by: Hold) -> Hold:
+def without_hold(holds: Hold, hold: Hold) -> Hold:
     """Return `holds` with `hold` cleared and all others unchanged."""
-    assert by & ALL_HOLDS, f"cannot clear invalid hold {by!r}"
-    return holds & ~by
+    assert hold & ALL_HOLDS, f"cannot clear invalid hold {hold!r}"
+    return holds & ~hold

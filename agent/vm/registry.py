@@ -8,22 +8,22 @@ from dataclasses import dataclass
 
 from agent.actions import Action, CreateVm, DestroyVm, Log, SetHolds
 from agent.events import (
-    DiskFlows,
-    DiskGone,
-    DiskRefused,
-    DiskTurn,
+    GuestIoDrained,
     GuestObserved,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
+    VmDiskEvent,
+    VmDiskLost,
+    VmDiskRecovered,
+    VmDiskRequestRejected,
 )
-from agent.memory.image_cache import ImagesKept
+from agent.memory.image_cache import ImageCacheChanged
 from agent.storage import reports
-from agent.storage.reports import Said
+from agent.storage.reports import PendingReport
 from agent.vm import storage_move
-from agent.vm.holds import held, released
-from agent.vm.save_events import RemoveState, Saving
-from protocol.messages import KeptImage, VmReport
+from agent.vm.holds import with_hold, without_hold
+from agent.vm.save_events import RemoveState, SavePhase
+from protocol.messages import CachedImage, VmReport
 from protocol.names import Epoch, Hold, VmName, VmSpec
 
 
@@ -37,7 +37,7 @@ class Phase(enum.Enum):
 
 
 @dataclass(slots=True)
-class Vm:
+class VmRecord:
     """The state of one VM on this node."""
 
     vm: VmName
@@ -51,7 +51,7 @@ class Vm:
     move: storage_move.State | None = None
     """The storage migration in progress, if any."""
 
-    saving: Saving | None = None
+    saving: SavePhase | None = None
     """The phase of the save in progress, if any."""
 
 
@@ -73,32 +73,32 @@ class Stopped:
     saved: bool = False
 
 
-Word = Started | Stopped
+VmStateChange = Started | Stopped
 """A VM state change to report to the coordinator."""
 
-Outcome = list[Action | Word | Said]
+Outcome = list[Action | VmStateChange | PendingReport]
 
 
-class Vms:
+class VmRegistry:
     """All VMs of this incarnation. `highest_epochs` is used to detect stale orders."""
 
     def __init__(self) -> None:
-        self.vms: dict[VmName, Vm] = {}
-        self.seen: dict[VmName, Epoch] = {}
-        self.kept: tuple[KeptImage, ...] = ()
-        self._then: dict[VmName, Word | tuple[Epoch, VmSpec]] = {}
+        self.vms: dict[VmName, VmRecord] = {}
+        self.highest_epochs: dict[VmName, Epoch] = {}
+        self.cached_images: tuple[CachedImage, ...] = ()
+        self._deferred: dict[VmName, VmStateChange | tuple[Epoch, VmSpec]] = {}
         """What to do once a VM has been destroyed: report its stop, or start it at a newer
         epoch.
         """
 
-        self._saved: dict[VmName, Epoch] = {}
+        self._saved_epochs: dict[VmName, Epoch] = {}
         """The epoch at which each VM was last saved here, for repeating the report."""
 
     def is_stale(self, vm: VmName, epoch: Epoch) -> bool:
-        return epoch < self.seen.get(vm, Epoch(0))
+        return epoch < self.highest_epochs.get(vm, Epoch(0))
 
-    def see(self, vm: VmName, epoch: Epoch) -> None:
-        self.seen[vm] = max(epoch, self.seen.get(vm, Epoch(0)))
+    def note_epoch(self, vm: VmName, epoch: Epoch) -> None:
+        self.highest_epochs[vm] = max(epoch, self.highest_epochs.get(vm, Epoch(0)))
 
     @property
     def has_guests(self) -> bool:
@@ -116,31 +116,33 @@ class Vms:
         If the VM is migrating, the start is deferred until the attempt ends, which may itself bring
         the VM here.
         """
-        here, seen = self.vms.get(vm), self.seen.get(vm, Epoch(0))
-        if epoch < seen:
-            return [Stopped(vm, epoch, f"Epoch {epoch} of {vm} is stale: the newest is {seen}.")]
-        if epoch == seen:
-            return self._start_again(here, vm, epoch, spec)
-        self.see(vm, epoch)
-        if here is None:
+        record, highest = self.vms.get(vm), self.highest_epochs.get(vm, Epoch(0))
+        if epoch < highest:
+            return [Stopped(vm, epoch, f"Epoch {epoch} of {vm} is stale: the newest is {highest}.")]
+        if epoch == highest:
+            return self._repeat_start(record, vm, epoch, spec)
+        self.note_epoch(vm, epoch)
+        if record is None:
             return self._create(vm, epoch, spec)
-        self._then[vm] = (epoch, spec)
-        if in_attempt or here.phase in (Phase.LEAVING, Phase.RESERVED):
+        self._deferred[vm] = (epoch, spec)
+        if in_attempt or record.phase in (Phase.LEAVING, Phase.RESERVED):
             return []  # starts once the current instance is gone
-        return self._destroy(here)
+        return self._destroy(record)
 
-    def _start_again(self, here: Vm | None, vm: VmName, epoch: Epoch, spec: VmSpec) -> Outcome:
-        if here is not None and here.epoch == epoch and here.phase is Phase.HERE:
-            return [*self._go_on(here, spec), self._is_here(here)]
-        if here is not None and here.epoch == epoch and here.phase is Phase.CREATING:
+    def _repeat_start(
+        self, record: VmRecord | None, vm: VmName, epoch: Epoch, spec: VmSpec
+    ) -> Outcome:
+        if record is not None and record.epoch == epoch and record.phase is Phase.HERE:
+            return [*self._resume_restored(record, spec), self._start_report(record)]
+        if record is not None and record.epoch == epoch and record.phase is Phase.CREATING:
             return []  # reported once it is created
-        then = self._then.get(vm)
-        if isinstance(then, tuple) and then[0] == epoch:
+        deferred = self._deferred.get(vm)
+        if isinstance(deferred, tuple) and deferred[0] == epoch:
             return []
-        if isinstance(then, Stopped) and then.epoch == epoch:
+        if isinstance(deferred, Stopped) and deferred.epoch == epoch:
             return []  # the guest may still be running; the stop is reported once it is gone
         return [
-            self._gone(
+            self._stop_report(
                 vm, epoch, f"{vm} already ran on this node at epoch {epoch} and has stopped."
             )
         ]
@@ -148,25 +150,25 @@ class Vms:
     def _create(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> Outcome:
         """Create the VM. One with a saved state stays paused until the coordinator confirms."""
         holds = Hold.NONE if spec.saved is None else Hold.OPERATOR
-        self.vms[vm] = Vm(vm, epoch, spec, Phase.CREATING)
+        self.vms[vm] = VmRecord(vm, epoch, spec, Phase.CREATING)
         return [CreateVm(vm, epoch, spec, holds)]
 
-    def _go_on(self, here: Vm, spec: VmSpec) -> Outcome:
+    def _resume_restored(self, record: VmRecord, spec: VmSpec) -> Outcome:
         """Resume a restored guest once the coordinator has recorded its saved state as consumed."""
-        if here.spec.saved is None or spec.saved is not None:
+        if record.spec.saved is None or spec.saved is not None:
             return []
-        used, here.spec = here.spec, spec
-        here.holds = released(here.holds, Hold.OPERATOR)
-        return [SetHolds(here.vm, here.epoch, here.holds), RemoveState(here.vm, used)]
+        saved_spec, record.spec = record.spec, spec
+        record.holds = without_hold(record.holds, Hold.OPERATOR)
+        return [SetHolds(record.vm, record.epoch, record.holds), RemoveState(record.vm, saved_spec)]
 
-    def _is_here(self, here: Vm) -> Word | Said:
-        if here.spec.saved is not None:
-            return reports.restored(here.vm, here.epoch)
-        return Started(here.vm, here.epoch)
+    def _start_report(self, record: VmRecord) -> VmStateChange | PendingReport:
+        if record.spec.saved is not None:
+            return reports.restored(record.vm, record.epoch)
+        return Started(record.vm, record.epoch)
 
-    def _gone(self, vm: VmName, epoch: Epoch, reason: str) -> Stopped:
+    def _stop_report(self, vm: VmName, epoch: Epoch, reason: str) -> Stopped:
         """Build the stop report. A saved VM is never reported as failed, even on a repeat."""
-        is_saved = self._saved.get(vm) == epoch
+        is_saved = self._saved_epochs.get(vm) == epoch
         return Stopped(vm, epoch, "" if is_saved else reason, is_saved)
 
     def stop(self, vm: VmName, epoch: Epoch, reason: str = "") -> Outcome:
@@ -174,158 +176,162 @@ class Vms:
 
         With a `reason` the stop is reported as a failure.
         """
-        here = self.vms.get(vm)
-        stays = here is not None and here.epoch > epoch
-        waits = self._then.get(vm)
-        if isinstance(waits, tuple) and waits[0] > epoch:
-            stays = True
-        self.see(vm, epoch)
-        if here is None or stays:
-            return [self._gone(vm, epoch, reason)]
-        self._then[vm] = self._gone(vm, epoch, reason)
-        return [] if here.phase is Phase.LEAVING else self._destroy(here)
+        record = self.vms.get(vm)
+        is_superseded = record is not None and record.epoch > epoch
+        deferred = self._deferred.get(vm)
+        if isinstance(deferred, tuple) and deferred[0] > epoch:
+            is_superseded = True
+        self.note_epoch(vm, epoch)
+        if record is None or is_superseded:
+            return [self._stop_report(vm, epoch, reason)]
+        self._deferred[vm] = self._stop_report(vm, epoch, reason)
+        return [] if record.phase is Phase.LEAVING else self._destroy(record)
 
-    def saved(self, here: Vm) -> Outcome:
+    def on_saved(self, record: VmRecord) -> Outcome:
         """Stop a VM whose memory has been saved completely."""
-        self._saved[here.vm] = here.epoch
-        return self.stop(here.vm, here.epoch)
+        self._saved_epochs[record.vm] = record.epoch
+        return self.stop(record.vm, record.epoch)
 
-    def _destroy(self, here: Vm) -> Outcome:
-        here.phase, here.running = Phase.LEAVING, False
-        return [DestroyVm(here.vm)]
+    def _destroy(self, record: VmRecord) -> Outcome:
+        record.phase, record.running = Phase.LEAVING, False
+        return [DestroyVm(record.vm)]
 
     # ---- changes made by migrations
 
     def reserve(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
         """Register an incoming VM. This node does not own it until the commit."""
         assert vm not in self.vms, f"{vm} is already on this node"
-        self.see(vm, epoch)
-        self.vms[vm] = Vm(vm, epoch, spec, Phase.RESERVED, Hold.ATTEMPT)
+        self.note_epoch(vm, epoch)
+        self.vms[vm] = VmRecord(vm, epoch, spec, Phase.RESERVED, Hold.ATTEMPT)
 
-    def carry(self, action: SetHolds | DestroyVm) -> Outcome:
+    def apply_migration_action(self, action: SetHolds | DestroyVm) -> Outcome:
         """Record a migration's action on its VM, and return any follow-up actions.
 
         When the migration's hold is released, this node owns the VM at the epoch from the decision.
         """
-        here = self.vms.get(action.vm)
-        if here is None:
+        record = self.vms.get(action.vm)
+        if record is None:
             return []
         if isinstance(action, DestroyVm):
-            here.phase, here.running = Phase.LEAVING, False
+            record.phase, record.running = Phase.LEAVING, False
             return []
-        here.holds, here.epoch = action.holds, action.epoch
-        self.see(action.vm, action.epoch)
-        if here.holds & Hold.ATTEMPT:
+        record.holds, record.epoch = action.holds, action.epoch
+        self.note_epoch(action.vm, action.epoch)
+        if record.holds & Hold.ATTEMPT:
             return []
-        if here.phase is Phase.RESERVED:
-            here.phase = Phase.HERE
-        then = self._then.get(action.vm)
-        if not isinstance(then, tuple):
+        if record.phase is Phase.RESERVED:
+            record.phase = Phase.HERE
+        deferred = self._deferred.get(action.vm)
+        if not isinstance(deferred, tuple):
             return []
-        if then[0] > action.epoch:
-            return self._destroy(here)  # a start at a newer epoch is pending
-        del self._then[action.vm]  # the migration has fulfilled the pending start
+        if deferred[0] > action.epoch:
+            return self._destroy(record)  # a start at a newer epoch is pending
+        del self._deferred[action.vm]  # the migration has fulfilled the pending start
         return []
 
     # ---- events from the I/O layer
 
-    def created(self, vm: VmName) -> Outcome:
-        here = self.vms.get(vm)
-        if here is None or here.phase is not Phase.CREATING:
+    def on_created(self, vm: VmName) -> Outcome:
+        record = self.vms.get(vm)
+        if record is None or record.phase is not Phase.CREATING:
             return []
-        here.phase = Phase.HERE
-        if here.spec.saved is not None:
-            here.holds = held(here.holds, Hold.OPERATOR)  # matches `_create`
-        return [self._is_here(here)]
+        record.phase = Phase.HERE
+        if record.spec.saved is not None:
+            record.holds = with_hold(record.holds, Hold.OPERATOR)  # matches `_create`
+        return [self._start_report(record)]
 
-    def failed(self, vm: VmName, reason: str) -> Outcome:
+    def on_failed(self, vm: VmName, reason: str) -> Outcome:
         """Handle the unexpected loss of a VM's worker. Ignored if it is already being destroyed."""
-        here = self.vms.get(vm)
-        if here is None or here.phase is Phase.LEAVING:
+        record = self.vms.get(vm)
+        if record is None or record.phase is Phase.LEAVING:
             return []
         del self.vms[vm]
-        if (follows := self._follow(vm)) is not None:
-            return follows
+        if (outcome := self._run_deferred(vm)) is not None:
+            return outcome
         # The failure of an incoming VM is reported by its migration.
-        return [] if here.phase is Phase.RESERVED else [Stopped(vm, here.epoch, reason)]
+        return [] if record.phase is Phase.RESERVED else [Stopped(vm, record.epoch, reason)]
 
-    def destroyed(self, vm: VmName) -> Outcome:
+    def on_destroyed(self, vm: VmName) -> Outcome:
         """Handle the completion of `DestroyVm`, and run the deferred start or stop report."""
-        here = self.vms.get(vm)
-        if here is None or here.phase is not Phase.LEAVING:
+        record = self.vms.get(vm)
+        if record is None or record.phase is not Phase.LEAVING:
             return []
         del self.vms[vm]
-        return self._follow(vm) or []
+        return self._run_deferred(vm) or []
 
-    def _follow(self, vm: VmName) -> Outcome | None:
-        match self._then.pop(vm, None):
+    def _run_deferred(self, vm: VmName) -> Outcome | None:
+        match self._deferred.pop(vm, None):
             case None:
                 return None
             case (epoch, spec):
                 return self._create(vm, epoch, spec)
-            case told:
-                return [told]
+            case report:
+                return [report]
 
     def is_leaving(self, vm: VmName) -> bool:
-        here = self.vms.get(vm)
-        return here is not None and here.phase is Phase.LEAVING
+        record = self.vms.get(vm)
+        return record is not None and record.phase is Phase.LEAVING
 
-    def paused(self, event: GuestPaused | GuestSettled) -> None:
-        here = self.vms.get(event.vm)
-        if here is not None and isinstance(event, GuestPaused):
-            here.running, here.steps = False, event.steps
+    def on_paused(self, event: GuestPaused | GuestIoDrained) -> None:
+        record = self.vms.get(event.vm)
+        if record is not None and isinstance(event, GuestPaused):
+            record.running, record.steps = False, event.steps
 
-    def resumed(self, event: GuestResumed) -> None:
-        if here := self.vms.get(event.vm):
-            here.running = True
+    def on_resumed(self, event: GuestResumed) -> None:
+        if record := self.vms.get(event.vm):
+            record.running = True
 
-    def disk_turned(self, event: DiskTurn, moves: bool = False) -> Outcome:
+    def on_disk_event(self, event: VmDiskEvent, moves: bool = False) -> Outcome:
         """Pause the guest while its disk is unresponsive, so that it sees a delay but no error.
 
         If the disk is lost for good, the VM fails, but not while it `is_migrating`.
         """
-        here, stuck = self.vms.get(event.vm), not isinstance(event, DiskFlows)
-        if isinstance(event, DiskRefused):
-            text = f"Refused a disk request ({event.deed}): the guest is paused for migration."
-            told = reports.request_refused(event.vm, event.epoch, event.deed)
-            return [Log("error", text, event.vm), told]
-        if isinstance(event, DiskGone) and here and here.phase is Phase.HERE and not moves:
-            return self._disk_gone(here, event.reason)
-        if here is None or here.phase is not Phase.HERE or (Hold.FAULT in here.holds) == stuck:
+        record, stuck = self.vms.get(event.vm), not isinstance(event, VmDiskRecovered)
+        if isinstance(event, VmDiskRequestRejected):
+            text = f"Refused a disk request ({event.operation}): the guest is paused for migration."
+            report = reports.request_refused(event.vm, event.epoch, event.operation)
+            return [Log("error", text, event.vm), report]
+        if isinstance(event, VmDiskLost) and record and record.phase is Phase.HERE and not moves:
+            return self._on_disk_lost(record, event.reason)
+        if (
+            record is None
+            or record.phase is not Phase.HERE
+            or (Hold.FAULT in record.holds) == stuck
+        ):
             return []
-        here.holds = (held if stuck else released)(here.holds, Hold.FAULT)
+        record.holds = (with_hold if stuck else without_hold)(record.holds, Hold.FAULT)
         text = "The disk is responding again; the guest resumes."
-        if not isinstance(event, DiskFlows):
+        if not isinstance(event, VmDiskRecovered):
             text = f"The disk is not responding; the guest is paused: {event.reason}"
-        note = Log("warning" if stuck else "info", text, event.vm)
-        return [note, SetHolds(event.vm, here.epoch, here.holds)]
+        log = Log("warning" if stuck else "info", text, event.vm)
+        return [log, SetHolds(event.vm, record.epoch, record.holds)]
 
-    def _disk_gone(self, here: Vm, reason: str) -> Outcome:
+    def _on_disk_lost(self, record: VmRecord, reason: str) -> Outcome:
         """Fail the VM, so that its group restarts it here or on another node."""
         reason = f"this node lost access to its disk: {reason}"
-        self._then.setdefault(here.vm, Stopped(here.vm, here.epoch, reason))
-        return [Log("error", f"The guest was stopped: {reason}", here.vm), *self._destroy(here)]
+        self._deferred.setdefault(record.vm, Stopped(record.vm, record.epoch, reason))
+        return [Log("error", f"The guest was stopped: {reason}", record.vm), *self._destroy(record)]
 
-    def lose(self, vm: VmName, epoch: Epoch, reason: str) -> Outcome:
+    def on_memory_lost(self, vm: VmName, epoch: Epoch, reason: str) -> Outcome:
         """Fail a VM whose memory is lost, so that its group restarts it here or on another node.
 
         This node may own it at `epoch` even though it never ran here.
         """
-        here = self.vms.get(vm)
-        if here is None or here.phase not in (Phase.HERE, Phase.RESERVED):
+        record = self.vms.get(vm)
+        if record is None or record.phase not in (Phase.HERE, Phase.RESERVED):
             return []
-        if here.phase is Phase.HERE and here.epoch != epoch:
+        if record.phase is Phase.HERE and record.epoch != epoch:
             return []
-        self.see(vm, epoch)
-        self._then.setdefault(vm, Stopped(vm, epoch, reason))
-        return [Log("error", f"The guest was stopped: {reason}", vm), *self._destroy(here)]
+        self.note_epoch(vm, epoch)
+        self._deferred.setdefault(vm, Stopped(vm, epoch, reason))
+        return [Log("error", f"The guest was stopped: {reason}", vm), *self._destroy(record)]
 
-    def observed(self, event: GuestObserved | ImagesKept) -> Outcome:
-        if isinstance(event, ImagesKept):
-            self.kept = event.images
-        elif here := self.vms.get(event.vm):
-            here.running, here.steps = event.running, event.steps
-            here.dirty_bytes_per_s = event.dirty_bytes_per_s
+    def on_observed(self, event: GuestObserved | ImageCacheChanged) -> Outcome:
+        if isinstance(event, ImageCacheChanged):
+            self.cached_images = event.images
+        elif record := self.vms.get(event.vm):
+            record.running, record.steps = event.running, event.steps
+            record.dirty_bytes_per_s = event.dirty_bytes_per_s
         return []
 
     # ---- reports
@@ -334,13 +340,13 @@ class Vms:
         """Report the VMs that this node owns, which excludes incoming migrations."""
         return tuple(
             VmReport(
-                here.vm,
-                here.epoch,
-                here.running,
-                here.holds if has_lease else held(here.holds, Hold.LEASE),
-                here.steps,
-                here.dirty_bytes_per_s,
+                record.vm,
+                record.epoch,
+                record.running,
+                record.holds if has_lease else with_hold(record.holds, Hold.LEASE),
+                record.steps,
+                record.dirty_bytes_per_s,
             )
-            for _, here in sorted(self.vms.items())
-            if here.phase is not Phase.RESERVED
+            for _, record in sorted(self.vms.items())
+            if record.phase is not Phase.RESERVED
         )

@@ -4,56 +4,60 @@ If anything fails before the file is complete, the guest resumes unchanged.
 """
 
 from agent.actions import Log, SetHolds
-from agent.events import GuestPaused, GuestSettled
+from agent.events import GuestIoDrained, GuestPaused
 from agent.storage.reports import not_saved
-from agent.vm.holds import held, released
-from agent.vm.registry import Outcome, Phase, Vm, Vms
-from agent.vm.save_events import RemoveState, SaveEvent, Saving, StateWritten, WriteState
+from agent.vm.holds import with_hold, without_hold
+from agent.vm.registry import Outcome, Phase, VmRecord, VmRegistry
+from agent.vm.save_events import RemoveState, SaveEvent, SavePhase, StateWritten, WriteState
 from protocol.messages import DropState, SaveVm
 from protocol.names import Hold
 
 
-def told(vms: Vms, order: SaveVm | DropState, moves: bool) -> Outcome:
+def on_order(vms: VmRegistry, order: SaveVm | DropState, is_migrating: bool) -> Outcome:
     """Handle an order to save a VM or to delete its saved state."""
-    here = vms.vms.get(order.vm)
+    record = vms.vms.get(order.vm)
     if isinstance(order, DropState):
-        return [] if here is not None else [RemoveState(order.vm, order.spec)]
-    if here is None or here.epoch != order.epoch or here.phase in (Phase.CREATING, Phase.LEAVING):
+        return [] if record is not None else [RemoveState(order.vm, order.spec)]
+    if (
+        record is None
+        or record.epoch != order.epoch
+        or record.phase in (Phase.CREATING, Phase.LEAVING)
+    ):
         return vms.stop(order.vm, order.epoch)
-    if here.spec.saved is not None:
+    if record.spec.saved is not None:
         return vms.stop(order.vm, order.epoch)  # never resumed, so the saved file is still valid
-    if here.saving is not None:
+    if record.saving is not None:
         return []
-    if why := _why_not(here, moves):
-        return [not_saved(here.vm, here.epoch, why)]
-    here.saving, here.holds = Saving.PAUSING, held(here.holds, Hold.OPERATOR)
-    return [SetHolds(here.vm, here.epoch, here.holds)]
+    if reason := _refusal_reason(record, is_migrating):
+        return [not_saved(record.vm, record.epoch, reason)]
+    record.saving, record.holds = SavePhase.PAUSING, with_hold(record.holds, Hold.OPERATOR)
+    return [SetHolds(record.vm, record.epoch, record.holds)]
 
 
-def _why_not(here: Vm, moves: bool) -> str:
-    if moves or here.phase is not Phase.HERE:
+def _refusal_reason(record: VmRecord, is_migrating: bool) -> str:
+    if is_migrating or record.phase is not Phase.HERE:
         return "it is being migrated"
-    return "its disk is not responding" if Hold.FAULT in here.holds else ""
+    return "its disk is not responding" if Hold.FAULT in record.holds else ""
 
 
-def stands(vms: Vms, event: GuestPaused | GuestSettled) -> Outcome:
+def on_guest_paused(vms: VmRegistry, event: GuestPaused | GuestIoDrained) -> Outcome:
     """Start writing once the guest is paused and all its disk replies are in its memory."""
-    here = vms.vms.get(event.vm)
-    if here is None or here.saving is not Saving.PAUSING or here.phase is not Phase.HERE:
+    record = vms.vms.get(event.vm)
+    if record is None or record.saving is not SavePhase.PAUSING or record.phase is not Phase.HERE:
         return []
     if isinstance(event, GuestPaused) and event.unanswered:
         return []
-    here.saving = Saving.WRITING
-    return [WriteState(here.vm, here.epoch)]
+    record.saving = SavePhase.WRITING
+    return [WriteState(record.vm, record.epoch)]
 
 
-def happened(vms: Vms, event: SaveEvent) -> Outcome:
-    here = vms.vms.get(event.vm)
-    if here is None or here.saving is not Saving.WRITING or here.phase is not Phase.HERE:
+def on_event(vms: VmRegistry, event: SaveEvent) -> Outcome:
+    record = vms.vms.get(event.vm)
+    if record is None or record.saving is not SavePhase.WRITING or record.phase is not Phase.HERE:
         return []  # the VM was stopped for another reason in the meantime
     if isinstance(event, StateWritten):
-        return vms.saved(here)
-    here.saving, here.holds = None, released(here.holds, Hold.OPERATOR)
-    note = Log("error", f"Saving failed; the guest resumes: {event.reason}", here.vm)
-    goes_on = SetHolds(here.vm, here.epoch, here.holds)
-    return [note, goes_on, not_saved(here.vm, here.epoch, event.reason)]
+        return vms.on_saved(record)
+    record.saving, record.holds = None, without_hold(record.holds, Hold.OPERATOR)
+    log = Log("error", f"Saving failed; the guest resumes: {event.reason}", record.vm)
+    resume = SetHolds(record.vm, record.epoch, record.holds)
+    return [log, resume, not_saved(record.vm, record.epoch, event.reason)]

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from protocol.names import Epoch, VmName, VmSpec
 
 
-class Saving(enum.Enum):
+class SavePhase(enum.Enum):
     """The phase of a save."""
 
     PAUSING = "waiting for the guest to pause and its disk I/O to complete"

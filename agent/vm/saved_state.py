@@ -16,30 +16,30 @@ def memory_path(vm: VmName) -> str:
     return f"{state_folder(vm)}/memory.vhd"
 
 
-def description_path(vm: VmName) -> str:
+def metadata_path(vm: VmName) -> str:
     """Return the path of the metadata. It is written last and marks the state as complete."""
     return f"{state_folder(vm)}/state.json"
 
 
-def description(spec: VmSpec, epoch: Epoch, digest: bytes) -> str:
-    said = {"epoch": epoch, "seed": spec.seed, "digest": digest.hex()}
-    return json.dumps({**said, "memory_bytes": spec.memory_bytes}, indent=1)
+def format_metadata(spec: VmSpec, epoch: Epoch, digest: bytes) -> str:
+    data = {"epoch": epoch, "seed": spec.seed, "digest": digest.hex()}
+    return json.dumps({**data, "memory_bytes": spec.memory_bytes}, indent=1)
 
 
-def digest_in(found: str | None, vm: VmName, spec: VmSpec) -> bytes:
+def expected_digest(text: str | None, vm: VmName, spec: VmSpec) -> bytes:
     """Return the expected memory digest from the metadata `text`.
 
     Raises `Refused` if it is missing, damaged or not from this VM's last save.
     """
     assert spec.saved is not None, vm
-    if not found:
+    if not text:
         raise Refused(f"The saved state of {vm} is missing or incomplete.")
     try:
-        said = json.loads(found)
-        named = said["epoch"], said["seed"], said["memory_bytes"]
-        digest = bytes.fromhex(said["digest"])
+        data = json.loads(text)
+        identity = data["epoch"], data["seed"], data["memory_bytes"]
+        digest = bytes.fromhex(data["digest"])
     except (ValueError, KeyError, TypeError) as error:
         raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
-    if named != (spec.saved.epoch, spec.seed, spec.memory_bytes):
+    if identity != (spec.saved.epoch, spec.seed, spec.memory_bytes):
         raise Refused(f"The saved state on disk is not from the last save of {vm}.")
     return digest

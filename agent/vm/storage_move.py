@@ -7,9 +7,9 @@ only writes that are durable in both, until the decision arrives.
 
 from dataclasses import dataclass, replace
 
-from agent.actions import LeaveMirror, Log, MirrorStorage, SwitchStorage
-from agent.events import MirrorFailed, StorageCopied, StorageStands
-from agent.storage.reports import Said
+from agent.actions import AbortMirror, Log, MirrorStorage, SwitchStorage
+from agent.events import MirrorFailed, MirrorProgressed, MirrorSynced
+from agent.storage.reports import PendingReport
 from protocol import messages
 from protocol.messages import MoveStorage, StorageDecided
 from protocol.names import Epoch, VmName
@@ -29,7 +29,7 @@ class Mirrored:
     """Both locations are complete, so either can be chosen. `error` is set if the new one lags."""
 
     order: MoveStorage
-    trouble: str = ""
+    error: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,113 +41,115 @@ class Failed:
 
 
 State = Copying | Mirrored | Failed
-Done = MirrorStorage | LeaveMirror | SwitchStorage | Log | Said
+Output = MirrorStorage | AbortMirror | SwitchStorage | Log | PendingReport
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class RepeatReport:
     """Repeat the current report, for a leader that may have missed it."""
 
 
-MoveEvent = MoveStorage | StorageDecided | StorageCopied | StorageStands | MirrorFailed | Asked
+MoveEvent = (
+    MoveStorage | StorageDecided | MirrorProgressed | MirrorSynced | MirrorFailed | RepeatReport
+)
 
 
-def step(state: State | None, event: MoveEvent) -> tuple[State | None, tuple[Done, ...]]:
+def step(state: State | None, event: MoveEvent) -> tuple[State | None, tuple[Output, ...]]:
     """Return the next state and the actions for `event`. None means no move is in progress."""
     match state, event:
         case None, MoveStorage():
-            return _begun(event)
+            return _begin(event)
         case ((Copying() | Failed()), MoveStorage(move=move)) if move > state.order.move:
-            fresh, done = _begun(event)  # the previous move has been decided
-            return fresh, (*_left(state), *done)
-        case ((Copying() | Mirrored() | Failed()), MoveStorage() | Asked()):
-            return state, _said(state)
-        case None, Asked():
+            started, outputs = _begin(event)  # the previous move has been decided
+            return started, (*_leave_mirror(state), *outputs)
+        case ((Copying() | Mirrored() | Failed()), MoveStorage() | RepeatReport()):
+            return state, _report(state)
+        case None, RepeatReport():
             return None, ()
 
         case None, StorageDecided():
-            return None, (_ended(event),)
-        case ((Copying() | Mirrored() | Failed()), StorageDecided(move=move)) if _is_other(
+            return None, (_end_report(event),)
+        case ((Copying() | Mirrored() | Failed()), StorageDecided(move=move)) if _is_other_move(
             state, move
         ):
-            return state, (_ended(event),) if move < state.order.move else ()
+            return state, (_end_report(event),) if move < state.order.move else ()
         case ((Copying() | Mirrored() | Failed()), StorageDecided(switched=False)):
-            return None, (*_left(state), _ended(event))
+            return None, (*_leave_mirror(state), _end_report(event))
         case Mirrored(order), StorageDecided(switched=True):
-            return None, (SwitchStorage(order.vm, order.move, order.spec), _ended(event))
+            return None, (SwitchStorage(order.vm, order.move, order.spec), _end_report(event))
         case ((Copying() | Failed()), StorageDecided(switched=True)):
             text = f"Storage move {event.move} was committed before this node had mirrored it."
             return state, (Log("error", text, event.vm),)
 
         # Ignore I/O events from moves that have ended.
-        case None, StorageCopied() | StorageStands() | MirrorFailed():
+        case None, MirrorProgressed() | MirrorSynced() | MirrorFailed():
             return None, ()
         case (
             (Copying() | Mirrored() | Failed()),
-            (StorageCopied() | StorageStands() | MirrorFailed()),
-        ) if _is_other(state, event.move):
+            (MirrorProgressed() | MirrorSynced() | MirrorFailed()),
+        ) if _is_other_move(state, event.move):
             return state, ()
-        case Copying(order), StorageCopied(_, _, copied, total):
-            now = Copying(order, copied, total)
-            return now, _said(now)
-        case Copying(order), StorageStands():
-            stands = Mirrored(order)
-            return stands, _said(stands)
+        case Copying(order), MirrorProgressed(_, _, copied, total):
+            copying = Copying(order, copied, total)
+            return copying, _report(copying)
+        case Copying(order), MirrorSynced():
+            mirrored = Mirrored(order)
+            return mirrored, _report(mirrored)
         case Copying(order), MirrorFailed(reason=reason):
             failed = Failed(order, reason)
-            return failed, (*_left(state), *_said(failed))
+            return failed, (*_leave_mirror(state), *_report(failed))
         case Mirrored(), MirrorFailed(reason=reason):
-            late = replace(state, trouble=reason)
-            return late, _said(late)
-        case ((Mirrored() | Failed()), StorageCopied() | StorageStands()):
+            lagging = replace(state, error=reason)
+            return lagging, _report(lagging)
+        case ((Mirrored() | Failed()), MirrorProgressed() | MirrorSynced()):
             return state, ()
         case Failed(), MirrorFailed():
             return state, ()
     raise AssertionError(f"unexpected {type(event).__name__} in state {type(state).__name__}")
 
 
-def absent(order: MoveStorage | StorageDecided) -> tuple[Done, ...]:
+def on_vm_absent(order: MoveStorage | StorageDecided) -> tuple[Output, ...]:
     """Answer an order for a VM that does not run here at the order's epoch."""
     if isinstance(order, StorageDecided):
-        return (_ended(order),)
-    return refused(order, f"{order.vm} is not running on this node at epoch {order.epoch}.")
+        return (_end_report(order),)
+    return refuse(order, f"{order.vm} is not running on this node at epoch {order.epoch}.")
 
 
-def refused(order: MoveStorage, reason: str) -> tuple[Done, ...]:
+def refuse(order: MoveStorage, reason: str) -> tuple[Output, ...]:
     """Report that the move cannot start."""
-    return (_failed(order, reason),)
+    return (_failure_report(order, reason),)
 
 
-def _is_other(state: State, move: int) -> bool:
+def _is_other_move(state: State, move: int) -> bool:
     return move != state.order.move
 
 
-def _begun(order: MoveStorage) -> tuple[State, tuple[Done, ...]]:
+def _begin(order: MoveStorage) -> tuple[State, tuple[Output, ...]]:
     return Copying(order), (MirrorStorage(order.vm, order.epoch, order.move, order.spec),)
 
 
-def _left(state: State) -> tuple[Done, ...]:
+def _leave_mirror(state: State) -> tuple[Output, ...]:
     if isinstance(state, Failed):
         return ()
-    return (LeaveMirror(state.order.vm, state.order.move),)
+    return (AbortMirror(state.order.vm, state.order.move),)
 
 
-def _said(state: State) -> tuple[Done, ...]:
+def _report(state: State) -> tuple[Output, ...]:
     order = state.order
-    about: tuple[VmName, Epoch, int] = order.vm, order.epoch, order.move
+    key: tuple[VmName, Epoch, int] = order.vm, order.epoch, order.move
     match state:
         case Copying(_, copied, total):
-            return (Said(messages.StorageProgress, (*about, copied, total)),)
-        case Mirrored(_, trouble):
-            stands = Said(messages.StorageMirrored, about)
-            return (stands, _failed(order, trouble)) if trouble else (stands,)
+            return (PendingReport(messages.StorageProgress, (*key, copied, total)),)
+        case Mirrored(_, error):
+            mirrored = PendingReport(messages.StorageMirrored, key)
+            return (mirrored, _failure_report(order, error)) if error else (mirrored,)
         case Failed(_, reason):
-            return (_failed(order, reason),)
+            return (_failure_report(order, reason),)
 
 
-def _failed(order: MoveStorage, reason: str) -> Said:
-    return Said(messages.StorageMoveFailed, (order.vm, order.epoch, order.move, reason))
+def _failure_report(order: MoveStorage, reason: str) -> PendingReport:
+    return PendingReport(messages.StorageMoveFailed, (order.vm, order.epoch, order.move, reason))
 
 
-def _ended(decided: StorageDecided) -> Said:
-    return Said(messages.StorageMoveEnded, (decided.vm, decided.epoch, decided.move))
+def _end_report(decided: StorageDecided) -> PendingReport:
+    return PendingReport(messages.StorageMoveEnded, (decided.vm, decided.epoch, decided.move))

@@ -2,35 +2,39 @@
 
 from agent.actions import SwitchStorage
 from agent.events import MirrorEvent
-from agent.vm.registry import Outcome, Phase, Vm, Vms
-from agent.vm.storage_move import Asked, MoveEvent, absent, refused, step
+from agent.vm.registry import Outcome, Phase, VmRecord, VmRegistry
+from agent.vm.storage_move import MoveEvent, RepeatReport, on_vm_absent, refuse, step
 from protocol.messages import MoveOrder, MoveStorage
 
 
-def told(vms: Vms, order: MoveOrder) -> Outcome:
-    here = vms.vms.get(order.vm)
-    if here is None or here.epoch != order.epoch or here.phase is not Phase.HERE:
-        return [*absent(order)]
-    if isinstance(order, MoveStorage) and here.move is None:
-        both = sorted(set(order.spec.volumes) & set(here.spec.volumes))
-        if both:  # never copy a VM's files onto themselves
-            return [*refused(order, f"{order.vm} already has files on {both[0]}.")]
-    return _fed(here, order)
+def on_order(vms: VmRegistry, order: MoveOrder) -> Outcome:
+    record = vms.vms.get(order.vm)
+    if record is None or record.epoch != order.epoch or record.phase is not Phase.HERE:
+        return [*on_vm_absent(order)]
+    if isinstance(order, MoveStorage) and record.move is None:
+        shared = sorted(set(order.spec.volumes) & set(record.spec.volumes))
+        if shared:  # never copy a VM's files onto themselves
+            return [*refuse(order, f"{order.vm} already has files on {shared[0]}.")]
+    return _advance(record, order)
 
 
-def happened(vms: Vms, event: MirrorEvent) -> Outcome:
-    here = vms.vms.get(event.vm)
-    return [] if here is None else _fed(here, event)
+def on_event(vms: VmRegistry, event: MirrorEvent) -> Outcome:
+    record = vms.vms.get(event.vm)
+    return [] if record is None else _advance(record, event)
 
 
-def again(vms: Vms) -> Outcome:
+def repeat_reports(vms: VmRegistry) -> Outcome:
     """Repeat the report of every move, for a leader that may have missed one."""
-    return [said for _, here in sorted(vms.vms.items()) for said in _fed(here, Asked())]
+    return [
+        output
+        for _, record in sorted(vms.vms.items())
+        for output in _advance(record, RepeatReport())
+    ]
 
 
-def _fed(here: Vm, event: MoveEvent) -> Outcome:
-    here.move, done = step(here.move, event)
-    for action in done:
+def _advance(record: VmRecord, event: MoveEvent) -> Outcome:
+    record.move, outputs = step(record.move, event)
+    for action in outputs:
         if isinstance(action, SwitchStorage):
-            here.spec = action.spec
-    return [*done]
+            record.spec = action.spec
+    return [*outputs]

@@ -5,132 +5,142 @@ the disk may read, which neither needs nor confers any right. A coordinator that
 gets the copy that way.
 """
 
-from agent.actions import Action, FetchCopy, Log, SendToCoordinator, StoreCopy
-from agent.events import CopyEvent, CopyFailed, CopyFetched, CopyStored
-from agent.witness.db_copy_record import CopyName, DatabaseCopy
-from agent.witness.voter import Carrier
-from protocol.chunks import Assembly, cut
-from protocol.messages import CopyKept, CopyOffered, KeepCopy, WantCopy
+from agent.actions import Action, FetchDbCopy, Log, SendToCoordinator, StoreDbCopy
+from agent.events import DbCopyEvent, DbCopyFailed, DbCopyFetched, DbCopyStored
+from agent.witness.db_copy_record import CopyVersion, DatabaseCopy
+from agent.witness.voter import WitnessVoter
+from protocol.chunks import Reassembler, split_content
+from protocol.messages import ReadWitnessCopy, WitnessCopyPart, WitnessCopyWritten, WriteWitnessCopy
 from protocol.names import Incarnation, Term, Witness, WitnessKind, WitnessState
 
-UNANSWERED_MAX_S = 20.0
+RESULT_TIMEOUT_S = 20.0
 """After this, the next operation starts even if the I/O layer never reported a result."""
 
-HOLDING = (WitnessState.HELD, WitnessState.NEWER)
+HOLDING_STATES = (WitnessState.HELD, WitnessState.NEWER)
 
 
-class Shelf:
+class DbCopyWriter:
     """The pure state machine. At most one write and one read are in flight."""
 
     def __init__(self, incarnation: Incarnation) -> None:
         self._incarnation = incarnation
-        self._coming: Assembly[CopyName] = Assembly()
-        self._storing: StoreCopy | None = None
-        self._waiting: StoreCopy | None = None
+        self._incoming: Reassembler[CopyVersion] = Reassembler()
+        self._storing: StoreDbCopy | None = None
+        self._queued: StoreDbCopy | None = None
         """The newest copy that was fully received while another was being written."""
 
-        self._fetching: FetchCopy | None = None
-        self._asker: WantCopy | None = None
+        self._fetching: FetchDbCopy | None = None
+        self._fetch_request: ReadWitnessCopy | None = None
 
-    def told(self, message: KeepCopy | WantCopy, carrier: Carrier, now: float) -> list[Action]:
+    def on_message(
+        self, message: WriteWitnessCopy | ReadWitnessCopy, voter: WitnessVoter, now: float
+    ) -> list[Action]:
         """Handle a request. `voter` supplies the witness and whether this node holds it."""
-        witness, status = carrier.witness, carrier.status(now)
+        witness, status = voter.witness, voter.status(now)
         is_disk = witness is not None and witness.kind is WitnessKind.DISK
-        if isinstance(message, WantCopy):
+        if isinstance(message, ReadWitnessCopy):
             disk = witness if is_disk else None
-            return self._wanted(message, disk, now)
-        if not is_disk or status is None or status.state not in HOLDING:
+            return self._on_fetch_request(message, disk, now)
+        if not is_disk or status is None or status.state not in HOLDING_STATES:
             return (
                 []
                 if message.part
-                else [self._kept(message, "the node does not hold a disk witness")]
+                else [self._store_reply(message, "the node does not hold a disk witness")]
             )
         assert witness is not None
-        return self._to_keep(message, witness, now)
+        return self._on_copy_part(message, witness, now)
 
-    def link_lost(self) -> None:
+    def on_link_lost(self) -> None:
         """Discard the partly received copy and forget the pending request."""
-        self._coming.forget()
-        self._asker = None
+        self._incoming.reset()
+        self._fetch_request = None
 
     # ---- storing
 
-    def _to_keep(self, message: KeepCopy, witness: Witness, now: float) -> list[Action]:
-        name = CopyName(message.cluster, message.term, message.revision)
-        content = self._coming.add(name, message.part, message.parts, message.content)
+    def _on_copy_part(
+        self, message: WriteWitnessCopy, witness: Witness, now: float
+    ) -> list[Action]:
+        name = CopyVersion(message.cluster, message.term, message.revision)
+        content = self._incoming.add(name, message.part, message.parts, message.content)
         if content is None:
             return []
         if message.revision < 0:
-            return [self._kept(message, "the revision is negative")]
-        order = StoreCopy(witness, DatabaseCopy(name, content), now)
-        busy = self._storing
-        if busy is not None and now < busy.begun_at + UNANSWERED_MAX_S:
-            self._waiting = order
+            return [self._store_reply(message, "the revision is negative")]
+        order = StoreDbCopy(witness, DatabaseCopy(name, content), now)
+        in_flight = self._storing
+        if in_flight is not None and now < in_flight.begun_at + RESULT_TIMEOUT_S:
+            self._queued = order
             return []
-        self._storing, self._waiting = order, None
+        self._storing, self._queued = order, None
         return [order]
 
-    def _kept(self, named: KeepCopy | CopyName, reason: str) -> SendToCoordinator:
+    def _store_reply(
+        self, source: WriteWitnessCopy | CopyVersion, reason: str
+    ) -> SendToCoordinator:
         return SendToCoordinator(
-            CopyKept(named.cluster, named.term, self._incarnation, named.revision, reason)
+            WitnessCopyWritten(
+                source.cluster, source.term, self._incarnation, source.revision, reason
+            )
         )
 
     # ---- fetching
 
-    def _wanted(self, message: WantCopy, disk: Witness | None, now: float) -> list[Action]:
-        self._asker = message
+    def _on_fetch_request(
+        self, message: ReadWitnessCopy, disk: Witness | None, now: float
+    ) -> list[Action]:
+        self._fetch_request = message
         if disk is None:
-            return self._offered(None, "the node knows of no disk witness")
-        busy = self._fetching
-        if busy is not None and now < busy.begun_at + UNANSWERED_MAX_S:
+            return self._fetch_reply(None, "the node knows of no disk witness")
+        in_flight = self._fetching
+        if in_flight is not None and now < in_flight.begun_at + RESULT_TIMEOUT_S:
             return []
-        self._fetching = FetchCopy(disk, now)
+        self._fetching = FetchDbCopy(disk, now)
         return [self._fetching]
 
-    def _offered(self, copy: DatabaseCopy | None, reason: str) -> list[Action]:
-        asker, self._asker = self._asker, None
-        if asker is None:
+    def _fetch_reply(self, copy: DatabaseCopy | None, reason: str) -> list[Action]:
+        request, self._fetch_request = self._fetch_request, None
+        if request is None:
             return []
-        if copy is not None and copy.name.cluster != asker.cluster:
+        if copy is not None and copy.name.cluster != request.cluster:
             reason = f"the disk holds a copy of cluster {copy.name.cluster}"
             copy = None
-        head = (asker.cluster, asker.term, self._incarnation)
+        head = (request.cluster, request.term, self._incarnation)
         if copy is None:
-            return [SendToCoordinator(CopyOffered(*head, Term(0), 0, 0, 0, b"", reason))]
-        pieces = cut(copy.content)
+            return [SendToCoordinator(WitnessCopyPart(*head, Term(0), 0, 0, 0, b"", reason))]
+        pieces = split_content(copy.content)
         name = copy.name
         return [
             SendToCoordinator(
-                CopyOffered(*head, name.term, name.revision, part, len(pieces), piece)
+                WitnessCopyPart(*head, name.term, name.revision, part, len(pieces), piece)
             )
             for part, piece in enumerate(pieces)
         ]
 
     # ---- results
 
-    def answered(self, event: CopyEvent, now: float) -> list[Action]:
+    def on_result(self, event: DbCopyEvent, now: float) -> list[Action]:
         """Handle an I/O result. Ignore one that was abandoned or is from an earlier incarnation."""
         match event:
-            case CopyFetched(order, copy) if order is self._fetching:
+            case DbCopyFetched(order, copy) if order is self._fetching:
                 self._fetching = None
-                return self._offered(copy, "the disk holds no copy")
-            case CopyStored(order) if order is self._storing:
-                return self._stored("", now)
-            case CopyFailed(order, reason) if order is self._storing:
-                note = Log("warning", f"The database copy could not be stored: {reason}.")
-                return [note, *self._stored(reason, now)]
-            case CopyFailed(order, reason) if order is self._fetching:
+                return self._fetch_reply(copy, "the disk holds no copy")
+            case DbCopyStored(order) if order is self._storing:
+                return self._finish_store("", now)
+            case DbCopyFailed(order, reason) if order is self._storing:
+                log = Log("warning", f"The database copy could not be stored: {reason}.")
+                return [log, *self._finish_store(reason, now)]
+            case DbCopyFailed(order, reason) if order is self._fetching:
                 self._fetching = None
-                return self._offered(None, reason)
+                return self._fetch_reply(None, reason)
             case _:
                 return []
 
-    def _stored(self, reason: str, now: float) -> list[Action]:
-        done, follows = self._storing, self._waiting
+    def _finish_store(self, reason: str, now: float) -> list[Action]:
+        done, queued = self._storing, self._queued
         assert done is not None, "no write is in flight"
-        self._storing = self._waiting = None
-        out: list[Action] = [self._kept(done.copy.name, reason)]
-        if follows is not None:
-            self._storing = StoreCopy(follows.witness, follows.copy, now)
+        self._storing = self._queued = None
+        out: list[Action] = [self._store_reply(done.copy.name, reason)]
+        if queued is not None:
+            self._storing = StoreDbCopy(queued.witness, queued.copy, now)
             out.append(self._storing)
         return out

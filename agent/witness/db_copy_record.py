@@ -9,18 +9,18 @@ from typing import Any, Protocol
 
 from protocol.codec import PROTOCOL_VERSION
 from protocol.names import ClusterId, Term
-from protocol.schema import Shapes
+from protocol.schema import Schema
 
 
 @dataclass(frozen=True, slots=True)
-class CopyName:
+class CopyVersion:
     """The version of a copy: its cluster, the leader's term and the store's revision."""
 
     cluster: ClusterId
     term: Term
     revision: int
 
-    def __lt__(self, other: "CopyName") -> bool:
+    def __lt__(self, other: "CopyVersion") -> bool:
         return (self.term, self.revision) < (other.term, other.revision)
 
 
@@ -28,11 +28,11 @@ class CopyName:
 class DatabaseCopy:
     """All rows of the store except the event log, as serialised by the leader."""
 
-    name: CopyName
+    name: CopyVersion
     content: bytes
 
 
-class CopyPort(Protocol):
+class CopyStore(Protocol):
     """Storage for copies, next to the witness record. Failures raise `protocol.errors` types."""
 
     def keep(self, copy: DatabaseCopy) -> None:
@@ -42,16 +42,16 @@ class CopyPort(Protocol):
         """Return the newest copy. If it is unreadable, raise instead of returning an older one."""
 
 
-_NAME = Shapes(PROTOCOL_VERSION).of(CopyName)
+_VERSION_SCHEMA = Schema(PROTOCOL_VERSION).serializer(CopyVersion)
 
 
-def packed(name: CopyName) -> list[Any]:
+def pack_copy_version(name: CopyVersion) -> list[Any]:
     """Convert the version to plain data."""
-    plain: list[Any] = _NAME.pack(name)
+    plain: list[Any] = _VERSION_SCHEMA.pack(name)
     return plain
 
 
-def unpacked(plain: Any) -> CopyName:
+def unpack_copy_version(plain: Any) -> CopyVersion:
     """Invert `pack_copy_version`. Raises `ProtocolError` for malformed data."""
-    name: CopyName = _NAME.unpack(plain)
+    name: CopyVersion = _VERSION_SCHEMA.unpack(plain)
     return name

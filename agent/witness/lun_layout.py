@@ -25,10 +25,10 @@ FORMAT = 1
 
 PAGE_BYTES = 4096
 RECORDS_BYTES = 2 * SLOT_BYTES
-COPIES_AT_BYTES = 128 * 1024
+COPIES_OFFSET_BYTES = 128 * 1024
 COPY_BYTES_MAX = CONTENT_BYTES_MAX + 64 * 1024
 COPY_SLOT_BYTES = PAGE_BYTES + COPY_BYTES_MAX
-WITNESS_BYTES = COPIES_AT_BYTES + 2 * COPY_SLOT_BYTES
+WITNESS_BYTES = COPIES_OFFSET_BYTES + 2 * COPY_SLOT_BYTES
 assert WITNESS_BYTES <= WITNESS_BYTES_MIN, WITNESS_BYTES
 
 _SLOT = Struct(">8sIIQI")
@@ -38,28 +38,30 @@ _COPY = Struct(">8sIIQQII")
 # ---- records
 
 
-def sealed(version: int, body: bytes) -> bytes:
+def encode_slot(version: int, body: bytes) -> bytes:
     """Encode a record slot with its checksum, padded to whole pages."""
     if _SLOT.size + len(body) > SLOT_BYTES:
         raise Refused(f"a record of {len(body)} bytes does not fit in a slot of {SLOT_BYTES} bytes")
-    checked = crc32c(body, crc32c(version.to_bytes(8, "big")))
-    return _padded(_SLOT.pack(MAGIC, FORMAT, checked, version, len(body)) + body)
+    checksum = crc32c(body, crc32c(version.to_bytes(8, "big")))
+    return _pad_to_pages(_SLOT.pack(MAGIC, FORMAT, checksum, version, len(body)) + body)
 
 
-def slot_at(version: int) -> int:
+def slot_offset(version: int) -> int:
     """Return the byte offset of this version's slot."""
     return version % 2 * SLOT_BYTES
 
 
-def newest_of(records: bytes | bytearray) -> tuple[int, bytes | None]:
+def newest_version(records: bytes | bytearray) -> tuple[int, bytes | None]:
     """Return the newest intact version and its body, or (0, None) for blank slots.
 
     Raises `NotReady` if the slots hold data but no intact record.
     """
     slots = bytes(records[:SLOT_BYTES]), bytes(records[SLOT_BYTES:RECORDS_BYTES])
-    whole = [found for number in (0, 1) if (found := _unsealed(slots[number], number)) is not None]
-    if whole:
-        return max(whole)
+    intact = [
+        found for number in (0, 1) if (found := _decode_slot(slots[number], number)) is not None
+    ]
+    if intact:
+        return max(intact)
     if not any(map(any, slots)):
         return 0, None
     raise NotReady(
@@ -68,19 +70,19 @@ def newest_of(records: bytes | bytearray) -> tuple[int, bytes | None]:
     )
 
 
-def version_in(records: bytes | bytearray, version: int) -> bytes | None:
+def find_version(records: bytes | bytearray, version: int) -> bytes | None:
     """Return the body of exactly this version, if its slot still holds it."""
-    at = slot_at(version)
-    found = _unsealed(bytes(records[at : at + SLOT_BYTES]), version % 2)
+    at = slot_offset(version)
+    found = _decode_slot(bytes(records[at : at + SLOT_BYTES]), version % 2)
     return found[1] if found is not None and found[0] == version else None
 
 
-def _unsealed(slot: bytes, number: int) -> tuple[int, bytes] | None:
-    magic, form, checked, version, length = _SLOT.unpack_from(slot)
+def _decode_slot(slot: bytes, number: int) -> tuple[int, bytes] | None:
+    magic, format_version, checksum, version, length = _SLOT.unpack_from(slot)
     body = slot[_SLOT.size : _SLOT.size + length]
-    if magic != MAGIC or form != FORMAT or len(body) != length or version % 2 != number:
+    if magic != MAGIC or format_version != FORMAT or len(body) != length or version % 2 != number:
         return None
-    if crc32c(body, crc32c(version.to_bytes(8, "big"))) != checked:
+    if crc32c(body, crc32c(version.to_bytes(8, "big"))) != checksum:
         return None
     return version, body
 
@@ -89,7 +91,7 @@ def _unsealed(slot: bytes, number: int) -> tuple[int, bytes] | None:
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Heading:
+class CopyHeader:
     """The header of a database copy: its version, length and checksum."""
 
     term: int
@@ -97,31 +99,35 @@ class Heading:
     length: int
     checksum: int
 
-    def write(self, block_bytes: int) -> bytes:
+    def encode(self, block_bytes: int) -> bytes:
         """Encode the header as one block, which the disk writes atomically."""
-        words = (self.term, self.revision, self.length, self.checksum)
-        body = _COPY.pack(COPY_MAGIC, FORMAT, 0, *words)
+        fields = (self.term, self.revision, self.length, self.checksum)
+        body = _COPY.pack(COPY_MAGIC, FORMAT, 0, *fields)
         return (body + crc32c(body).to_bytes(4, "big")).ljust(block_bytes, b"\0")
 
 
 def is_damaged(block: bytes) -> bool:
     """Return whether the block has a header's magic number but cannot be parsed."""
-    return block.startswith(COPY_MAGIC) and read_heading(block) is None
+    return block.startswith(COPY_MAGIC) and parse_copy_header(block) is None
 
 
-def read_heading(block: bytes | bytearray) -> Heading | None:
+def parse_copy_header(block: bytes | bytearray) -> CopyHeader | None:
     """Parse a header, or return None if the slot holds no complete copy."""
-    magic, form, _, *words = _COPY.unpack_from(block)
-    said = int.from_bytes(block[_COPY.size : _COPY.size + 4], "big")
-    if magic != COPY_MAGIC or form != FORMAT or crc32c(bytes(block[: _COPY.size])) != said:
+    magic, format_version, _, *fields = _COPY.unpack_from(block)
+    checksum = int.from_bytes(block[_COPY.size : _COPY.size + 4], "big")
+    if (
+        magic != COPY_MAGIC
+        or format_version != FORMAT
+        or crc32c(bytes(block[: _COPY.size])) != checksum
+    ):
         return None
-    return Heading(*words)
+    return CopyHeader(*fields)
 
 
-def copy_at(number: int) -> int:
+def copy_offset(number: int) -> int:
     """Return the byte offset of a copy's header. Its content starts one page later."""
-    return COPIES_AT_BYTES + number * COPY_SLOT_BYTES
+    return COPIES_OFFSET_BYTES + number * COPY_SLOT_BYTES
 
 
-def _padded(content: bytes) -> bytes:
+def _pad_to_pages(content: bytes) -> bytes:
     return content.ljust(-(-len(content) // PAGE_BYTES) * PAGE_BYTES, b"\0")

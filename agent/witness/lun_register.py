@@ -13,9 +13,23 @@ import msgpack  # type: ignore[import-untyped]
 
 from agent.storage.errors import Conflict, MediumError, PathLost
 from agent.storage.iscsi import commands
-from agent.storage.iscsi.exchange import TRIES, Ask, Got, Outcome, Talk, Told, asked
-from agent.witness.lun_layout import RECORDS_BYTES, newest_of, sealed, slot_at, version_in
-from agent.witness.record import WitnessRecord, packed, unpacked
+from agent.storage.iscsi.exchange import (
+    ATTEMPTS_MAX,
+    Command,
+    Exchange,
+    Outcome,
+    Response,
+    T,
+    run_command,
+)
+from agent.witness.lun_layout import (
+    RECORDS_BYTES,
+    encode_slot,
+    find_version,
+    newest_version,
+    slot_offset,
+)
+from agent.witness.record import WitnessRecord, pack_record, unpack_record
 from protocol.disks import witness_key
 from protocol.errors import NotReady, ProtocolError
 from protocol.names import ClusterId, Incarnation
@@ -29,59 +43,59 @@ class WitnessRegister:
     def __init__(self, incarnation: Incarnation, block_bytes: int) -> None:
         self.block_bytes = block_bytes
         self.key = 0
-        self.holds = 0
+        self.acquisitions = 0
         """Incremented on each attempt to acquire the disk, which voids operations started
         earlier.
         """
 
         self._incarnation = incarnation
-        self._has_entered = False
+        self._has_registered = False
         """Whether this incarnation has replaced the previous registration on its nexus."""
 
     # ---- `WitnessStore` operations
 
-    def read(self) -> Talk[tuple[int, WitnessRecord | None]]:
-        records = yield from self._records()
-        version, body = newest_of(records)
-        return version, None if body is None else _opened(body)
+    def read(self) -> Exchange[tuple[int, WitnessRecord | None]]:
+        records = yield from self._read_records()
+        version, body = newest_version(records)
+        return version, None if body is None else _decode_record(body)
 
-    def write_if(self, version: int, record: WitnessRecord) -> Talk[bool]:
+    def write_if(self, version: int, record: WitnessRecord) -> Exchange[bool]:
         """Compare and swap. False means that the write did not happen and never will."""
-        newest, _ = newest_of((yield from self._records()))
+        newest, _ = newest_version((yield from self._read_records()))
         if newest != version:
             return False
-        has_held = yield from self._holds(record.cluster)
+        has_held = yield from self._holds_reservation(record.cluster)
         if not has_held:
-            if not (yield from self._take()):
+            if not (yield from self._acquire()):
                 return False
             # The previous holder may have written between the read and the preemption.
-            newest, _ = newest_of((yield from self._records()))
+            newest, _ = newest_version((yield from self._read_records()))
             if newest != version:
                 return False
-        return (yield from self._write(version + 1, msgpack.packb(packed(record))))
+        return (yield from self._write(version + 1, msgpack.packb(pack_record(record))))
 
     # ---- the reservation
 
-    def _holds(self, cluster: ClusterId) -> Talk[bool]:
+    def _holds_reservation(self, cluster: ClusterId) -> Exchange[bool]:
         self.key = int.from_bytes(witness_key(cluster, self._incarnation), "big")
-        found = yield from self._reservation()
+        found = yield from self._read_reservation()
         return found.kind is Kind.WRITE_EXCLUSIVE and found.key == self.key
 
-    def is_held(self) -> Talk[bool]:
+    def is_held(self) -> Exchange[bool]:
         """Return whether this incarnation is the holder. Only the holder may store copies."""
         if not self.key:
             return False
-        found = yield from self._reservation()
+        found = yield from self._read_reservation()
         return found.kind is Kind.WRITE_EXCLUSIVE and found.key == self.key
 
-    def _take(self) -> Talk[bool]:
+    def _acquire(self) -> Exchange[bool]:
         """Reserve a free disk, or preempt exactly the holder that was observed.
 
         If that holder has lost the disk in the meantime, nothing is acquired.
         """
         yield from self._register()
-        found = yield from self._reservation()
-        self.holds += 1
+        found = yield from self._read_reservation()
+        self.acquisitions += 1
         if found.kind is None:
             request = commands.reserve(self.key, Kind.WRITE_EXCLUSIVE)
         elif found.kind.held_by_all:
@@ -92,82 +106,82 @@ class WitnessRegister:
             request = commands.preempt(self.key, found.key, True, Kind.WRITE_EXCLUSIVE)
         else:
             return found.kind is Kind.WRITE_EXCLUSIVE
-        if (yield from asked(Ask(*request))) is None:
+        if (yield from run_command(Command(*request))) is None:
             return False
-        found = yield from self._reservation()
+        found = yield from self._read_reservation()
         return found.kind is Kind.WRITE_EXCLUSIVE and found.key == self.key
 
-    def _register(self) -> Talk[None]:
+    def _register(self) -> Exchange[None]:
         """Register this incarnation's key.
 
         It replaces an existing key on the nexus only the first time. A key found there later
         belongs to a newer incarnation and must stay.
         """
-        data = yield from self._told(commands.READ_CAPABILITIES, 255)
+        data = yield from self._query(commands.READ_CAPABILITIES, 255)
         persists = commands.can_persist(data)
-        if not self._has_entered:
-            request = commands.register_anyhow(self.key, persists)
+        if not self._has_registered:
+            request = commands.register_ignore_existing(self.key, persists)
         else:
-            keys = _read(Keys, (yield from self._told(commands.READ_KEYS, commands.KEYS_BYTES)))
+            keys = _parse(Keys, (yield from self._query(commands.READ_KEYS, commands.KEYS_BYTES)))
             if self.key in keys.keys:
                 return
             request = commands.register(0, self.key, persists)
-        if (yield from asked(Ask(*request))) is None:
+        if (yield from run_command(Command(*request))) is None:
             raise Conflict("a newer incarnation of this node is using the disk witness")
-        self._has_entered = True
+        self._has_registered = True
 
-    def _reservation(self) -> Talk[Reservation]:
-        return _read(Reservation, (yield from self._told(commands.READ_RESERVATION, 255)))
+    def _read_reservation(self) -> Exchange[Reservation]:
+        return _parse(Reservation, (yield from self._query(commands.READ_RESERVATION, 255)))
 
     # ---- block I/O
 
-    def _told(self, cdb: bytes, most: int) -> Talk[bytes]:
-        data = yield from asked(Ask(cdb, b"", most))
+    def _query(self, cdb: bytes, max_bytes: int) -> Exchange[bytes]:
+        data = yield from run_command(Command(cdb, b"", max_bytes))
         if data is None:
             raise Conflict("another initiator's reservation prevents reading the disk witness")
         return data
 
-    def read_at(self, at: int, length: int) -> Talk[bytes]:
+    def read_at(self, at: int, length: int) -> Exchange[bytes]:
         """Read a block-aligned byte range."""
         lba, blocks = at // self.block_bytes, length // self.block_bytes
-        data = yield from self._told(commands.read_cdb(lba, blocks), length)
+        data = yield from self._query(commands.read_cdb(lba, blocks), length)
         if len(data) != length:
             raise MediumError(f"received {len(data)} bytes, expected {length}")
         return data
 
-    def _records(self) -> Talk[bytes]:
+    def _read_records(self) -> Exchange[bytes]:
         return (yield from self.read_at(0, RECORDS_BYTES))
 
-    def _write(self, version: int, body: bytes) -> Talk[bool]:
+    def _write(self, version: int, body: bytes) -> Exchange[bool]:
         """Write a version, retrying after unit attentions.
 
         The retry is safe: the disk accepts writes only from the holder, and this incarnation has
         not reacquired the disk since its read.
         """
-        content = sealed(version, body)
-        lba = slot_at(version) // self.block_bytes
+        content = encode_slot(version, body)
+        lba = slot_offset(version) // self.block_bytes
         cdb = commands.write_cdb(lba, len(content) // self.block_bytes, fua=True)
-        answer = Told(Outcome.FAILED)
-        for _ in range(TRIES):
-            answer = yield Ask(cdb, content)
-            match answer.outcome:
+        response = Response(Outcome.FAILED)
+        for _ in range(ATTEMPTS_MAX):
+            response = yield Command(cdb, content)
+            match response.outcome:
                 case Outcome.DONE:
                     return True
                 case Outcome.CONFLICT:
                     return False
                 case Outcome.ABORTED:
-                    return (yield from self._came_of(version, body))
+                    return (yield from self._resolve_aborted_write(version, body))
                 case Outcome.FAILED:
                     break
-        raise answer.error or MediumError("the disk did not report the outcome of a write")
+        raise response.error or MediumError("the disk did not report the outcome of a write")
 
-    def _came_of(self, version: int, body: bytes) -> Talk[bool]:
+    def _resolve_aborted_write(self, version: int, body: bytes) -> Exchange[bool]:
         """Read back the slot to learn whether an aborted write took effect."""
-        records = yield from self._records()
-        newest, _ = newest_of(records)
+        records = yield from self._read_records()
+        newest, _ = newest_version(records)
         if newest < version:
             return False
-        found = version_in(records, version)
+        found = find_version(records, version)
         if found is None:
             raise PathLost(
                 "the outcome of a write is unknown: newer versions have overwritten its slot"
@@ -175,17 +189,17 @@ class WitnessRegister:
         return found == body
 
 
-def _read(kind: type[Got], data: bytes) -> Got:
+def _parse(kind: type[T], data: bytes) -> T:
     try:
-        read: Got = kind.read(data)  # type: ignore[attr-defined]
+        read: T = kind.read(data)  # type: ignore[attr-defined]
         return read
     except BadResponse as error:
         raise MediumError(error.message) from None
 
 
-def _opened(body: bytes) -> WitnessRecord:
+def _decode_record(body: bytes) -> WitnessRecord:
     try:
-        return unpacked(msgpack.unpackb(body))
+        return unpack_record(msgpack.unpackb(body))
     except (ValueError, TypeError, ProtocolError, msgpack.UnpackException) as error:
         raise NotReady(
             f"the record on the disk witness cannot be read ({error}); give the cluster another "

@@ -18,9 +18,9 @@ from protocol.names import (
     VoteConfig,
     Witness,
 )
-from protocol.schema import Shapes
+from protocol.schema import Schema
 
-NOBODY = Incarnation("")
+NO_HOLDER = Incarnation("")
 """The holder recorded in a released witness."""
 
 
@@ -41,7 +41,7 @@ class WitnessRecord:
     copy: VoteConfig | None = None
 
 
-class WitnessPort(Protocol):
+class WitnessStore(Protocol):
     """Shared storage for the record. Failures raise `protocol.errors` types."""
 
     def read(self) -> tuple[int, WitnessRecord | None]:
@@ -55,30 +55,30 @@ class WitnessPort(Protocol):
         """
 
 
-_SHAPES = Shapes(PROTOCOL_VERSION)
-_RECORD = _SHAPES.of(WitnessRecord)
+_SHAPES = Schema(PROTOCOL_VERSION)
+_RECORD = _SHAPES.serializer(WitnessRecord)
 
 
-def packed(record: WitnessRecord) -> list[Any]:
+def pack_record(record: WitnessRecord) -> list[Any]:
     """Convert the record to plain data. Raises `ProtocolError` if it could not be read back."""
     plain: list[Any] = _RECORD.pack(record)
     return plain
 
 
-def unpacked(plain: Any) -> WitnessRecord:
+def unpack_record(plain: Any) -> WitnessRecord:
     """Invert `pack_record`. Raises `ProtocolError` for malformed data."""
     record: WitnessRecord = _RECORD.unpack(plain)
     return record
 
 
-def left_to(
+def effective_record(
     cluster: ClusterId, record: WitnessRecord | None, witness: Witness
 ) -> WitnessRecord | None:
     """Return the record, or None if another cluster has released and stopped using the witness.
 
     Only a disk witness can show that, through its copy of the vote configuration.
     """
-    if record is None or record.cluster == cluster or record.holder != NOBODY:
+    if record is None or record.cluster == cluster or record.holder != NO_HOLDER:
         return record
     if record.copy is None:
         return record
@@ -106,7 +106,7 @@ def expires_after_s(hold_s: float, drift_rate: float) -> float:
 # ---- when the vote counts
 
 
-def would_decide(votes: VoteConfig, supporters: Collection[NodeName]) -> bool:
+def is_deciding_vote(votes: VoteConfig, supporters: Collection[NodeName]) -> bool:
     """Return whether `supporters` lack a quorum but would have one with the witness's vote."""
     if votes.witness is None:
         return False
@@ -114,12 +114,12 @@ def would_decide(votes: VoteConfig, supporters: Collection[NodeName]) -> bool:
     return counted < votes.needed <= counted + votes.witness_votes
 
 
-def is_as_new(view: View, record: WitnessRecord) -> bool:
+def is_up_to_date(view: View, record: WitnessRecord) -> bool:
     """Return whether `view` is at least as new as anything the witness has acknowledged."""
     return view.number >= record.view and view.votes.index >= record.index
 
 
-def is_carried_in(view: View | None, record: WitnessRecord) -> bool:
+def may_vote_in(view: View | None, record: WitnessRecord) -> bool:
     """Return whether a holder with `view` may cast the witness's vote.
 
     The witness must have a vote in that view and must have acknowledged nothing newer.
@@ -128,5 +128,5 @@ def is_carried_in(view: View | None, record: WitnessRecord) -> bool:
         view is not None
         and view.votes.witness is not None
         and view.votes.witness_votes > 0
-        and is_as_new(view, record)
+        and is_up_to_date(view, record)
     )

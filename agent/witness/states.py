@@ -2,12 +2,12 @@
 
 from dataclasses import dataclass, replace
 
-from agent.witness.record import NOBODY, WitnessRecord, usable_s
+from agent.witness.record import NO_HOLDER, WitnessRecord, usable_s
 from protocol.names import Incarnation, WitnessState
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class Observation:
     """The newest version that this incarnation has seen, and when it first saw it."""
 
     version: int
@@ -16,7 +16,7 @@ class Seen:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class Hold:
     """The last successful renewal, and when its write started."""
 
     begun_at: float
@@ -24,37 +24,37 @@ class Held:
 
 
 @dataclass(frozen=True, slots=True)
-class Contending:
+class Contention:
     """This node has wanted the witness since `since_s`. Nodes of lower rank go first."""
 
     since_s: float
     rank: int
 
 
-def until_s(held: Held, drift_rate: float) -> float:
+def hold_end_s(held: Hold, drift_rate: float) -> float:
     """Return the time at which the holder must stop using the vote."""
     return held.begun_at + usable_s(held.record.hold_s, drift_rate)
 
 
-def shortened(held: Held | None, renewal: Held, drift_rate: float) -> Held | None:
+def hold_during_renewal(held: Hold | None, renewal: Hold, drift_rate: float) -> Hold | None:
     """Return the hold that remains usable while `renewal` is being written.
 
     If the renewal has a shorter hold time, other nodes may read it and wait it out before the write
     is acknowledged.
     """
-    if held is None or until_s(held, drift_rate) <= until_s(renewal, drift_rate):
+    if held is None or hold_end_s(held, drift_rate) <= hold_end_s(renewal, drift_rate):
         return held
     record = replace(held.record, hold_s=renewal.record.hold_s)
-    return Held(renewal.begun_at, record)
+    return Hold(renewal.begun_at, record)
 
 
-def holder_of(seen: Seen | None) -> Incarnation:
+def known_holder(seen: Observation | None) -> Incarnation:
     """Return the last known holder."""
-    return NOBODY if seen is None or seen.record is None else seen.record.holder
+    return NO_HOLDER if seen is None or seen.record is None else seen.record.holder
 
 
-def state_of(
-    seen: Seen | None, is_held: bool, is_newer: bool, is_wanted: bool, failed: bool
+def summarize_state(
+    seen: Observation | None, is_held: bool, is_newer: bool, is_wanted: bool, failed: bool
 ) -> WitnessState:
     """Summarise the state for reports.
 
@@ -69,4 +69,4 @@ def state_of(
         return WitnessState.NEWER if is_newer else WitnessState.HELD
     if is_wanted:
         return WitnessState.CONTENDING
-    return WitnessState.FREE if holder_of(seen) == NOBODY else WitnessState.OTHER
+    return WitnessState.FREE if known_holder(seen) == NO_HOLDER else WitnessState.OTHER

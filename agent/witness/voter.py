@@ -8,18 +8,26 @@ use the vote at the same time.
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessFailed, WitnessRead, WitnessWritten
-from agent.membership.heartbeat import Around
+from agent.membership.heartbeat import LeaseSnapshot
 from agent.membership.lease import NEVER
 from agent.witness.record import (
-    NOBODY,
+    NO_HOLDER,
     WitnessRecord,
+    effective_record,
     expires_after_s,
-    is_as_new,
-    is_carried_in,
-    left_to,
-    would_decide,
+    is_deciding_vote,
+    is_up_to_date,
+    may_vote_in,
 )
-from agent.witness.states import Contending, Held, Seen, holder_of, shortened, state_of, until_s
+from agent.witness.states import (
+    Contention,
+    Hold,
+    Observation,
+    hold_during_renewal,
+    hold_end_s,
+    known_holder,
+    summarize_state,
+)
 from protocol.messages import WitnessStatus
 from protocol.names import (
     ClusterId,
@@ -34,18 +42,18 @@ from protocol.names import (
     WitnessState,
 )
 
-RESTART_S = 15.0
+RESTART_INTERVAL_S = 15.0
 """Backoff after giving up on acquiring the witness (WitnessRestartInterval)."""
 
-UNANSWERED_MAX_S = 10.0
+RESULT_TIMEOUT_S = 10.0
 """After this, an operation counts as failed even if the I/O layer never reported a result."""
 
 FOREVER = float("inf")
 
-Deed = ReadWitness | WriteWitness
+WitnessOperation = ReadWitness | WriteWitness
 
 
-class Carrier:
+class WitnessVoter:
     """The pure state machine. At most one read or write is in flight.
 
     Call `poll` again at `next_s`.
@@ -67,28 +75,28 @@ class Carrier:
         self._votes = votes
         self.witness = None if votes is None else votes.witness
         self._view: View | None = None
-        self._asked_until_s = NEVER
-        self._seen: Seen | None = None
-        self._held: Held | None = None
-        self._contending: Contending | None = None
-        self._rests_until_s = NEVER
-        self._under_way: Deed | None = None
-        self._failed = ""
-        self._looks_first = True
+        self._requested_until_s = NEVER
+        self._seen: Observation | None = None
+        self._held: Hold | None = None
+        self._contending: Contention | None = None
+        self._backoff_until_s = NEVER
+        self._in_flight: WitnessOperation | None = None
+        self._failure = ""
+        self._must_read_first = True
         """The known version may be stale, so read before writing."""
 
-        self._useful_s = NEVER
+        self._last_needed_s = NEVER
         """When this node last needed the witness that it holds."""
 
-        self._stopped = False
+        self._is_releasing = False
         """The witness is held but no longer needed: grant no leases, and release it."""
 
-        self._vouched: tuple[Witness, ViewNumber, int] | None = None
+        self._acknowledged: tuple[Witness, ViewNumber, int] | None = None
         """The witness, view number and configuration index that this incarnation last wrote."""
 
     # ---- inputs
 
-    def live_by(self, view: View, cluster: ClusterId, now: float) -> None:
+    def adopt_view(self, view: View, cluster: ClusterId, now: float) -> None:
         """Use the vote in `view` from now on.
 
         The previous view's witness is kept until it has been released. The new view is written to
@@ -97,11 +105,11 @@ class Carrier:
         self._view, self._cluster = view, cluster
         if self._votes is None or view.votes.index >= self._votes.index:
             self._votes = view.votes
-        self._choose(now)
+        self._select_witness(now)
         if self.witness is not None:
             self.next_s = min(self.next_s, now)
 
-    def ask(self, votes: VoteConfig, cluster: ClusterId, now: float) -> None:
+    def request_acquire(self, votes: VoteConfig, cluster: ClusterId, now: float) -> None:
         """Handle a coordinator's request to acquire the witness of `votes`.
 
         A configuration older than the one this node knows is ignored; the status reports the newer
@@ -110,25 +118,25 @@ class Carrier:
         if self._votes is not None and votes.index < self._votes.index:
             return
         self._votes, self._cluster = votes, cluster
-        self._asked_until_s = now + self.timing.arbitration_max_s
-        self._contending, self._rests_until_s = None, NEVER
-        self._choose(now)
+        self._requested_until_s = now + self.timing.arbitration_max_s
+        self._contending, self._backoff_until_s = None, NEVER
+        self._select_witness(now)
         if self.witness is not None:
             self.next_s = min(self.next_s, now)
 
-    def _choose(self, now: float) -> None:
+    def _select_witness(self, now: float) -> None:
         """Switch to the witness of the newest configuration, once the old one is not held.
 
         A requested configuration that no view confirms is dropped when the request expires.
         """
-        if self._view is not None and now >= self._asked_until_s:
+        if self._view is not None and now >= self._requested_until_s:
             self._votes = self._view.votes
         wanted = None if self._votes is None else self._votes.witness
         if wanted == self.witness or self._is_holder:
             return
-        self.witness, self._under_way, self._looks_first = wanted, None, True
+        self.witness, self._in_flight, self._must_read_first = wanted, None, True
         self._seen = self._held = self._contending = None
-        self._failed = ""
+        self._failure = ""
         self.next_s = FOREVER if wanted is None else now
 
     # ---- state
@@ -136,7 +144,7 @@ class Carrier:
     @property
     def _is_holder(self) -> bool:
         """Whether the newest known record names this incarnation as the holder."""
-        return holder_of(self._seen) == self._incarnation
+        return known_holder(self._seen) == self._incarnation
 
     @property
     def usable_until_s(self) -> float:
@@ -144,23 +152,23 @@ class Carrier:
         held = self._held
         if (
             held is None
-            or self._stopped
-            or not is_carried_in(self._view, held.record)
+            or self._is_releasing
+            or not may_vote_in(self._view, held.record)
             or self._view is None
             or self._view.votes.witness != self.witness
         ):
             return NEVER
-        return until_s(held, self.timing.drift_rate)
+        return hold_end_s(held, self.timing.drift_rate)
 
-    def vouches_for(self, view: View) -> bool:
+    def has_acknowledged(self, view: View) -> bool:
         """Return whether the witness has acknowledged `view`.
 
         If so, no holder with an older view can ever use its vote again. For a view without a
         witness, the previous view's witness counts.
         """
-        if self._vouched is None:
+        if self._acknowledged is None:
             return False
-        witness, number, index = self._vouched
+        witness, number, index = self._acknowledged
         if view.votes.witness not in (None, witness):
             return False
         # Like any voter, it acknowledges nothing older than its last acknowledgement.
@@ -177,59 +185,61 @@ class Carrier:
     def _state(self, now: float) -> WitnessState:
         assert self._votes is not None
         held = self._held
-        is_held = held is not None and now < until_s(held, self.timing.drift_rate)
+        is_held = held is not None and now < hold_end_s(held, self.timing.drift_rate)
         is_newer = held is not None and (
             held.record.index > self._votes.index
-            or (self._view is not None and not is_as_new(self._view, held.record))
+            or (self._view is not None and not is_up_to_date(self._view, held.record))
         )
         is_wanted = self._contending is not None
-        return state_of(self._seen, is_held, is_newer, is_wanted, bool(self._failed))
+        return summarize_state(self._seen, is_held, is_newer, is_wanted, bool(self._failure))
 
     # ---- scheduling
 
-    def due(self, now: float, around: Around) -> list[Deed]:
+    def poll(self, now: float, context: LeaseSnapshot) -> list[WitnessOperation]:
         """Return the read or write that is due now, if any."""
         if now < self.next_s:
             return []
-        if self._under_way is not None:
-            lost_s = self._under_way.begun_at + UNANSWERED_MAX_S
-            if now < lost_s:
-                self.next_s = lost_s
+        if self._in_flight is not None:
+            deadline_s = self._in_flight.begun_at + RESULT_TIMEOUT_S
+            if now < deadline_s:
+                self.next_s = deadline_s
                 return []
             self._fail("it did not respond", now)
-        self._choose(now)
+        self._select_witness(now)
         if self.witness is None:
             self.next_s = FOREVER
             return []
         self.next_s = now + self.timing.delay_s
         if self._is_holder:
-            self._under_way = self._as_holder(self.witness, now, around)
+            self._in_flight = self._holder_step(self.witness, now, context)
         else:
-            self._under_way = self._as_contender(self.witness, now, around)
-        return [] if self._under_way is None else [self._under_way]
+            self._in_flight = self._contender_step(self.witness, now, context)
+        return [] if self._in_flight is None else [self._in_flight]
 
-    def _as_holder(self, witness: Witness, now: float, around: Around) -> Deed | None:
+    def _holder_step(
+        self, witness: Witness, now: float, context: LeaseSnapshot
+    ) -> WitnessOperation | None:
         """Renew the hold, or release it once it is not needed and all its grants have expired.
 
         The holder's current view is written first, because the old configuration may need that
         acknowledgement.
         """
         self._contending = None
-        self._stopped = not self._has_use(now, around)
-        if self._looks_first:
+        self._is_releasing = not self._is_needed(now, context)
+        if self._must_read_first:
             return ReadWitness(witness, now)
-        if not self._stopped:
-            return self._renewal(witness, now, around)
-        if now >= around.spent_until_s:
+        if not self._is_releasing:
+            return self._renewal(witness, now, context)
+        if now >= context.witness_used_until_s:
             # From here on another node may acquire it, even if this write is never acknowledged.
             self._held = None
-            return WriteWitness(witness, self._version, self._record(witness, NOBODY), now)
-        if self._view is not None and not self._has_told(self._view):
-            return self._renewal(witness, now, around)
-        self.next_s = min(self.next_s, around.spent_until_s)
+            return WriteWitness(witness, self._version, self._build_record(witness, NO_HOLDER), now)
+        if self._view is not None and not self._has_recorded(self._view):
+            return self._renewal(witness, now, context)
+        self.next_s = min(self.next_s, context.witness_used_until_s)
         return None
 
-    def _has_use(self, now: float, around: Around) -> bool:
+    def _is_needed(self, now: float, context: LeaseSnapshot) -> bool:
         """Return whether the holder still needs the witness.
 
         It does while it has a lease, for one lease duration afterwards, and during a coordinator's
@@ -238,48 +248,52 @@ class Carrier:
         assert self._votes is not None
         if self._votes.witness != self.witness:
             return False
-        if now < around.lease_end_s:
-            self._asked_until_s = NEVER  # the request has achieved its purpose: there is a lease
-        if now < self._asked_until_s:
-            self._useful_s = now
+        if now < context.lease_end_s:
+            self._requested_until_s = (
+                NEVER  # the request has achieved its purpose: there is a lease
+            )
+        if now < self._requested_until_s:
+            self._last_needed_s = now
             return True
         view = self._view
         if view is None or view.votes.witness != self.witness or not view.votes.witness_votes:
             return False
-        self._useful_s = max(self._useful_s, min(now, around.lease_end_s))
-        return now < self._useful_s + self.timing.support_s
+        self._last_needed_s = max(self._last_needed_s, min(now, context.lease_end_s))
+        return now < self._last_needed_s + self.timing.grant_s
 
-    def _as_contender(self, witness: Witness, now: float, around: Around) -> Deed:
-        self._contending = self._contention(now, around)
-        take_s = self._take_s()
-        if now >= take_s and not self._looks_first:
-            return self._renewal(witness, now, around)
-        self.next_s = min(self.next_s, max(now, take_s))
+    def _contender_step(
+        self, witness: Witness, now: float, context: LeaseSnapshot
+    ) -> WitnessOperation:
+        self._contending = self._contention(now, context)
+        acquire_at_s = self._acquire_at_s()
+        if now >= acquire_at_s and not self._must_read_first:
+            return self._renewal(witness, now, context)
+        self.next_s = min(self.next_s, max(now, acquire_at_s))
         return ReadWitness(witness, now)
 
-    def _contention(self, now: float, around: Around) -> Contending | None:
-        if not self._wants(now, around):
+    def _contention(self, now: float, context: LeaseSnapshot) -> Contention | None:
+        if not self._should_contend(now, context):
             return None
         since_s = now if self._contending is None else self._contending.since_s
         if now - since_s >= self.timing.arbitration_max_s:
-            self._asked_until_s, self._rests_until_s = NEVER, now + RESTART_S
+            self._requested_until_s, self._backoff_until_s = NEVER, now + RESTART_INTERVAL_S
             return None
-        if now < self._asked_until_s:
-            return Contending(since_s, 0)
-        return Contending(since_s, sum(node < self._node for node in around.heard))
+        if now < self._requested_until_s:
+            return Contention(since_s, 0)
+        return Contention(since_s, sum(node < self._node for node in context.reachable))
 
-    def _wants(self, now: float, around: Around) -> bool:
-        if not self._is_open(now):
+    def _should_contend(self, now: float, context: LeaseSnapshot) -> bool:
+        if not self._is_eligible(now):
             return False
         view = self._view
-        return now < self._asked_until_s or (
-            now >= self._rests_until_s
+        return now < self._requested_until_s or (
+            now >= self._backoff_until_s
             and view is not None
-            and not around.witness_supports
-            and would_decide(view.votes, around.supporters)
+            and not context.has_witness_grant
+            and is_deciding_vote(view.votes, context.grantors)
         )
 
-    def _is_open(self, now: float) -> bool:
+    def _is_eligible(self, now: float) -> bool:
         """Return whether the witness's record allows this node to acquire it.
 
         On a coordinator's request, the node may have an older view or none. It gets a newer view
@@ -287,21 +301,21 @@ class Carrier:
         """
         assert self._votes is not None
         record, view = None if self._seen is None else self._seen.record, self._view
-        if now < self._asked_until_s:
+        if now < self._requested_until_s:
             return record is None or record.index <= self._votes.index
         if view is None or view.votes.witness != self.witness:
             return False
-        return record is None or is_as_new(view, record)
+        return record is None or is_up_to_date(view, record)
 
-    def _take_s(self) -> float:
+    def _acquire_at_s(self) -> float:
         """Return when this node may acquire: after the last hold has expired, delayed by rank."""
         if self._contending is None or self._seen is None:
             return FOREVER
-        record, turn_s = self._seen.record, self._contending.rank * self.timing.delay_s
-        if record is None or record.holder == NOBODY:
-            return self._contending.since_s + turn_s
-        silence_s = expires_after_s(record.hold_s, self.timing.drift_rate)
-        return self._seen.since_s + silence_s + turn_s
+        record, rank_delay_s = self._seen.record, self._contending.rank * self.timing.delay_s
+        if record is None or record.holder == NO_HOLDER:
+            return self._contending.since_s + rank_delay_s
+        expiry_s = expires_after_s(record.hold_s, self.timing.drift_rate)
+        return self._seen.since_s + expiry_s + rank_delay_s
 
     # ---- building records
 
@@ -310,12 +324,14 @@ class Carrier:
         assert self._seen is not None, "the witness must be read first"
         return self._seen.version
 
-    def _renewal(self, witness: Witness, now: float, around: Around) -> WriteWitness:
-        record = self._record(witness, self._incarnation, around.spent_until_s - now)
-        self._held = shortened(self._held, Held(now, record), self.timing.drift_rate)
+    def _renewal(self, witness: Witness, now: float, context: LeaseSnapshot) -> WriteWitness:
+        record = self._build_record(witness, self._incarnation, context.witness_used_until_s - now)
+        self._held = hold_during_renewal(self._held, Hold(now, record), self.timing.drift_rate)
         return WriteWitness(witness, self._version, record, now)
 
-    def _record(self, witness: Witness, holder: Incarnation, used_s: float = 0.0) -> WitnessRecord:
+    def _build_record(
+        self, witness: Witness, holder: Incarnation, used_s: float = 0.0
+    ) -> WitnessRecord:
         """Build the next record. Its view and index never decrease.
 
         The hold is extended to cover grants that were made under earlier, longer timing settings.
@@ -332,79 +348,84 @@ class Carrier:
         hold_s = max(self.timing.witness_hold_s, used_s)
         return WitnessRecord(self._cluster, index, number, holder, self._node, hold_s, copy)
 
-    def _has_told(self, view: View) -> bool:
+    def _has_recorded(self, view: View) -> bool:
         record = None if self._seen is None else self._seen.record
-        told = (ViewNumber(0), 0) if record is None else (record.view, record.index)
-        return told[0] >= view.number and told[1] >= view.votes.index
+        recorded = (ViewNumber(0), 0) if record is None else (record.view, record.index)
+        return recorded[0] >= view.number and recorded[1] >= view.votes.index
 
     # ---- results
 
-    def read(self, event: WitnessRead, now: float) -> str:
+    def on_read(self, event: WitnessRead, now: float) -> str:
         """Handle a read result. Return a message to log if the witness is another cluster's."""
-        action = self._under_way
+        action = self._in_flight
         if not isinstance(action, ReadWitness) or event.begun_at != action.begun_at:
             return ""  # abandoned, or requested by an earlier incarnation
-        record, was_holder = left_to(self._cluster, event.record, action.witness), self._is_holder
+        record, was_holder = (
+            effective_record(self._cluster, event.record, action.witness),
+            self._is_holder,
+        )
         seen = self._seen
         if record is not None and self._cluster and record.cluster != self._cluster:
             return self._fail(f"it belongs to cluster {record.cluster}", now)
-        self._under_way, self._failed, self._looks_first = None, "", False
+        self._in_flight, self._failure, self._must_read_first = None, "", False
         if seen is not None and event.version < seen.version:
             # The witness was wiped. Wait out the last known hold as if it were still there.
             record = record or seen.record
-            self._seen = Seen(event.version, record, now)
+            self._seen = Observation(event.version, record, now)
         elif seen is None or event.version != seen.version:
-            self._seen = Seen(event.version, record, now)
-        if not self._is_open(now):
+            self._seen = Observation(event.version, record, now)
+        if not self._is_eligible(now):
             self._contending = None
         if not self._is_holder:
             self._held = None
         elif not was_holder:
-            self._useful_s = now  # acquired by a write whose result was lost
-        self._go_on(action, now, self._is_holder)
+            self._last_needed_s = now  # acquired by a write whose result was lost
+        self._schedule_next(action, now, self._is_holder)
         return ""
 
-    def written(self, event: WitnessWritten, now: float) -> None:
-        action = self._under_way
+    def on_written(self, event: WitnessWritten, now: float) -> None:
+        action = self._in_flight
         if not isinstance(action, WriteWitness) or event.begun_at != action.begun_at:
             return
-        self._under_way, self._failed = None, ""
+        self._in_flight, self._failure = None, ""
         if not event.ok:
             # Another node has written, and may use the vote as soon as our hold ends.
-            self._held, self._looks_first = None, True
-            self._go_on(action, now, True)
+            self._held, self._must_read_first = None, True
+            self._schedule_next(action, now, True)
             return
         record = action.record
         if not self._is_holder:
-            self._useful_s = now
-        self._seen = Seen(action.version + 1, record, now)
-        self._vouched = (action.witness, record.view, record.index)
+            self._last_needed_s = now
+        self._seen = Observation(action.version + 1, record, now)
+        self._acknowledged = (action.witness, record.view, record.index)
         self._contending = self._held = None
         if record.holder == self._incarnation:
-            self._held = Held(action.begun_at, record)
-            self._go_on(action, now, self._view is not None and not self._has_told(self._view))
+            self._held = Hold(action.begun_at, record)
+            self._schedule_next(
+                action, now, self._view is not None and not self._has_recorded(self._view)
+            )
         else:
-            self._choose(now)
-            self._go_on(action, now, False)
+            self._select_witness(now)
+            self._schedule_next(action, now, False)
 
-    def failed(self, event: WitnessFailed, now: float) -> str:
+    def on_failed(self, event: WitnessFailed, now: float) -> str:
         """Handle a failure. Return the reason to log, unless the previous operation failed too."""
-        action = self._under_way
+        action = self._in_flight
         if action is None or event.begun_at != action.begun_at:
             return ""
         return self._fail(event.reason, now)
 
     def _fail(self, reason: str, now: float) -> str:
-        action, is_news = self._under_way, not self._failed
+        action, is_first_failure = self._in_flight, not self._failure
         assert action is not None, "no operation is in flight"
-        self._under_way, self._failed, self._looks_first = None, reason, True
-        self._go_on(action, now, False)
-        return reason if is_news else ""
+        self._in_flight, self._failure, self._must_read_first = None, reason, True
+        self._schedule_next(action, now, False)
+        return reason if is_first_failure else ""
 
-    def _go_on(self, action: Deed, now: float, at_once: bool) -> None:
+    def _schedule_next(self, action: WitnessOperation, now: float, immediately: bool) -> None:
         """Schedule the next operation one interval after this one started, or sooner."""
         if self.witness is None:
             return
-        self.next_s = now if at_once else max(now, action.begun_at + self.timing.delay_s)
-        if not self._looks_first:
-            self.next_s = min(self.next_s, max(now, self._take_s()))
+        self.next_s = now if immediately else max(now, action.begun_at + self.timing.delay_s)
+        if not self._must_read_first:
+            self.next_s = min(self.next_s, max(now, self._acquire_at_s()))

@@ -5,10 +5,10 @@ from typing import Annotated
 import typer
 
 from cli.commands import clusters
-from cli.errors import DONE, BadWords
+from cli.errors import EXIT_OK, UsageError
 from cli.render import cluster as views
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
-from cli.settings import settings
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.settings import parse_settings
 
 cluster = typer.Typer(
     no_args_is_help=True,
@@ -16,17 +16,17 @@ cluster = typer.Typer(
 )
 
 
-async def properties(session: Session) -> list[Data]:
+async def get_properties(session: Session) -> list[Data]:
     rows: list[Data] = await session.api.get("/cluster/properties")
     return rows
 
 
-def chosen(rows: list[Data], names: list[str]) -> list[Data]:
+def select_properties(rows: list[Data], names: list[str]) -> list[Data]:
     """Return the rows for `names`, ignoring case. Raises UsageError for an unknown name."""
     known = {row["name"].lower(): row for row in rows}
     for name in names:
         if name.lower() not in known:
-            raise BadWords(f"unknown property {name!r}: hvlab cluster show lists all properties")
+            raise UsageError(f"unknown property {name!r}: hvlab cluster show lists all properties")
     return [known[name.lower()] for name in names]
 
 
@@ -36,13 +36,13 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
 
     async def command(session: Session) -> int:
         status = await session.api.get("/status")
-        rows = await properties(session)
+        rows = await get_properties(session)
         facts = {key: status.get(key) for key in ("cluster", "cluster_id", "leader", "term")}
         data = {**facts, "properties": {row["name"]: row["value"] for row in rows}}
         session.show(data, lambda: views.cluster(status, rows))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @cluster.command(
@@ -61,11 +61,11 @@ def get(
     """Print property values. With --json, include each default, range and description."""
 
     async def command(session: Session) -> int:
-        rows = chosen(await properties(session), names)
+        rows = select_properties(await get_properties(session), names)
         session.show(rows, lambda: [f"{row['name']}={row['value']}" for row in rows])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @cluster.command(
@@ -85,15 +85,15 @@ def set_properties(
     api: ApiUrl = None,
 ) -> None:
     """Set properties atomically: if one value is invalid, nothing changes."""
-    body = settings(words)
+    body = parse_settings(words)
 
     async def command(session: Session) -> int:
         rows = await session.api.patch("/cluster/properties", body)
-        mine = chosen(rows, list(body))
-        session.show(mine, lambda: [f"{row['name']}={row['value']}" for row in mine])
-        return DONE
+        changed = select_properties(rows, list(body))
+        session.show(changed, lambda: [f"{row['name']}={row['value']}" for row in changed])
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

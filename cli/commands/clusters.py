@@ -6,9 +6,9 @@ import typer
 
 from cli import clusters
 from cli.confirmation import confirm
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.render import cluster as views
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 
 
 def list_all(
@@ -20,9 +20,9 @@ def list_all(
         rows: list[Data] = await session.api.get("/clusters")
         free = (await session.api.get("/status"))["available"]
         session.show({"clusters": rows, "free": free}, lambda: views.clusters(rows, free))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def create(
@@ -48,15 +48,15 @@ def create(
         async def ask(force: bool) -> Session:
             return await clusters.form(session, name, nodes or (), force)
 
-        made = await clusters.decided(session, ask, force)
-        row = await made.api.get("/cluster")
-        if not as_json and (warning := clusters.not_validated(row)):
-            session.aloud.print(warning, markup=False, highlight=False, soft_wrap=True)
+        created = await clusters.with_validation_override(session, ask, force)
+        row = await created.api.get("/cluster")
+        if not as_json and (warning := clusters.validation_warning(row)):
+            session.stderr.print(warning, markup=False, highlight=False, soft_wrap=True)
         members = ", ".join(node["name"] for node in row["nodes"])
         session.show(row, lambda: [f"Created cluster {row['name']} with {members}."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def remove(
@@ -74,14 +74,14 @@ def remove(
 
     Its disks and volumes are removed from the cluster first, along with their contents.
     """
-    call = Call(as_json, lab, api)
+    call = CommonOptions(as_json, lab, api)
     confirm(get_runner(ctx), call, yes, f"This permanently removes cluster {name}.", name)
 
     async def command(session: Session) -> int:
-        data = await clusters.remove(session.at(name))
+        data = await clusters.remove(session.for_cluster(name))
         free = ", ".join(data["free"])
         session.show(data, lambda: [f"Removed cluster {data['cluster']}. Free nodes: {free}."])
-        return DONE
+        return EXIT_OK
 
     get_runner(ctx).run(call, command)
 

@@ -4,52 +4,62 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import DONE, FAILED, BadWords, Declined, ShellError
+from cli.errors import EXIT_FAILED, EXIT_OK, CliError, RequestRefused, UsageError
 from cli.paths import path
 from cli.render import storage as views
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
-from cli.waiting import until_row
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.waiting import wait_for_row
 
 Volume = Annotated[
     str, typer.Argument(metavar="VOLUME", help="Name of the volume, such as Volume1.")
 ]
-Switch = Annotated[str, typer.Argument(metavar="on|off", help="The new state.")]
+OnOff = Annotated[str, typer.Argument(metavar="on|off", help="The new state.")]
 
 csv = typer.Typer(no_args_is_help=True, help="Manage Cluster Shared Volumes (CSV).")
 
 
-class NotAdded(ShellError):
+class NotAdded(CliError):
     """The disk did not become a volume."""
 
     code = "not-added"
 
 
-def switched(word: str) -> bool:
-    if word.lower() not in ("on", "off"):
-        raise BadWords(f"invalid value {word!r}: expected on or off")
-    return word.lower() == "on"
+def parse_on_off(text: str) -> bool:
+    if text.lower() not in ("on", "off"):
+        raise UsageError(f"invalid value {text!r}: expected on or off")
+    return text.lower() == "on"
 
 
-async def settled(session: Session, name: str, no_wait: bool) -> Data:
+async def wait_until_settled(session: Session, name: str, no_wait: bool) -> Data:
     """Wait until the volume is online and not moving, unless `no_wait`. Return its row."""
 
-    def is_so(row: Data) -> bool:
+    def is_done(row: Data) -> bool:
         return no_wait or (row["state"] != "offline" and not row["moving_to"])
 
     def what(row: Data) -> str:
         return f"{name} is still {views.state(row)}"
 
-    return await until_row(session, path("volumes", name), is_so, what)
+    return await wait_for_row(session, path("volumes", name), is_done, what)
 
 
-async def added(session: Session, name: str, disk: str, no_wait: bool) -> Data:
+async def wait_until_added(session: Session, name: str, disk: str, no_wait: bool) -> Data:
     """Wait for a new volume to come online.
 
     Raises NotAdded if its disk returns to Available Storage.
     """
     try:
-        return await settled(session, name, no_wait)
-    except Declined as error:
+        return await wait_until_settled(session, name, no_wait)
+    except RequestRefused as error:
         row = await session.api.get(path("disks", disk))
         if error.code != "unknown-volume" or not row.get("reason"):
             raise
@@ -81,9 +91,9 @@ def enable(
         data = {"enabled": True, "root": found["SharedVolumesRoot"]}
         text = f"Cluster Shared Volumes are enabled, under {data['root']} on every node."
         session.show(data, lambda: [text])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv show", "hvlab csv show Volume1 --json"))
@@ -103,13 +113,13 @@ def show(
         if name is not None:
             row = await session.api.get(path("volumes", name))
             session.show(row, lambda: views.volume(row))
-            return DONE
+            return EXIT_OK
         rows = await session.api.get("/volumes")
-        none = "There are no shared volumes. Create one from a disk with hvlab csv add."
-        session.show(rows, lambda: [views.volumes(rows)] if rows else [none])
-        return DONE
+        empty_message = "There are no shared volumes. Create one from a disk with hvlab csv add."
+        session.show(rows, lambda: [views.volumes(rows)] if rows else [empty_message])
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @csv.command(
@@ -130,12 +140,12 @@ def add(
     """Turn a disk in Available Storage into a volume that all nodes share."""
 
     async def command(session: Session) -> int:
-        made = await session.api.post("/volumes", {"disk": disk, "force": force})
-        row = await added(session, made["name"], disk, no_wait)
+        created = await session.api.post("/volumes", {"disk": disk, "force": force})
+        row = await wait_until_added(session, created["name"], disk, no_wait)
         session.show(row, lambda: [f"{disk} is now {row['name']}, at {row['path']} on every node."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv remove Volume1"))
@@ -148,9 +158,9 @@ def remove(
         await session.api.delete(path("volumes", name))
         data = {"volume": name, "removed": True}
         session.show(data, lambda: [f"{name} was returned to Available Storage."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv move Volume1 --to node2", "hvlab csv move Volume1"))
@@ -169,20 +179,20 @@ def move(
 
     async def command(session: Session) -> int:
         await session.api.post(path("volumes", name, "move"), {"to": to})
-        row = await settled(session, name, no_wait)
+        row = await wait_until_settled(session, name, no_wait)
         session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-def turn(ctx: typer.Context, call: Call, name: str, what: str, on: bool) -> None:
+def set_mode(ctx: typer.Context, call: CommonOptions, name: str, what: str, on: bool) -> None:
     """Turn redirected access or maintenance mode on or off."""
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("volumes", name, what), {"on": on})
         session.show(row, lambda: views.volume(row))
-        return DONE
+        return EXIT_OK
 
     get_runner(ctx).run(call, command)
 
@@ -191,13 +201,13 @@ def turn(ctx: typer.Context, call: Call, name: str, what: str, on: bool) -> None
 def redirect(
     ctx: typer.Context,
     name: Volume,
-    state: Switch,
+    state: OnOff,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
     """Turn redirected access on or off. When it is on, all I/O goes through the owner."""
-    turn(ctx, Call(as_json, lab, api), name, "redirect", switched(state))
+    set_mode(ctx, CommonOptions(as_json, lab, api), name, "redirect", parse_on_off(state))
 
 
 @csv.command(
@@ -206,13 +216,13 @@ def redirect(
 def maintenance(
     ctx: typer.Context,
     name: Volume,
-    state: Switch,
+    state: OnOff,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
     """Turn maintenance mode on or off. VMs with files on the volume are turned off first."""
-    turn(ctx, Call(as_json, lab, api), name, "maintenance", switched(state))
+    set_mode(ctx, CommonOptions(as_json, lab, api), name, "maintenance", parse_on_off(state))
 
 
 @csv.command(epilog=examples("hvlab csv rename Volume1 Data"))
@@ -229,9 +239,9 @@ def rename(
     async def command(session: Session) -> int:
         row = await session.api.post(path("volumes", name, "rename"), {"name": new_name})
         session.show(row, lambda: [f"{name} is now at {row['path']}."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @csv.command(epilog=examples("hvlab csv check Volume1", "hvlab csv check Volume1 --json"))
@@ -242,10 +252,10 @@ def check(
 
     async def command(session: Session) -> int:
         data = await session.api.post(path("volumes", name, "check"))
-        session.show(data, lambda: views.checked(data))
-        return DONE if data["sound"] else FAILED
+        session.show(data, lambda: views.check_result(data))
+        return EXIT_OK if data["sound"] else EXIT_FAILED
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

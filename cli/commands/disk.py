@@ -4,26 +4,36 @@ from typing import Annotated
 
 import typer
 
-from cli.confirmation import DISK_OATH, WRITERS, swear
-from cli.errors import DONE
+from cli.confirmation import DISK_PHRASE, UNFENCED_WARNING, confirm_phrase
+from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import storage as views
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
-from cli.waiting import until_row
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.waiting import wait_for_row
 
 Name = Annotated[str, typer.Argument(metavar="DISK", help="Name or ID of the disk.")]
 
 disk = typer.Typer(no_args_is_help=True, help="Manage clustered disks.")
 
 
-async def online(session: Session, word: str, no_wait: bool) -> Data:
+async def wait_until_online(session: Session, name: str, no_wait: bool) -> Data:
     """Wait until the disk is Online, unless `no_wait`. Return its row."""
 
-    def what(row: Data) -> str:
-        return f"{word} is still {views.state(row)}"
+    def describe(row: Data) -> str:
+        return f"{name} is still {views.state(row)}"
 
-    return await until_row(
-        session, path("disks", word), lambda row: no_wait or row["state"] == "Online", what
+    return await wait_for_row(
+        session, path("disks", name), lambda row: no_wait or row["state"] == "Online", describe
     )
 
 
@@ -46,9 +56,9 @@ def list_all(
         found = await session.api.get("/disks")
         rows = [row for row in found if not (available and row["clustered"])]
         session.show(rows, lambda: [views.disks(rows)] if rows else ["There are no disks."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @disk.command(epilog=examples('hvlab disk show "Cluster Disk 1"'))
@@ -60,9 +70,9 @@ def show(
     async def command(session: Session) -> int:
         row = await session.api.get(path("disks", name))
         session.show(row, lambda: views.disk(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @disk.command(epilog=examples("hvlab disk add", "hvlab disk add 600140500000000000000001"))
@@ -86,12 +96,12 @@ def add(
             wanted = [row["id"] for row in found if not row["clustered"]]
         for one in wanted:
             await session.api.post("/disks", {"disk": one})
-        rows = [await online(session, one, no_wait) for one in wanted]
-        none = "No disks to add: every disk that all nodes see is already in the cluster."
-        session.show(rows, lambda: [views.disks(rows)] if rows else [none])
-        return DONE
+        rows = [await wait_until_online(session, one, no_wait) for one in wanted]
+        empty_message = "No disks to add: every disk that all nodes see is already in the cluster."
+        session.show(rows, lambda: [views.disks(rows)] if rows else [empty_message])
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @disk.command(epilog=examples('hvlab disk remove "Cluster Disk 2"'))
@@ -104,9 +114,9 @@ def remove(
         await session.api.delete(path("disks", name))
         data = {"disk": name, "removed": True}
         session.show(data, lambda: [f"{name} is being removed from the cluster."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @disk.command(
@@ -129,19 +139,19 @@ def owner(
     async def command(session: Session) -> int:
         if node is not None:
             await session.api.post(path("disks", name, "owner"), {"to": node})
-            row = await online(session, name, no_wait)
+            row = await wait_until_online(session, name, no_wait)
         else:
             row = await session.api.get(path("disks", name))
-        who = row["owner"] or "no node"
-        session.show(row, lambda: [f"{name}: {row['state']}, owned by {who}."])
-        return DONE
+        owner_name = row["owner"] or "no node"
+        session.show(row, lambda: [f"{name}: {row['state']}, owned by {owner_name}."])
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @disk.command(
     epilog=examples(
-        'hvlab disk force "Cluster Disk 1"', f'hvlab disk force Volume1 --confirm "{DISK_OATH}"'
+        'hvlab disk force "Cluster Disk 1"', f'hvlab disk force Volume1 --confirm "{DISK_PHRASE}"'
     )
 )
 def force(
@@ -153,7 +163,7 @@ def force(
             "--confirm",
             "--oath",
             metavar="PHRASE",
-            help=f'Confirm with "{DISK_OATH}", after checking that they are. Default: prompt. '
+            help=f'Confirm with "{DISK_PHRASE}", after checking that they are. Default: prompt. '
             "Required in scripts and with --json.",
         ),
     ] = None,
@@ -165,15 +175,15 @@ def force(
 
     If one of those nodes is still writing, data is destroyed. You must confirm that they are off.
     """
-    call = Call(as_json, lab, api)
-    swear(get_runner(ctx), call, oath, DISK_OATH, WRITERS)
+    options = CommonOptions(as_json, lab, api)
+    confirm_phrase(get_runner(ctx), options, oath, DISK_PHRASE, UNFENCED_WARNING)
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("disks", name, "force"), {"oath": True})
         session.show(row, lambda: views.disk(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(call, command)
+    get_runner(ctx).run(options, command)
 
 
 def add_to(app: typer.Typer) -> None:

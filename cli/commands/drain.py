@@ -4,21 +4,23 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import DONE, FAILED, Declined, Inconclusive
+from cli.errors import EXIT_FAILED, EXIT_OK, Inconclusive, RequestRefused
 from cli.paths import path
 from cli.render import forecasts
-from cli.render.progress import Bars
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
-from cli.waiting import patiently
+from cli.render.progress import MigrationProgress
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.waiting import get_during_outage
 from protocol.units import plural
 
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
-GONE = {"Offline", "Failed"}
+STOPPED_STATES = {"Offline", "Failed"}
 
 
-def left_on(vms: list[Data], node: str) -> list[str]:
+def vms_on(vms: list[Data], node: str) -> list[str]:
     """Return the VMs that are running or starting on `node`."""
-    return [vm["name"] for vm in vms if vm.get("node") == node and vm["state"] not in GONE]
+    return [
+        vm["name"] for vm in vms if vm.get("node") == node and vm["state"] not in STOPPED_STATES
+    ]
 
 
 def drain_is_over(left: list[str], rows: list[Data], node: str) -> bool:
@@ -27,63 +29,69 @@ def drain_is_over(left: list[str], rows: list[Data], node: str) -> bool:
     return not left or not draining
 
 
-async def foretold(session: Session, node: str) -> Data | None:
+async def try_estimate(session: Session, node: str) -> Data | None:
     """Return the drain estimate, or None if there is none.
 
     A failed estimate must not block the drain.
     """
     try:
         data: Data = await session.api.post(path("nodes", node, "estimate"))
-    except (Declined, Inconclusive):
+    except (RequestRefused, Inconclusive):
         return None
     return data
 
 
-async def empty(session: Session, node: str) -> int:
+async def drain_node(session: Session, node: str) -> int:
     """Drain the node, showing progress until it is empty or the remaining VMs cannot move."""
-    forecast = await foretold(session, node)
-    if forecast is not None and forecast["vms"] and not session.call.as_json:
-        session.aloud.print(*forecasts.drain(forecast), sep="\n")
+    forecast = await try_estimate(session, node)
+    if forecast is not None and forecast["vms"] and not session.options.as_json:
+        session.stderr.print(*forecasts.drain(forecast), sep="\n")
     before: list[Data] = await session.api.get("/vms")
-    had = left_on(before, node)
+    initial = vms_on(before, node)
     known = {row["attempt"] for row in await session.api.get("/attempts")}
     await session.api.post(path("nodes", node, "pause"), {"drain": True})
     since = began = session.now()
-    with Bars(session.aloud, silent=session.call.as_json) as bars:
+    with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
         while True:
             # Read the nodes first: if they report that the drain is over, the VM rows read
             # afterwards are final.
-            rows = await patiently(session, "/nodes", since)
-            vms = await patiently(session, "/vms", since)
-            attempts = await patiently(session, "/attempts", since)
+            rows = await get_during_outage(session, "/nodes", since)
+            vms = await get_during_outage(session, "/vms", since)
+            attempts = await get_during_outage(session, "/attempts", since)
             if rows is not None and vms is not None and attempts is not None:
                 since = session.now()
-                mine = [
+                drain_attempts = [
                     row for row in attempts if row["source"] == node and row["attempt"] not in known
                 ]
-                bars.update(row for row in mine if row["outcome"] != "refused")
-                left = left_on(vms, node)
+                bars.update(row for row in drain_attempts if row["outcome"] != "refused")
+                left = vms_on(vms, node)
                 if drain_is_over(left, rows, node):
                     break
-            await session.rest()
+            await session.sleep()
     took = {"predicted": forecast, "took_s": session.now() - began}
-    return drained(session, node, had, left, {"attempts": mine, **took})
+    return report_drain(session, node, initial, left, {"attempts": drain_attempts, **took})
 
 
-def drained(session: Session, node: str, had: list[str], left: list[str], more: Data) -> int:
-    moved = [vm for vm in had if vm not in left]
-    data: dict[str, Any] = {"node": node, "moved": moved, "left": left, **more}
+def report_drain(
+    session: Session, node: str, initial: list[str], left: list[str], extra: Data
+) -> int:
+    moved = [vm for vm in initial if vm not in left]
+    data: dict[str, Any] = {"node": node, "moved": moved, "left": left, **extra}
 
-    def people() -> list[str]:
-        gone = f"{plural(len(moved), 'VM')} moved" if moved else "nothing to move"
+    def render() -> list[str]:
+        summary = f"{plural(len(moved), 'VM')} moved" if moved else "nothing to move"
         if left:
             return [f"{node} is paused, but {', '.join(left)} could not be moved: see hvlab events"]
-        done = f"{node} is drained: {gone}. Run hvlab resume {node} to return it to service."
-        told = more["predicted"]
-        return [done, forecasts.score(told, more["took_s"])] if moved and told else [done]
+        done = f"{node} is drained: {summary}. Run hvlab resume {node} to return it to service."
+        predicted = extra["predicted"]
+        return (
+            [done, forecasts.compare_duration(predicted, extra["took_s"])]
+            if moved and predicted
+            else [done]
+        )
 
-    session.show(data, people)
-    return FAILED if left else DONE
+    session.show(data, render)
+    return EXIT_FAILED if left else EXIT_OK
 
 
 def drain(
@@ -101,12 +109,12 @@ def drain(
 
     async def command(session: Session) -> int:
         if not estimate:
-            return await empty(session, node)
+            return await drain_node(session, node)
         data = await session.api.post(path("nodes", node, "estimate"))
         session.show(data, lambda: forecasts.drain(data))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def resume(
@@ -117,9 +125,9 @@ def resume(
     async def command(session: Session) -> int:
         await session.api.post(path("nodes", node, "resume"))
         session.show({"node": node, "resumed": True}, lambda: [f"{node} accepts VMs again."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

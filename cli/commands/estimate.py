@@ -5,10 +5,10 @@ from typing import Annotated
 import typer
 
 from cli.commands import migrate
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import forecasts
-from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
 
 
 def estimate(
@@ -32,10 +32,10 @@ def estimate(
         ),
     ] = None,
     streams: migrate.Streams = None,
-    compress: migrate.Packing = None,
+    compress: migrate.Compression = None,
     level: migrate.Level = None,
     encrypt: migrate.Encrypt = None,
-    marking: migrate.Marks = None,
+    marking: migrate.DirtyClear = None,
     rate: migrate.Rate = None,
     downtime: migrate.Downtime = None,
     as_json: Json = False,
@@ -47,7 +47,7 @@ def estimate(
     Samples the guest's memory writes while it keeps running; nothing is moved. A longer --window
     gives better predictions for long migrations. The other options are those of hvlab migrate.
     """
-    body = migrate.wanted(
+    body = migrate.request_body(
         {
             **{"to": to, "policy": policy, "window": window, "streams": streams, "level": level},
             **{"compress": compress and compress.value, "marking": marking and marking.value},
@@ -56,15 +56,15 @@ def estimate(
     )
 
     async def command(session: Session) -> int:
-        if not session.call.as_json:
-            session.aloud.print(
+        if not session.options.as_json:
+            session.stderr.print(
                 f"Sampling the memory writes of {name}.", markup=False, highlight=False
             )
         data = await session.api.post(path("vms", name, "estimate"), body)
         session.show(data, lambda: forecasts.estimate(data))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -7,10 +7,10 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import DONE, BadWords
+from cli.errors import EXIT_OK, UsageError
 from cli.render import tables
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
-from cli.times import clock, moment
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from cli.times import format_clock, parse_time
 
 PAGE_EVENTS = 500
 LEVELS = ("info", "warning", "error", "critical")
@@ -39,26 +39,26 @@ class Filter:
             "group": self.group,
         }
 
-    def admits(self, row: Data) -> bool:
+    def matches(self, row: Data) -> bool:
         """Apply the filter locally, for events from the stream."""
         return (
             (self.since is None or row["at"] >= self.since)
             and (self.until is None or row["at"] <= self.until)
-            and (self.level is None or _badness(row["level"]) >= _badness(self.level))
+            and (self.level is None or _severity(row["level"]) >= _severity(self.level))
             and self.node in (None, row.get("node"))
             and (not self.ids or row["id"] in self.ids)
             and self.group in (None, row.get("group"))
         )
 
 
-def _badness(level: str) -> int:
+def _severity(level: str) -> int:
     return LEVELS.index(level) if level in LEVELS else 0
 
 
 ALL = Filter()
 
 
-async def logged(session: Session, after: int, only: Filter = ALL) -> AsyncIterator[Data]:
+async def read_log(session: Session, after: int, only: Filter = ALL) -> AsyncIterator[Data]:
     """Yield the logged events after index `after`, one page at a time."""
     query = only.query()
     while rows := await session.api.get("/log", after=after, limit=PAGE_EVENTS, **query):
@@ -67,21 +67,21 @@ async def logged(session: Session, after: int, only: Filter = ALL) -> AsyncItera
         after = rows[-1]["index"]
 
 
-def tell(session: Session, row: Data) -> None:
-    session.show(row, lambda: [tables.event({**row, "clock": clock(row["at"])})])
+def print_event(session: Session, row: Data) -> None:
+    session.show(row, lambda: [tables.event({**row, "clock": format_clock(row["at"])})])
 
 
-async def read(session: Session, after: int, follow: bool, only: Filter = ALL) -> int:
+async def print_log(session: Session, after: int, follow: bool, only: Filter = ALL) -> int:
     last = after
-    async for row in logged(session, after, only):
+    async for row in read_log(session, after, only):
         last = row["index"]
-        tell(session, row)
+        print_event(session, row)
     if follow:
-        async for heard in session.api.events(last):
-            row = json.loads(heard.data) if heard.event == "event" else {}
-            if row and only.admits(row):
-                tell(session, row)
-    return DONE
+        async for event in session.api.events(last):
+            row = json.loads(event.data) if event.event == "event" else {}
+            if row and only.matches(row):
+                print_event(session, row)
+    return EXIT_OK
 
 
 def events(
@@ -123,21 +123,21 @@ def events(
 ) -> None:
     """Print the cluster's event log. With --json, print one object per line."""
     if level is not None and level not in LEVELS:
-        raise BadWords(f"invalid level {level!r}: expected one of {', '.join(LEVELS)}")
+        raise UsageError(f"invalid level {level!r}: expected one of {', '.join(LEVELS)}")
 
     async def command(session: Session) -> int:
-        now = session.wall()
+        now = session.wall_time()
         only = Filter(
-            None if since is None else moment(since, now),
-            None if until is None else moment(until, now),
+            None if since is None else parse_time(since, now),
+            None if until is None else parse_time(until, now),
             level,
             node,
             tuple(ids or ()),
             group,
         )
-        return await read(session, after, follow, only)
+        return await print_log(session, after, follow, only)
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -4,17 +4,27 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
-from cli.settings import settings
-from cli.waiting import until_group
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.settings import parse_settings
+from cli.waiting import wait_for_group
 
 Name = Annotated[
     str, typer.Argument(metavar="GROUP", help="Name of the group. A VM's group has the VM's name.")
 ]
-LISTS = ("PreferredOwners", "AntiAffinityClassNames")
+LIST_SETTINGS = ("PreferredOwners", "AntiAffinityClassNames")
 
 group = typer.Typer(
     no_args_is_help=True, help="Manage groups: a VM and its resources, which fail over together."
@@ -30,9 +40,9 @@ def list_all(
     async def command(session: Session) -> int:
         rows = await session.api.get("/groups")
         session.show(rows, lambda: [cluster.groups(rows)] if rows else ["There are no groups."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(epilog=examples("hvlab group show sql01", "hvlab group show sql01 --json"))
@@ -44,9 +54,9 @@ def show(
     async def command(session: Session) -> int:
         row = await session.api.get(path("groups", name))
         session.show(row, lambda: cluster.group(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(
@@ -71,14 +81,14 @@ def set_group(
     api: ApiUrl = None,
 ) -> None:
     """Change a group's settings atomically: if one value is invalid, nothing changes."""
-    body = {"settings": settings(words, LISTS)}
+    body = {"settings": parse_settings(words, LIST_SETTINGS)}
 
     async def command(session: Session) -> int:
         row = await session.api.patch(path("groups", name), body)
         session.show(row, lambda: cluster.group(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(
@@ -105,17 +115,17 @@ def move(
         before = await session.api.get(path("groups", name))
         row = await session.api.post(path("groups", name, "move"), {} if to is None else {"to": to})
         if not no_wait:
-            row = await until_group(
+            row = await wait_for_group(
                 session, name, before["state"], lambda now: bool(now["owner"] == row["node"])
             )
-        return tell(session, row, "was moved")
+        return report(session, row, "was moved")
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-def tell(session: Session, row: Data, done: str) -> int:
+def report(session: Session, row: Data, done: str) -> int:
     session.show(row, lambda: [f"{row['name']} {done}: {row['state']} on {row['owner']}."])
-    return DONE
+    return EXIT_OK
 
 
 @group.command(epilog=examples("hvlab group start sql01"))
@@ -131,11 +141,13 @@ def start(
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("groups", name, "start"))
-        return tell(
-            session, row if no_wait else await until_group(session, name, "Online"), "was started"
+        return report(
+            session,
+            row if no_wait else await wait_for_group(session, name, "Online"),
+            "was started",
         )
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(epilog=examples("hvlab group stop sql01"))
@@ -151,11 +163,13 @@ def stop(
 
     async def command(session: Session) -> int:
         row = await session.api.post(path("groups", name, "stop"))
-        return tell(
-            session, row if no_wait else await until_group(session, name, "Offline"), "was stopped"
+        return report(
+            session,
+            row if no_wait else await wait_for_group(session, name, "Offline"),
+            "was stopped",
         )
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(
@@ -186,9 +200,9 @@ def fail(
                 f"Simulated a failure of {chosen}. See hvlab events for the cluster's response."
             ],
         )
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

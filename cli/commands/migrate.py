@@ -5,11 +5,11 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import DONE, FAILED, BadWords, Declined, as_data
+from cli.errors import EXIT_FAILED, EXIT_OK, RequestRefused, UsageError, error_json
 from cli.paths import path
 from cli.render import tables
-from cli.render.progress import Bars, ended
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
+from cli.render.progress import MigrationProgress, has_ended
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import follow
 from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
 from protocol.names import Priority, Verify
@@ -28,7 +28,7 @@ Streams = Annotated[
         help="Number of parallel connections for memory pages.",
     ),
 ]
-Packing = Annotated[
+Compression = Annotated[
     Compress | None,
     typer.Option(
         rich_help_panel=TUNING_PANEL,
@@ -53,7 +53,7 @@ Delta = Annotated[
         help="Cache size for delta encoding of re-sent pages, such as 64MiB; 0 disables it.",
     ),
 ]
-Kept = Annotated[
+ImageCache = Annotated[
     bool | None,
     typer.Option(
         "--reuse/--no-reuse",
@@ -86,7 +86,7 @@ Stripe = Annotated[
         help="Spread the streams over all reachable networks. Default: off.",
     ),
 ]
-Marks = Annotated[
+DirtyClear = Annotated[
     Marking | None,
     typer.Option(
         "--clear-dirty",
@@ -118,56 +118,62 @@ Queue = Annotated[
         help="If a node is busy with other migrations, queue with medium priority.",
     ),
 ]
-Rank = Annotated[Priority | None, typer.Option(help="Queue with this priority. Implies --queue.")]
+QueuePriority = Annotated[
+    Priority | None, typer.Option(help="Queue with this priority. Implies --queue.")
+]
 
 
-def code_of(record: Data) -> int:
+def exit_code(record: Data) -> int:
     """Return success only if the migration completed and verification did not fail."""
-    return DONE if record["outcome"] == "completed" and record["verified"] is not False else FAILED
+    return (
+        EXIT_OK
+        if record["outcome"] == "completed" and record["verified"] is not False
+        else EXIT_FAILED
+    )
 
 
-def wanted(words: Mapping[str, Any]) -> Data:
+def request_body(options: Mapping[str, Any]) -> Data:
     """Build the request body from the options that were given.
 
     Raises UsageError for an invalid value.
     """
-    readers: dict[str, Callable[[str], float]] = {
+    parsers: dict[str, Callable[[str], float]] = {
         **{"delta": parse_size, "rate": parse_rate, "downtime": parse_seconds},
         "window": parse_seconds,
     }
-    body = {key: value for key, value in words.items() if value is not None}
-    for key in readers.keys() & body.keys():
+    body = {key: value for key, value in options.items() if value is not None}
+    for key in parsers.keys() & body.keys():
         try:
-            body[key] = readers[key](body[key])
+            body[key] = parsers[key](body[key])
         except ValueError as exc:
-            raise BadWords(str(exc)) from exc
+            raise UsageError(str(exc)) from exc
     return body
 
 
-async def move(session: Session, vm: str, body: Data) -> int:
+async def run_migration(session: Session, vm: str, body: Data) -> int:
     try:
-        begun = await session.api.post(path("vms", vm, "migrate"), body)
-    except Declined as exc:
+        started = await session.api.post(path("vms", vm, "migrate"), body)
+    except RequestRefused as exc:
         record = exc.body.get("record")
-        if record is None or not session.call.as_json:
+        if record is None or not session.options.as_json:
             raise
-        session.show({**record, **as_data(exc)}, list)
-        return FAILED
-    with Bars(session.aloud, silent=session.call.as_json) as bars:
-        record = await watched(session, begun["attempt"], bars)
+        session.show({**record, **error_json(exc)}, list)
+        return EXIT_FAILED
+    with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
+        record = await follow_attempt(session, started["attempt"], bars)
     session.show(record, lambda: tables.record(record))
-    return code_of(record)
+    return exit_code(record)
 
 
-async def watched(session: Session, attempt: int, bars: Bars) -> Data:
+async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress) -> Data:
     """Show the attempt's progress and return its final record."""
-    where = f"/attempts/{attempt}"
+    url_path = f"/attempts/{attempt}"
 
     def is_over(row: Data) -> bool:
         bars.update([row])
-        return ended(row)
+        return has_ended(row)
 
-    return await follow(session, where, is_over, f"{where}/cancel", f"migration {attempt}")
+    return await follow(session, url_path, is_over, f"{url_path}/cancel", f"migration {attempt}")
 
 
 def migrate(
@@ -188,18 +194,18 @@ def migrate(
         typer.Option(help="How much memory to compare between source and target at switchover."),
     ] = Verify.OFF,
     streams: Streams = None,
-    compress: Packing = None,
+    compress: Compression = None,
     level: Level = None,
     delta: Delta = None,
-    kept: Kept = None,
+    kept: ImageCache = None,
     checksum: Checksum = None,
     encrypt: Encrypt = None,
     stripe: Stripe = None,
-    marking: Marks = None,
+    marking: DirtyClear = None,
     rate: Rate = None,
     downtime: Downtime = None,
     queue: Queue = False,
-    priority: Rank = None,
+    priority: QueuePriority = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
@@ -211,7 +217,7 @@ def migrate(
     """
     if queue and priority is None:
         priority = Priority.MEDIUM
-    body = wanted(
+    body = request_body(
         {
             **{"to": to, "policy": policy, "verify": verify.value, "streams": streams},
             **{"compress": compress and compress.value, "level": level, "delta": delta},
@@ -222,9 +228,9 @@ def migrate(
     )
 
     async def command(session: Session) -> int:
-        return await move(session, name, body)
+        return await run_migration(session, name, body)
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -4,10 +4,10 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import DONE, BadWords
+from cli.errors import EXIT_OK, UsageError
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
 from protocol.units import parse_rate
 
 Name = Annotated[str, typer.Argument(metavar="NETWORK", help="Name of the network.")]
@@ -25,9 +25,9 @@ def list_all(
     async def command(session: Session) -> int:
         rows = await session.api.get("/networks")
         session.show(rows, lambda: [cluster.networks(rows)] if rows else ["There are no networks."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @network.command(epilog=examples("hvlab network show migration"))
@@ -39,33 +39,33 @@ def show(
     async def command(session: Session) -> int:
         row = await session.api.get(path("networks", name))
         session.show(row, lambda: cluster.network(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-def change(
+def request_body(
     role: int | None, metric: int | None, auto_metric: bool, rate: str | None = None
 ) -> dict[str, Any]:
     """Build the request body. Raises UsageError for invalid or conflicting options."""
     if role is not None and role not in ROLES:
-        raise BadWords(
+        raise UsageError(
             f"invalid role {role}: expected 0 (none), 1 (cluster) or 3 (cluster and clients)"
         )
     if metric is not None and auto_metric:
-        raise BadWords("--metric and --auto-metric are mutually exclusive")
+        raise UsageError("--metric and --auto-metric are mutually exclusive")
     try:
         limit = None if rate is None else parse_rate(rate)
     except ValueError as exc:
-        raise BadWords(str(exc)) from exc
+        raise UsageError(str(exc)) from exc
     body = {
         **{"role": role, "metric": metric, "auto_metric": True if auto_metric else None},
         "migration_rate": limit,
     }
-    wanted = {key: value for key, value in body.items() if value is not None}
-    if not wanted:
-        raise BadWords("nothing to change: pass --role, --metric, --auto-metric or --rate")
-    return wanted
+    given = {key: value for key, value in body.items() if value is not None}
+    if not given:
+        raise UsageError("nothing to change: pass --role, --metric, --auto-metric or --rate")
+    return given
 
 
 @network.command(
@@ -104,14 +104,14 @@ def set_network(
     api: ApiUrl = None,
 ) -> None:
     """Change a network's role, metric or migration bandwidth limit."""
-    body = change(role, metric, auto_metric, rate)
+    body = request_body(role, metric, auto_metric, rate)
 
     async def command(session: Session) -> int:
         row = await session.api.patch(path("networks", name), body)
         session.show(row, lambda: cluster.network(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @network.command(
@@ -147,7 +147,7 @@ def order(
 ) -> None:
     """Show or set the order in which live migration tries networks, for all VMs."""
     if default and (names or exclude):
-        raise BadWords("--default cannot be combined with network names or --exclude")
+        raise UsageError("--default cannot be combined with network names or --exclude")
     body = {"order": names or [], "exclude": exclude or []}
 
     async def command(session: Session) -> int:
@@ -156,9 +156,9 @@ def order(
         else:
             data = await session.api.get("/migration-networks")
         session.show(data, lambda: cluster.migration_networks(data))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

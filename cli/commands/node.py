@@ -5,16 +5,26 @@ from typing import Annotated
 import typer
 
 from cli import clusters
-from cli.commands.drain import Node, empty, resume
+from cli.commands.drain import Node, drain_node, resume
 from cli.confirmation import confirm
-from cli.errors import DONE, BadWords, Declined
+from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
 from cli.render import cluster, quorum
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
-from cli.waiting import until_node
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.waiting import wait_for_node
 from protocol.units import parse_rate
 
-ALREADY = {"stop": "node-stopped", "start": "node-not-stopped"}
+ALREADY_DONE_CODES = {"stop": "node-stopped", "start": "node-not-stopped"}
 
 node = typer.Typer(
     no_args_is_help=True,
@@ -31,9 +41,9 @@ def list_all(
     async def command(session: Session) -> int:
         rows = await session.api.get("/nodes")
         session.show(rows, lambda: [cluster.nodes(rows)] if rows else ["There are no nodes."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node show node1"))
@@ -45,9 +55,9 @@ def show(
     async def command(session: Session) -> int:
         row = await session.api.get(path("nodes", name))
         session.show(row, lambda: cluster.node(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node join node5"))
@@ -67,12 +77,12 @@ def join(
         async def ask(force: bool) -> Data:
             return await clusters.join(session, name, force)
 
-        await clusters.decided(session, ask, force)
-        row = await until_node(session, name, ("Up",))
+        await clusters.with_validation_override(session, ask, force)
+        row = await wait_for_node(session, name, ("Up",))
         session.show(row, lambda: [f"{name} has joined: {row['state']}."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node pause node1", "hvlab node pause node1 --drain"))
@@ -90,34 +100,34 @@ def pause(
 
     async def command(session: Session) -> int:
         if drain:
-            return await empty(session, name)
+            return await drain_node(session, name)
         await session.api.post(path("nodes", name, "pause"), {"drain": False})
         session.show(
             {"node": name, "paused": True}, lambda: [f"{name} is paused and accepts no new VMs."]
         )
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 node.command(epilog=examples("hvlab node resume node1"))(resume)
 
 
-async def switched(session: Session, name: str, word: str, state: tuple[str, ...]) -> int:
+async def stop_or_start(session: Session, name: str, action: str, state: tuple[str, ...]) -> int:
     """Stop or start a node, then wait for one of the states in `state`, if any.
 
     Idempotent: a node that is already stopped or started is not an error.
     """
     try:
-        await session.api.post(path("nodes", name, word))
-    except Declined as exc:
-        if exc.code != ALREADY[word]:
+        await session.api.post(path("nodes", name, action))
+    except RequestRefused as exc:
+        if exc.code != ALREADY_DONE_CODES[action]:
             raise
     row = await (
-        until_node(session, name, state) if state else session.api.get(path("nodes", name))
+        wait_for_node(session, name, state) if state else session.api.get(path("nodes", name))
     )
     session.show(row, lambda: [f"{name}: {row['state']}."])
-    return DONE
+    return EXIT_OK
 
 
 @node.command(epilog=examples("hvlab node stop node1"))
@@ -135,9 +145,9 @@ def stop(
     """
 
     async def command(session: Session) -> int:
-        return await switched(session, name, "stop", () if no_wait else ("Down",))
+        return await stop_or_start(session, name, "stop", () if no_wait else ("Down",))
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node start node1"))
@@ -152,9 +162,9 @@ def start(
     """Start the cluster service on a stopped node."""
 
     async def command(session: Session) -> int:
-        return await switched(session, name, "start", () if no_wait else ("Up", "Paused"))
+        return await stop_or_start(session, name, "start", () if no_wait else ("Up", "Paused"))
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node weight node3 0", "hvlab node weight node3 1"))
@@ -176,9 +186,9 @@ def weight(
     async def command(session: Session) -> int:
         data = await session.api.patch(path("nodes", name), {"weight": votes})
         session.show(data, lambda: quorum.quorum(data))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node rate node3 118MB/s", "hvlab node rate node3 0"))
@@ -197,14 +207,14 @@ def rate(
     try:
         body = {"rate": parse_rate(limit)}
     except ValueError as exc:
-        raise BadWords(str(exc)) from exc
+        raise UsageError(str(exc)) from exc
 
     async def command(session: Session) -> int:
         row = await session.api.put(path("nodes", name, "migration-rate"), body)
         session.show(row, lambda: cluster.node(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @node.command(epilog=examples("hvlab node evict node3", "hvlab node evict node3 --yes --json"))
@@ -220,16 +230,18 @@ def evict(
     api: ApiUrl = None,
 ) -> None:
     """Permanently remove a node and its vote from the cluster."""
-    call = Call(as_json, lab, api)
-    where = path("nodes", name)
-    confirm(get_runner(ctx), call, yes, f"This permanently removes {name} from the cluster.", name)
+    options = CommonOptions(as_json, lab, api)
+    url_path = path("nodes", name)
+    confirm(
+        get_runner(ctx), options, yes, f"This permanently removes {name} from the cluster.", name
+    )
 
     async def command(session: Session) -> int:
-        await session.api.delete(where)
+        await session.api.delete(url_path)
         session.show({"node": name, "evicted": True}, lambda: [f"{name} was evicted."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(call, command)
+    get_runner(ctx).run(options, command)
 
 
 def add_to(app: typer.Typer) -> None:

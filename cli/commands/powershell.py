@@ -4,8 +4,8 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import BadWords
-from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
+from cli.errors import UsageError
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
 
 
 def shell(
@@ -35,10 +35,10 @@ def shell(
     Without -Command or -File, starts an interactive session.
     """
     if command is not None and file is not None:
-        raise BadWords("-Command and -File are mutually exclusive")
+        raise UsageError("-Command and -File are mutually exclusive")
 
     if words and file is None:
-        raise BadWords(
+        raise UsageError(
             f"unexpected argument {words[0]!r}: use -File FILE for a script, or -Command TEXT for "
             "code"
         )
@@ -51,20 +51,20 @@ def shell(
         # Imported late, so that other commands do not load the grammar.
         from cli.powershell.running import run_script
 
-        return await run_script(session, text_of(session, command, file), words or ())
+        return await run_script(session, read_script(session, command, file), words or ())
 
-    get_runner(ctx).run(Call(as_json, lab, api), run)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), run)
 
 
-def text_of(session: Session, command: str | None, file: str | None) -> str:
+def read_script(session: Session, command: str | None, file: str | None) -> str:
     if file is None:
         return command or ""
     try:
         return session.read(file)
     except OSError as exc:
-        raise BadWords(f"cannot read {file}: {exc.strerror}") from exc
+        raise UsageError(f"cannot read {file}: {exc.strerror}") from exc
     except UnicodeError as exc:
-        raise BadWords(f"{file} is not a text file") from exc
+        raise UsageError(f"{file} is not a text file") from exc
 
 
 def add_to(app: typer.Typer) -> None:

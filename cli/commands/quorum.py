@@ -4,15 +4,15 @@ from typing import Annotated
 
 import typer
 
-from cli.confirmation import OATH, swear
-from cli.errors import DONE, BadWords
+from cli.confirmation import QUORUM_PHRASE, confirm_phrase
+from cli.errors import EXIT_OK, UsageError
 from cli.render import quorum
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 from protocol.names import QuorumMode
 
 group = typer.Typer(no_args_is_help=True, help="Show, configure or force quorum.")
 
-KINDS = {
+WITNESS_KINDS = {
     QuorumMode.NODE_AND_DISK: "Disk",
     QuorumMode.DISK_ONLY: "Disk",
     QuorumMode.NODE_AND_SHARE: "FileShare",
@@ -20,28 +20,28 @@ KINDS = {
 """The kind of witness that each mode requires, if any."""
 
 
-def wanted(mode: QuorumMode, witness: str | None, name: str | None) -> Data:
+def request_body(mode: QuorumMode, witness: str | None, name: str | None) -> Data:
     """Build the request body.
 
     Raises UsageError if the witness is missing or the mode takes none.
     """
-    kind = KINDS.get(mode)
+    kind = WITNESS_KINDS.get(mode)
     if kind is None:
         if witness is not None or name is not None:
-            raise BadWords(
+            raise UsageError(
                 f"{mode.value} takes no witness: omit the witness options or choose another mode"
             )
         return {"mode": mode.value}
     if not witness:
-        what = "a disk or its folder" if kind == "Disk" else "the folder of a file share"
-        raise BadWords(f"{mode.value} needs a witness: pass --witness PATH, {what}")
+        expected = "a disk or its folder" if kind == "Disk" else "the folder of a file share"
+        raise UsageError(f"{mode.value} needs a witness: pass --witness PATH, {expected}")
     body = {"kind": kind, "path": witness}
     return {"mode": mode.value, "witness": body if name is None else {**body, "name": name}}
 
 
-def tell(session: Session, data: Data) -> int:
+def report(session: Session, data: Data) -> int:
     session.show(data, lambda: quorum.quorum(data))
-    return DONE
+    return EXIT_OK
 
 
 @group.command(epilog=examples("hvlab quorum show", "hvlab quorum show --json"))
@@ -49,9 +49,9 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
     """Show the voters, the vote count, and how many more votes can be lost."""
 
     async def command(session: Session) -> int:
-        return tell(session, await session.api.get("/quorum"))
+        return report(session, await session.api.get("/quorum"))
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(
@@ -93,17 +93,18 @@ def set_mode(
 
     Nothing is taken offline. The change is refused if the cluster would lose quorum.
     """
-    body = wanted(mode, witness, witness_name)
+    body = request_body(mode, witness, witness_name)
 
     async def command(session: Session) -> int:
-        return tell(session, await session.api.put("/quorum", body))
+        return report(session, await session.api.put("/quorum", body))
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @group.command(
     epilog=examples(
-        "hvlab quorum force node1", f'hvlab quorum force node1 node2 --confirm "{OATH}" --json'
+        "hvlab quorum force node1",
+        f'hvlab quorum force node1 node2 --confirm "{QUORUM_PHRASE}" --json',
     )
 )
 def force(
@@ -117,8 +118,8 @@ def force(
             "--confirm",
             "--oath",
             metavar="PHRASE",
-            help=f'Confirm with "{OATH}", after checking that this is true. Default: prompt. '
-            "Required in scripts and with --json.",
+            help=f'Confirm with "{QUORUM_PHRASE}", after checking that this is true. Default: '
+            "prompt. Required in scripts and with --json.",
         ),
     ] = None,
     as_json: Json = False,
@@ -130,14 +131,14 @@ def force(
     Only their votes count until other nodes return. If any other node is still running, VMs can run
     twice, so you must confirm that none is.
     """
-    call = Call(as_json, lab, api)
-    swear(get_runner(ctx), call, oath)
+    options = CommonOptions(as_json, lab, api)
+    confirm_phrase(get_runner(ctx), options, oath)
 
     async def command(session: Session) -> int:
         body = {"nodes": nodes, "oath": True}
-        return tell(session, await session.api.post("/quorum/force", body))
+        return report(session, await session.api.post("/quorum/force", body))
 
-    get_runner(ctx).run(call, command)
+    get_runner(ctx).run(options, command)
 
 
 def add_to(app: typer.Typer) -> None:

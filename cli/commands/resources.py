@@ -4,17 +4,17 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
-from cli.settings import settings
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.settings import parse_settings
 
 Name = Annotated[
     str,
     typer.Argument(metavar="RESOURCE", help="Name of the resource, in quotes if it has spaces."),
 ]
-LISTS = ("PossibleOwners",)
+LIST_SETTINGS = ("PossibleOwners",)
 
 resource = typer.Typer(no_args_is_help=True, help="Manage the resources that make up groups.")
 
@@ -27,11 +27,11 @@ def list_all(
 
     async def command(session: Session) -> int:
         rows = await session.api.get("/resources")
-        people = [cluster.resources(rows)] if rows else ["There are no resources."]
-        session.show(rows, lambda: people)
-        return DONE
+        output = [cluster.resources(rows)] if rows else ["There are no resources."]
+        session.show(rows, lambda: output)
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @resource.command(epilog=examples('hvlab resource show "Virtual Machine sql01"'))
@@ -43,9 +43,9 @@ def show(
     async def command(session: Session) -> int:
         row = await session.api.get(path("resources", name))
         session.show(row, lambda: cluster.resource(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @resource.command(
@@ -70,14 +70,14 @@ def set_resource(
     api: ApiUrl = None,
 ) -> None:
     """Change a resource's settings atomically: if one value is invalid, nothing changes."""
-    body = {"settings": settings(words, LISTS)}
+    body = {"settings": parse_settings(words, LIST_SETTINGS)}
 
     async def command(session: Session) -> int:
         row = await session.api.patch(path("resources", name), body)
         session.show(row, lambda: cluster.resource(row))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @resource.command(epilog=examples('hvlab resource fail "Virtual Machine sql01"'))
@@ -94,9 +94,9 @@ def fail(
                 f"Simulated a failure of {name}. See hvlab events for the cluster's response."
             ],
         )
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -3,10 +3,10 @@
 import typer
 
 from cli.commands.drain import Node
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.sconfig import Menu, menu
-from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
 
 
 def sconfig(
@@ -22,9 +22,9 @@ def sconfig(
             return await Menu(session, node).run()
         row = await session.api.get(path("nodes", node, "installation"))
         session.show(row, lambda: [menu(row)])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -4,18 +4,18 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import DONE, FAILED, BadWords
+from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
 from cli.render import validations
-from cli.session import ApiUrl, Call, Data, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 
 
-async def save(session: Session, number: int, file: str) -> None:
+async def save_report(session: Session, number: int, file: str) -> None:
     """Write the HTML report of validation `number` to `file`."""
     page = await session.api.get(f"/validations/{number}/report")
     try:
         session.write(file, page["html"], False)
     except OSError as exc:
-        raise BadWords(f"cannot write {file}: {exc.strerror}") from exc
+        raise UsageError(f"cannot write {file}: {exc.strerror}") from exc
 
 
 def validate(
@@ -61,22 +61,22 @@ def validate(
         if tests:
             known = await session.api.get("/validation-tests")
             session.show(known, lambda: [validations.catalogue(known)])
-            return DONE
+            return EXIT_OK
         if kept:
             rows = await session.api.get("/validations")
             session.show(rows, lambda: [validations.history(rows)])
-            return DONE
+            return EXIT_OK
         if show is None:
             body = {"nodes": nodes or [], "include": include or [], "ignore": ignore or []}
-            row: Data = await validations.validated(session, body)
+            row: Data = await validations.run_validation(session, body)
         else:
             row = await session.api.get(f"/validations/{show}")
         if report is not None:
-            await save(session, row["validation"], report)
-        session.show(row, lambda: validations.board(row))
-        return FAILED if row["result"] in ("ClusterNotApproved", None) else DONE
+            await save_report(session, row["validation"], report)
+        session.show(row, lambda: validations.summary(row))
+        return EXIT_FAILED if row["result"] in ("ClusterNotApproved", None) else EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -4,10 +4,10 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render.why import reasons
-from cli.session import ApiUrl, Call, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
 
 
 def why(
@@ -25,14 +25,14 @@ def why(
     its node, is not running, or was down. Each cause is listed with its share of the time and the
     recorded evidence. Nothing is guessed where no record exists.
     """
-    where = path("attempts" if name.isdecimal() else "vms", name, "why")
+    url_path = path("attempts" if name.isdecimal() else "vms", name, "why")
 
     async def command(session: Session) -> int:
-        data = await session.api.get(where)
+        data = await session.api.get(url_path)
         session.show(data, lambda: reasons(data))
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

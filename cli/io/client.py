@@ -6,28 +6,28 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Self
 
-from cli.errors import NoApi, ShellError
+from cli.errors import CliError, NoApi
 from cli.io.http import Http
 from cli.paths import path as path_of
-from cli.sse import Heard
+from cli.sse import ServerEvent
 
 PREFIX = "/api/v1"
 STATUS = f"{PREFIX}/status"
-PATIENCE_S = 3.0
+RETRY_TIMEOUT_S = 3.0
 """How long to retry while a coordinator may be restarting."""
 
-AGAIN_AFTER_S = 0.1
+RETRY_INTERVAL_S = 0.1
 MISDIRECTED = 421
-NOT_HERE = (MISDIRECTED, 503)
+RETRYABLE_STATUSES = (MISDIRECTED, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
-SETTLING = "view-pending"
+VIEW_PENDING = "view-pending"
 """A transient refusal: membership or votes have just changed."""
 
-SETTLED_AFTER = 8
+VIEW_PENDING_TIMEOUT_FACTOR = 8
 """VIEW_PENDING is retried for this multiple of the client's timeout."""
 
-LED_WITHIN_S = 1.0
+LEADER_PROBE_TIMEOUT_S = 1.0
 """Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
 
 
@@ -39,16 +39,16 @@ class Client:
     response says that nothing was done.
     """
 
-    def __init__(self, url: str, *, patience_s: float = PATIENCE_S) -> None:
+    def __init__(self, url: str, *, timeout_s: float = RETRY_TIMEOUT_S) -> None:
         self._urls = deque(one.strip().rstrip("/").removesuffix(PREFIX) for one in url.split(","))
-        self.timeout_s = patience_s
-        self._is_led = len(self._urls) == 1
+        self.timeout_s = timeout_s
+        self._leader_is_first = len(self._urls) == 1
         """Whether the first URL is believed to be the leader's."""
 
         self._prefix = PREFIX
         self._http = Http()
 
-    def of(self, cluster: str) -> Self:
+    def for_cluster(self, cluster: str) -> Self:
         """Return a client for the named cluster of the same lab; "" means the first."""
         other = copy.copy(self)
         other._prefix = PREFIX + (path_of("clusters", cluster) if cluster else "")
@@ -61,21 +61,21 @@ class Client:
 
     async def get(self, path: str, **query: Any) -> Any:
         params = {key: str(value) for key, value in query.items() if value is not None}
-        return await self._ask("GET", path, params=params)
+        return await self._request("GET", path, params=params)
 
     async def post(self, path: str, body: dict[str, Any] | None = None) -> Any:
-        return await self._ask("POST", path, body=body)
+        return await self._request("POST", path, body=body)
 
     async def put(self, path: str, body: dict[str, Any]) -> Any:
-        return await self._ask("PUT", path, body=body)
+        return await self._request("PUT", path, body=body)
 
     async def patch(self, path: str, body: dict[str, Any]) -> Any:
-        return await self._ask("PATCH", path, body=body)
+        return await self._request("PATCH", path, body=body)
 
     async def delete(self, path: str) -> Any:
-        return await self._ask("DELETE", path)
+        return await self._request("DELETE", path)
 
-    async def _ask(
+    async def _request(
         self,
         method: str,
         path: str,
@@ -85,73 +85,75 @@ class Client:
     ) -> Any:
         loop = asyncio.get_running_loop()
         began = loop.time()
-        if not self._is_led:
-            await self._look_for_leader()
+        if not self._leader_is_first:
+            await self._find_leader()
         url = self.url
         while True:
             try:
-                return await self._http.ask(url, method, self._prefix + path, params, body)
-            except ShellError as exc:
+                return await self._http.request(url, method, self._prefix + path, params, body)
+            except CliError as exc:
                 status = getattr(exc, "status", None)
                 if status == MISDIRECTED and url == self.url:
-                    url = await self._leader()
+                    url = await self._reported_leader_url()
                     if url != self.url:
                         continue
-                if loop.time() >= began + self._worth_asking_for_s(exc):
+                if loop.time() >= began + self._retry_window_s(exc):
                     raise
-            await asyncio.sleep(AGAIN_AFTER_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)
             if len(self._urls) > 1:  # the leader may have changed
                 self._urls.rotate(-1)
-                await self._look_for_leader()
+                await self._find_leader()
             url = self.url
 
-    def _worth_asking_for_s(self, error: ShellError) -> float:
+    def _retry_window_s(self, error: CliError) -> float:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
-        if error.code == SETTLING:
-            return SETTLED_AFTER * self.timeout_s
-        is_away = isinstance(error, NoApi) or getattr(error, "status", None) in NOT_HERE
-        return self.timeout_s if is_away else 0.0
+        if error.code == VIEW_PENDING:
+            return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
+        is_unavailable = (
+            isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES
+        )
+        return self.timeout_s if is_unavailable else 0.0
 
-    async def _look_for_leader(self) -> None:
+    async def _find_leader(self) -> None:
         """Move the leader's URL to the front, if there is a leader."""
-        self._is_led = False
+        self._leader_is_first = False
         for url in tuple(self._urls):
             try:
-                async with asyncio.timeout(LED_WITHIN_S):
-                    status = await self._http.ask(url, "GET", STATUS, None, None)
-            except (ShellError, TimeoutError):
+                async with asyncio.timeout(LEADER_PROBE_TIMEOUT_S):
+                    status = await self._http.request(url, "GET", STATUS, None, None)
+            except (CliError, TimeoutError):
                 continue
             if status.get("leader") and not status.get("leader_api"):
                 self._urls.rotate(-self._urls.index(url))
-                self._is_led = True
+                self._leader_is_first = True
                 return
 
-    async def _leader(self) -> str:
+    async def _reported_leader_url(self) -> str:
         """Return the leader's URL as reported by the current coordinator, or else the current
         URL.
         """
         try:
-            status = await self._http.ask(self.url, "GET", STATUS, None, None)
-        except ShellError:
+            status = await self._http.request(self.url, "GET", STATUS, None, None)
+        except CliError:
             return self.url
         return str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
 
-    async def events(self, after: int) -> AsyncIterator[Heard]:
+    async def events(self, after: int) -> AsyncIterator[ServerEvent]:
         """Stream events. After a disconnect or a gap, resume from the last event received."""
         last = after
         loop = asyncio.get_running_loop()
-        heard_at = loop.time()
+        last_event_at = loop.time()
         while True:
             try:
-                async for heard in self._http.events(self.url, f"{self._prefix}/events", last):
-                    heard_at = loop.time()
-                    if heard.event == "gap":
+                async for event in self._http.events(self.url, f"{self._prefix}/events", last):
+                    last_event_at = loop.time()
+                    if event.event == "gap":
                         break
-                    if heard.event == "event" and heard.id.isdecimal():
-                        last = int(heard.id)
-                    yield heard
+                    if event.event == "event" and event.id.isdecimal():
+                        last = int(event.id)
+                    yield event
             except NoApi:
-                if loop.time() >= heard_at + self.timeout_s:
+                if loop.time() >= last_event_at + self.timeout_s:
                     raise
                 self._urls.rotate(-1)
-            await asyncio.sleep(AGAIN_AFTER_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)

@@ -17,7 +17,7 @@ from cli.errors import Interrupted
 from cli.session import Complete
 
 
-class Choices(Completer):
+class ChoiceCompleter(Completer):
     """Adapts a `Complete` function to prompt_toolkit."""
 
     def __init__(self, complete: Complete) -> None:
@@ -30,7 +30,7 @@ class Choices(Completer):
             yield Completion(choice.text, -choice.replaces, display_meta=choice.about)
 
 
-def kept() -> History:
+def open_history() -> History:
     """Return the persistent history, or an in-memory one if its file cannot be created."""
     state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
     file = Path(os.environ.get("HVLAB_HOME") or Path(state) / "hvlab") / "shell-history"
@@ -43,7 +43,7 @@ def kept() -> History:
 
 
 @functools.cache
-def coloured() -> Lexer:
+def powershell_lexer() -> Lexer:
     """Return the PowerShell lexer."""
     from pygments.lexers.shell import PowerShellLexer  # type: ignore[import-untyped]
 
@@ -61,7 +61,7 @@ class Prompt:
         output: Output | None = None,
     ) -> None:
         self._session: PromptSession[str] = PromptSession(
-            history=history or kept(),
+            history=history or open_history(),
             lexer=DynamicLexer(self._lexer),
             complete_while_typing=False,
             input=input,
@@ -72,12 +72,12 @@ class Prompt:
         """Return None while the line is empty, so that loading the lexer does not delay the
         prompt.
         """
-        return coloured() if self._session.default_buffer.text else None
+        return powershell_lexer() if self._session.default_buffer.text else None
 
-    async def line(self, prompt: str, complete: Complete) -> str | None:
+    async def read_line(self, prompt: str, complete: Complete) -> str | None:
         """Read one line. Return None on Ctrl-D; raise Interrupted on Ctrl-C."""
         try:
-            return await self._session.prompt_async(prompt, completer=Choices(complete))
+            return await self._session.prompt_async(prompt, completer=ChoiceCompleter(complete))
         except EOFError:
             return None
         except KeyboardInterrupt:

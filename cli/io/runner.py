@@ -14,10 +14,10 @@ import typer.exceptions
 import typer.main
 import uvloop
 
-from cli.errors import FAILED, OFF, Interrupted, NoApi, ShellError, as_data
-from cli.io.client import PATIENCE_S, Client
-from cli.io.session import LOOK_EVERY_S, LiveSession
-from cli.session import Call, Command
+from cli.errors import EXIT_FAILED, EXIT_USAGE, CliError, Interrupted, NoApi, error_json
+from cli.io.client import RETRY_TIMEOUT_S, Client
+from cli.io.session import POLL_INTERVAL_S, LiveSession
+from cli.session import Command, CommonOptions
 
 T = TypeVar("T")
 
@@ -33,11 +33,11 @@ Program = Callable[[str], typer.Typer]
 
 def no_labs(name: str | None) -> str:
     """Raise NoApi. This is the `FindApi` of a CLI that has no access to local labs."""
-    asked = "no API given" if name is None else f"cannot look up lab {name!r} from here"
-    raise NoApi(f"{asked}: pass --api URL or set HVLAB_API")
+    problem = "no API given" if name is None else f"cannot look up lab {name!r} from here"
+    raise NoApi(f"{problem}: pass --api URL or set HVLAB_API")
 
 
-def typed_line(question: str) -> str | None:
+def prompt_terminal(question: str) -> str | None:
     """Prompt on the terminal. Return None without one, so that scripts never block."""
     if not sys.stdin.isatty():
         return None
@@ -54,42 +54,44 @@ class LiveRunner:
         find_api: FindApi = no_labs,
         *,
         out: rich.console.Console | None = None,
-        aloud: rich.console.Console | None = None,
-        patience_s: float = PATIENCE_S,
-        look_every_s: float = LOOK_EVERY_S,
-        type_line: Callable[[str], str | None] = typed_line,
+        stderr: rich.console.Console | None = None,
+        timeout_s: float = RETRY_TIMEOUT_S,
+        look_every_s: float = POLL_INTERVAL_S,
+        read_answer: Callable[[str], str | None] = prompt_terminal,
     ) -> None:
         self.find_api = find_api
-        self.type_line = type_line
+        self.read_answer = read_answer
         self.out = out or rich.console.Console()
-        self.aloud = aloud or rich.console.Console(stderr=True)
-        self.timeout_s, self.look_every_s = patience_s, look_every_s
+        self.stderr = stderr or rich.console.Console(stderr=True)
+        self.timeout_s, self.poll_interval_s = timeout_s, look_every_s
         self._cluster = ""
 
-    def api_for(self, call: Call) -> str:
+    def api_for(self, options: CommonOptions) -> str:
         """Return the API URL: from the options, else from $HVLAB_API, else from the running lab."""
-        if call.api is not None:
-            return call.api
-        if call.lab is None and (url := os.environ.get("HVLAB_API")):
+        if options.api is not None:
+            return options.api
+        if options.lab is None and (url := os.environ.get("HVLAB_API")):
             return url
-        return self.find_api(call.lab)
+        return self.find_api(options.lab)
 
-    def session(self, client: Client, call: Call) -> LiveSession:
-        return LiveSession(client, call, self.out, self.aloud, look_every_s=self.look_every_s)
+    def session(self, client: Client, options: CommonOptions) -> LiveSession:
+        return LiveSession(
+            client, options, self.out, self.stderr, look_every_s=self.poll_interval_s
+        )
 
-    def choose(self, cluster: str) -> None:
+    def select_cluster(self, cluster: str) -> None:
         self._cluster = cluster
 
-    def typed(self, call: Call, question: str) -> str | None:
-        return None if call.as_json else self.type_line(question)
+    def prompt(self, options: CommonOptions, question: str) -> str | None:
+        return None if options.as_json else self.read_answer(question)
 
-    def run(self, call: Call, command: Command) -> None:
+    def run(self, call: CommonOptions, command: Command) -> None:
         url = self.api_for(call)
 
         async def live() -> int:
-            client = Client(url, patience_s=self.timeout_s)
+            client = Client(url, timeout_s=self.timeout_s)
             session = self.session(client, call)
-            return await command(session.at(self._cluster) if self._cluster else session)
+            return await command(session.for_cluster(self._cluster) if self._cluster else session)
 
         raise typer.Exit(run(live()))
 
@@ -105,55 +107,57 @@ def run(work: Coroutine[Any, Any, T]) -> T:
 
 def invoke(
     program: Program,
-    words: Sequence[str],
+    args: Sequence[str],
     runner: LiveRunner,
-    known: tuple[type[Exception], ...] = (ShellError,),
+    known: tuple[type[Exception], ...] = (CliError,),
 ) -> int:
     """Run one command line and return its exit code. Errors are printed without a traceback.
 
     Errors of the `known` types supply their own message and `exit_code`.
     """
     try:
-        command = typer.main.get_group(program(words[0] if words else ""))
-        code = command(args=list(words), prog_name="hvlab", standalone_mode=False, obj=runner)
+        command = typer.main.get_group(program(args[0] if args else ""))
+        code = command(args=list(args), prog_name="hvlab", standalone_mode=False, obj=runner)
         # Typer's exit code for Ctrl-C is not one of hvlab's documented codes.
         if code == INTERRUPTED:
-            return _say(runner, words, Interrupted(STOPPED), FAILED)
+            return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
         return int(code or 0)
     except known as exc:
-        return _say(runner, words, exc, getattr(exc, "exit_code", FAILED))
+        return _report_error(runner, args, exc, getattr(exc, "exit_code", EXIT_FAILED))
     except typer.exceptions.TyperException as exc:
-        return _say(runner, words, BadCall(exc), OFF)
+        return _report_error(runner, args, ParseError(exc), EXIT_USAGE)
     except Exception as exc:
         if os.environ.get("HVLAB_DEBUG"):
             traceback.print_exc()
         message = f"internal error ({type(exc).__name__}: {exc})"
         hint = "set HVLAB_DEBUG=1 for a traceback"
-        return _say(runner, words, ShellError(f"{' '.join(message.split())}: {hint}"), FAILED)
+        return _report_error(
+            runner, args, CliError(f"{' '.join(message.split())}: {hint}"), EXIT_FAILED
+        )
 
 
-class BadCall(ShellError):
+class ParseError(CliError):
     """A Typer usage error, reformatted as one line."""
 
-    exit_code = OFF
+    exit_code = EXIT_USAGE
     code = "bad-words"
 
     def __init__(self, error: Exception) -> None:
-        said = error.format_message() if hasattr(error, "format_message") else str(error)
+        detail = error.format_message() if hasattr(error, "format_message") else str(error)
         context = getattr(error, "ctx", None)
         where = context.command_path if context is not None else "hvlab"
-        for words, instead in (("Value error, ", ""), (". Did you mean", ", did you mean")):
-            said = said.replace(words, instead)
-        message = " ".join(said.split()).rstrip(".?")
+        for args, instead in (("Value error, ", ""), (". Did you mean", ", did you mean")):
+            detail = detail.replace(args, instead)
+        message = " ".join(detail.split()).rstrip(".?")
         super().__init__(f"{message or 'missing command'}: see {where} --help")
 
 
-def _say(runner: LiveRunner, words: Sequence[str], error: Exception, code: int) -> int:
-    if "--json" in words:
-        runner.out.file.write(json.dumps(as_data(error)) + "\n")
+def _report_error(runner: LiveRunner, args: Sequence[str], error: Exception, code: int) -> int:
+    if "--json" in args:
+        runner.out.file.write(json.dumps(error_json(error)) + "\n")
         runner.out.file.flush()
     else:
-        runner.aloud.print(f"hvlab: {error}", markup=False, highlight=False, soft_wrap=True)
+        runner.stderr.print(f"hvlab: {error}", markup=False, highlight=False, soft_wrap=True)
     return code
 
 

@@ -15,30 +15,30 @@ import rich.console
 
 from cli.errors import Interrupted
 from cli.io.client import Client
-from cli.session import Call, Complete, Renderables
+from cli.session import CommonOptions, Complete, Renderables
 
-LOOK_EVERY_S = 0.1
+POLL_INTERVAL_S = 0.1
 
-SHOWN_WITHIN_S = 0.2
+BACKGROUND_DELAY_S = 0.2
 """Background work starts after this delay, by when the prompt is usually on screen."""
 
 
 @contextlib.contextmanager
-def ended_by_ctrl_c() -> Iterator[None]:
+def interruptible_read() -> Iterator[None]:
     """Let Ctrl-C interrupt a blocking read at once.
 
     The event loop would see the signal only afterwards.
     """
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    previous_handler = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
         yield
     except KeyboardInterrupt:
         raise Interrupted("stopped") from None
     finally:
-        signal.signal(signal.SIGINT, before)
+        signal.signal(signal.SIGINT, previous_handler)
 
 
-class Presses:
+class CtrlCCounter:
     """Counts Ctrl-C presses and wakes a sleeping session."""
 
     def __init__(self) -> None:
@@ -56,24 +56,24 @@ class LiveSession:
     def __init__(
         self,
         api: Client,
-        call: Call,
+        options: CommonOptions,
         out: rich.console.Console,
-        aloud: rich.console.Console,
+        stderr: rich.console.Console,
         *,
-        look_every_s: float = LOOK_EVERY_S,
+        look_every_s: float = POLL_INTERVAL_S,
     ) -> None:
-        self.api, self.call, self.out, self.aloud = api, call, out, aloud
-        self.look_every_s = look_every_s
-        self._presses: Presses | None = None
+        self.api, self.options, self.out, self.stderr = api, options, out, stderr
+        self.poll_interval_s = look_every_s
+        self._presses: CtrlCCounter | None = None
         self._read_line: Callable[[str, Complete], Awaitable[str | None]] | None = None
 
-    def at(self, cluster: str) -> "LiveSession":
+    def for_cluster(self, cluster: str) -> "LiveSession":
         other = copy.copy(self)
-        other.api = self.api.of(cluster)
+        other.api = self.api.for_cluster(cluster)
         return other
 
     def show(self, data: Any, people: Callable[[], Renderables]) -> None:
-        if self.call.as_json:
+        if self.options.as_json:
             # Bypass rich, which would wrap the JSON at the terminal's width.
             self.out.file.write(json.dumps(data) + "\n")
             self.out.file.flush()
@@ -84,11 +84,11 @@ class LiveSession:
     def now(self) -> float:
         return time.monotonic()
 
-    def wall(self) -> float:
+    def wall_time(self) -> float:
         return time.time()
 
-    async def rest(self, seconds: float | None = None) -> None:
-        seconds = self.look_every_s if seconds is None else seconds
+    async def sleep(self, seconds: float | None = None) -> None:
+        seconds = self.poll_interval_s if seconds is None else seconds
         if self._presses is None:
             await asyncio.sleep(seconds)
             return
@@ -104,18 +104,18 @@ class LiveSession:
         with Path(file).open("a" if append else "w") as opened:
             opened.write(text)
 
-    async def typed(self, prompt: str, complete: Complete) -> str | None:
+    async def read_line(self, prompt: str, complete: Complete) -> str | None:
         if not sys.stdin.isatty():
             return sys.stdin.readline() or None
         if self._read_line is None:
             from cli.io.prompt import Prompt  # slow to import, and rarely needed
 
-            self._read_line = Prompt().line
+            self._read_line = Prompt().read_line
         return await self._read_line(prompt, complete)
 
-    async def asked(self, question: str) -> str | None:
+    async def ask(self, question: str) -> str | None:
         answer = ""
-        with ended_by_ctrl_c():
+        with interruptible_read():
             try:
                 self.out.print(question, end=" ", markup=False, highlight=False, soft_wrap=True)
                 answer = sys.stdin.readline()
@@ -124,13 +124,13 @@ class LiveSession:
                     self.out.print(answer.strip(), markup=False, highlight=False, soft_wrap=True)
         return answer or None
 
-    def meanwhile(self, work: Callable[[], object]) -> None:
+    def run_in_background(self, work: Callable[[], object]) -> None:
         loop = asyncio.get_running_loop()
-        loop.call_later(SHOWN_WITHIN_S, loop.run_in_executor, None, work)
+        loop.call_later(BACKGROUND_DELAY_S, loop.run_in_executor, None, work)
 
-    async def stoppable(self, work: Coroutine[Any, Any, None]) -> None:
+    async def run_interruptible(self, work: Coroutine[Any, Any, None]) -> None:
         loop = asyncio.get_running_loop()
-        before = signal.getsignal(signal.SIGINT)
+        previous_handler = signal.getsignal(signal.SIGINT)
         task = asyncio.ensure_future(work)
         loop.add_signal_handler(signal.SIGINT, task.cancel)
         try:
@@ -141,17 +141,17 @@ class LiveSession:
             raise Interrupted("stopped") from None
         finally:
             loop.remove_signal_handler(signal.SIGINT)
-            signal.signal(signal.SIGINT, before)
+            signal.signal(signal.SIGINT, previous_handler)
 
     @contextlib.contextmanager
-    def interrupts(self) -> Iterator[Presses]:
-        presses = self._presses = Presses()
+    def interrupts(self) -> Iterator[CtrlCCounter]:
+        presses = self._presses = CtrlCCounter()
         loop = asyncio.get_running_loop()
-        before = signal.getsignal(signal.SIGINT)
+        previous_handler = signal.getsignal(signal.SIGINT)
         loop.add_signal_handler(signal.SIGINT, presses.press)
         try:
             yield presses
         finally:
             self._presses = None
             loop.remove_signal_handler(signal.SIGINT)
-            signal.signal(signal.SIGINT, before)
+            signal.signal(signal.SIGINT, previous_handler)

@@ -9,7 +9,7 @@ from cli.powershell.errors import Place
 from cli.powershell.operators import converted
 from cli.powershell.tree import Block
 from cli.powershell.values import Failure, Names, Record, items, text
-from protocol.suggestions import nearest
+from protocol.suggestions import closest_match
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +107,7 @@ def chosen(parameters: Sequence[Parameter], word: str) -> Parameter:
     if begin:
         raise Failure(f"-{word} is ambiguous: it may be {listed(begin)}")
     known = [one.name for one in parameters if one not in (INPUT, *COMMON)]
-    near = nearest(word, known)
+    near = closest_match(word, known)
     hint = f"did you mean -{near}?" if near else f"there are {listed(known)}" if known else ""
     raise Failure(f"there is no parameter -{word}: {hint or 'it takes none'}")
 

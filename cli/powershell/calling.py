@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.powershell import tree
 from cli.powershell.binding import COMMON, INPUT, Given, Parameter, bind
 from cli.powershell.choosing import chosen
@@ -13,7 +13,7 @@ from cli.powershell.cmdlets import Call, Cmdlet, Outside, Sink
 from cli.powershell.operators import converted
 from cli.powershell.values import Failure, Names, Record, items, text
 from cli.powershell.worth import Worth
-from protocol.suggestions import nearest
+from protocol.suggestions import closest_match
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +103,7 @@ class Calling(Worth):
         cmdlet = self.cmdlets.get(name) or self.aliases.get(name)
         if cmdlet is not None:
             return cmdlet.name, cmdlet
-        near = nearest(name, (*self.cmdlets, *self.functions))
+        near = closest_match(name, (*self.cmdlets, *self.functions))
         hint = f"did you mean {near}?" if near else "Get-Command lists what there is"
         raise Failure(f"there is no command {name!r}: {hint}", place=node.place, command=name)
 
@@ -161,7 +161,7 @@ class Stage:
             cluster = await chosen(shell.outside, called.given, received)
             out = self.of(cluster) if cluster else self.out
             await called.does.run(Call(called.given, out, shell, self.fail, cluster), received)
-        except (Failure, ShellError) as exc:
+        except (Failure, CliError) as exc:
             self.fail(exc)
 
     def of(self, cluster: str) -> Sink:
@@ -174,7 +174,7 @@ class Stage:
 
         return take
 
-    def fail(self, error: Failure | ShellError) -> None:
+    def fail(self, error: Failure | CliError) -> None:
         failure = error if isinstance(error, Failure) else Failure(str(error), cause=error)
         if failure.fatal:
             raise failure

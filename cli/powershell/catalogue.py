@@ -21,7 +21,7 @@ from cli.powershell.cmdlets import Call, Cmdlet
 from cli.powershell.formatting import listed
 from cli.powershell.operators import like
 from cli.powershell.values import Failure, Names, Record, Shown
-from protocol.suggestions import nearest
+from protocol.suggestions import closest_match
 
 MODULE = "FailoverClusters"
 LANGUAGE = """
@@ -61,7 +61,7 @@ async def get_help(call: Call, received: list[Any]) -> None:
     if name.lower().startswith("about"):
         return await call.out(Shown(LANGUAGE))
     if not found:
-        near = nearest(name, (one.name for one in ALL))
+        near = closest_match(name, (one.name for one in ALL))
         raise Failure(
             f"there is no help for {name!r}" + (f": did you mean {near}?" if near else "")
         )

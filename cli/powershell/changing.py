@@ -11,7 +11,7 @@ from cli.powershell.kinds import GROUP, NODE, RESOURCE, VOLUME, Kind, row_of
 from cli.powershell.looking import CLUSTER
 from cli.powershell.values import Failure, Names, Record, items, text
 from cli.session import Data, Session
-from cli.waiting import patiently
+from cli.waiting import get_during_outage
 
 WAIT = Parameter("Wait", "number")
 TO_NODE = Parameter("Node", position=2, names="node")
@@ -75,9 +75,9 @@ async def awaited(
     since = heard_at = session.now()
     said = ""
     while True:
-        row: Data | None = await patiently(session, where, heard_at)
+        row: Data | None = await get_during_outage(session, where, heard_at)
         if row is None:  # another coordinator may be on its way
-            await session.rest()
+            await session.sleep()
             continue
         heard_at = session.now()
         if done(row) or (wait_s is not None and heard_at >= since + wait_s):
@@ -85,10 +85,10 @@ async def awaited(
         reason = row.get("reason")
         if row.get("state") == "Failed":
             raise Failure(f"{row['name']} is Failed: {reason or 'see hvlab events'}")
-        if reason and reason != said and "name" in row and not session.call.as_json:
+        if reason and reason != said and "name" in row and not session.options.as_json:
             said = reason
-            session.aloud.print(f"{row['name']}: {reason}", markup=False, highlight=False)
-        await session.rest()
+            session.stderr.print(f"{row['name']}: {reason}", markup=False, highlight=False)
+        await session.sleep()
 
 
 def to_node(given: Names) -> Data:

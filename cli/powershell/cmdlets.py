@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.powershell.binding import Parameter
 from cli.powershell.tree import Block
 from cli.powershell.values import Failure, Names, Record
@@ -59,7 +59,7 @@ class Call:
     given: Names
     out: Sink
     runner: Runner
-    fail: Callable[[Failure | ShellError], None]
+    fail: Callable[[Failure | CliError], None]
     """Tells of an error that keeps nobody from going on with the next."""
 
     cluster: str = ""
@@ -68,7 +68,7 @@ class Call:
     def session(self) -> Session:
         """The way to the cluster."""
         session = self.runner.outside.session
-        return session.at(self.cluster) if self.cluster else session
+        return session.for_cluster(self.cluster) if self.cluster else session
 
     def get(self, parameter: str, default: Any = None) -> Any:
         return self.given.get(parameter, default)
@@ -82,10 +82,12 @@ class Call:
             return False
         if self.get("Force") or self.get("Confirm") is False:
             return True
-        if not self.session.aloud.is_terminal:
+        if not self.session.stderr.is_terminal:
             raise Failure(f"{what}: say {remedy} if that is meant")
         self.runner.outside.tell(f"Confirm\nAre you sure? {what}.")
-        answer = await self.session.typed('[Y] Yes  [N] No (default is "Y"): ', lambda typed: [])
+        answer = await self.session.read_line(
+            '[Y] Yes  [N] No (default is "Y"): ', lambda typed: []
+        )
         return answer is not None and answer.strip().lower() in ("", "y", "yes")
 
     async def each(self, names: Iterable[str], does: Callable[[str], Awaitable[None]]) -> None:
@@ -93,7 +95,7 @@ class Call:
         for name in names:
             try:
                 await does(name)
-            except (Failure, ShellError) as exc:
+            except (Failure, CliError) as exc:
                 self.fail(exc)
 
 

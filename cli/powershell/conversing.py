@@ -8,7 +8,7 @@ import contextlib
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from cli.errors import Interrupted, ShellError
+from cli.errors import CliError, Interrupted
 from cli.session import Choice, Session
 
 if TYPE_CHECKING:
@@ -21,9 +21,9 @@ async def converse(session: Session) -> int:
     """Run line after line until `exit` or the end of the input; Ctrl-C ends a pipeline only."""
     conversation = Conversation(session)
     await conversation.look()  # without a cluster there is nothing to talk about
-    if session.aloud.is_terminal:
-        session.aloud.print(GREETING, markup=False, highlight=False)
-    session.meanwhile(lambda: import_module("cli.powershell.running"))
+    if session.stderr.is_terminal:
+        session.stderr.print(GREETING, markup=False, highlight=False)
+    session.run_in_background(lambda: import_module("cli.powershell.running"))
     while (code := await conversation.turn()) is None:
         pass
     return code
@@ -52,7 +52,7 @@ class Conversation:
         if self._lines is not None:
             prompt = ">> " if self._lines.begun else f"{self._lines.where}{prompt}"
         try:
-            line = await self.session.typed(prompt, self.complete)
+            line = await self.session.read_line(prompt, self.complete)
         except Interrupted:
             self.lines.begun = ""
             return None
@@ -73,7 +73,7 @@ class Conversation:
         }
 
     async def look_again(self) -> None:
-        with contextlib.suppress(ShellError):  # who does not answer now has the names it had
+        with contextlib.suppress(CliError):  # who does not answer now has the names it had
             await self.look()
 
     def complete(self, typed: str) -> list[Choice]:

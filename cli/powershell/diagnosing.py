@@ -4,8 +4,8 @@ import datetime
 from contextlib import suppress
 from typing import Any
 
-from cli.commands.events import ALL, logged
-from cli.errors import ShellError
+from cli.commands.events import ALL, read_log
+from cli.errors import CliError
 from cli.paths import path
 from cli.powershell.binding import Parameter
 from cli.powershell.changing import awaited
@@ -27,7 +27,7 @@ def write(call: Call, name: str, content: str) -> Record:
     except OSError as exc:
         raise Failure(f"{name} cannot be written: {exc.strerror}", cause=exc) from exc
     fields = {
-        **{"Mode": "-a---", "LastWriteTime": _local(call.session.wall())},
+        **{"Mode": "-a---", "LastWriteTime": _local(call.session.wall_time())},
         **{"Length": len(content.encode()), "Name": name.rpartition("/")[2], "FullName": name},
     }
     return Record("FileInfo", Names(fields), FILE_COLUMNS)
@@ -74,7 +74,7 @@ async def _validated(call: Call, body: Data) -> Data:
         return row
     finally:
         if not is_over:
-            with suppress(ShellError):
+            with suppress(CliError):
                 await session.api.post(f"{where}/cancel")
 
 
@@ -85,10 +85,10 @@ def _is_node(item: Any) -> bool:
 async def get_log(call: Call, received: list[Any]) -> None:
     """One file for each node: what the log says of it, and what is about no node at all."""
     session, span = call.session, call.get("TimeSpan")
-    since = float("-inf") if span is None else session.wall() - 60 * span
+    since = float("-inf") if span is None else session.wall_time() - 60 * span
     wanted = call.get("Node") or [text(one) for one in received if _is_node(one)] or ["*"]
     nodes = [row["name"] for row in await session.api.get("/nodes")]
-    events = [event async for event in logged(session, 0, ALL) if event["at"] >= since]
+    events = [event async for event in read_log(session, 0, ALL) if event["at"] >= since]
 
     async def make(name: str) -> None:
         found = [node for node in nodes if like(node, name)]

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from cli.errors import BadWords
+from cli.errors import UsageError
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +16,7 @@ class Place:
         return f"line {self.line}, column {self.column}"
 
 
-class ScriptError(BadWords):
+class ScriptError(UsageError):
     """The script is no PowerShell, or uses more of it than is known here; nothing of it ran."""
 
     code = "bad-script"

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, TypeVar
 
 from cli import clusters
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from cli.paths import path
 from cli.powershell.binding import Parameter
 from cli.powershell.changing import WAIT, Deed, awaited, is_in, named
@@ -105,14 +105,14 @@ async def decided(call: Call, ask: Callable[[bool], Awaitable[T]]) -> T | None:
     """
     try:
         return await ask(bool(call.get("Force")))
-    except Declined as exc:
+    except RequestRefused as exc:
         if exc.code != clusters.VALIDATION_FAILED:
             raise
         return await ask(True) if await call.agreed(str(exc).rstrip(".")) else None
 
 
 def warn(call: Call, cluster: Data, only: str | None = None) -> None:
-    if warning := clusters.not_validated(cluster, only):
+    if warning := clusters.validation_warning(cluster, only):
         call.runner.outside.tell(f"WARNING: {warning}")
 
 

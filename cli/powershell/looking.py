@@ -47,7 +47,7 @@ async def get_cluster(call: Call, received: list[Any]) -> None:
     """That of the session, or those of the lab with such a name."""
     session = call.session
     for name in await fitting(session, call.get("Name") or ("*" if call.get("Domain") else ".")):
-        found = await cluster_of(session.at(name) if name else session)
+        found = await cluster_of(session.for_cluster(name) if name else session)
         found.cluster = name
         await call.out(found)
 

@@ -9,7 +9,7 @@ from cli.powershell.cmdlets import Call, Cmdlet
 from cli.powershell.kinds import GROUP, row_of
 from cli.powershell.looking import CLUSTER
 from cli.powershell.values import Failure
-from cli.render.progress import Bars, ended
+from cli.render.progress import MigrationProgress, has_ended
 from cli.session import Data, Session
 
 
@@ -36,22 +36,22 @@ async def watched(session: Session, where: str, wait_s: int | None) -> None:
     """Wait for the end of a migration; Failure with its reason unless that is a good one."""
     row: Data | None = None
     try:
-        with Bars(session.aloud, silent=session.call.as_json) as bars:
+        with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
 
             def is_over(now: Data) -> bool:
                 bars.update([now])
-                return ended(now)
+                return has_ended(now)
 
             row = await awaited(session, where, is_over, wait_s)
     finally:
         if row is None:  # Ctrl-C, or nobody answers any more
-            session.aloud.print("The migration goes on; with -Cancel it ends.", highlight=False)
-    if ended(row) and row["outcome"] != "completed":
+            session.stderr.print("The migration goes on; with -Cancel it ends.", highlight=False)
+    if has_ended(row) and row["outcome"] != "completed":
         raise Failure(f"{row['vm']} stays on {row['source']}: {row['reason'] or row['outcome']}")
 
 
 async def cancel(session: Session, vm: str) -> None:
-    under_way = [row for row in await session.api.get("/attempts", vm=vm) if not ended(row)]
+    under_way = [row for row in await session.api.get("/attempts", vm=vm) if not has_ended(row)]
     if not under_way:
         raise Failure(f"{vm} is in no migration that could be cancelled")
     await session.api.post(f"/attempts/{under_way[0]['attempt']}/cancel")

@@ -12,7 +12,7 @@ from cli.powershell.looking import CLUSTER
 from cli.powershell.operators import like
 from cli.powershell.values import Failure, Names, Record, text
 from cli.session import Api, Data
-from protocol.suggestions import nearest
+from protocol.suggestions import closest_match
 
 NETWORKS = {"MigrationNetworkOrder": "order", "MigrationExcludeNetworks": "exclude"}
 """Of the type, and so of all VMs: names with semicolons between them."""
@@ -83,7 +83,7 @@ async def set_parameters(call: Call, received: list[Any]) -> None:
     known = Names(await parameters_of(session.api, thing))
     for name in wanted:
         if name not in known or name == "VmState":
-            near = nearest(text(name), known)
+            near = closest_match(text(name), known)
             hint = f": did you mean {near}?" if near and name not in known else ""
             raise Failure(f"{text(thing)} has no {text(name)} that can be set{hint}")
     changed = {known.spelled(name): alike(known[name], value) for name, value in wanted.items()}

@@ -93,7 +93,7 @@ async def configure(call: Call, received: list[Any]) -> None:
     node = call.runner.here
     if not node:
         raise Failure("it is a node's menu: Enter-PSSession NODE first, or hvlab sconfig NODE")
-    if call.session.call.as_json:
+    if call.session.options.as_json:
         raise Failure("a menu is for people: leave out --json")
     await Menu(call.session, node).run()
 

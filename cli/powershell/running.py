@@ -60,7 +60,7 @@ class Lines:
         else:
             self.begun = ""
             try:
-                await self.session.stoppable(self.run(script))
+                await self.session.run_interruptible(self.run(script))
             except Interrupted:
                 self.screen.flush()
             except Exit as ended:

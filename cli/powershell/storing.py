@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from cli.paths import path
 from cli.powershell.binding import Parameter
 from cli.powershell.changing import WAIT, awaited, named
@@ -23,7 +23,7 @@ async def add_volume(call: Call, received: list[Any]) -> None:
             row = await awaited(
                 session, where, lambda now: now["state"] != "offline", call.get("Wait")
             )
-        except Declined:  # it is in Available Storage again, and says why
+        except RequestRefused:  # it is in Available Storage again, and says why
             why = (await session.api.get(path("disks", disk["id"]))).get("reason")
             raise Failure(
                 f"{name} did not become a shared volume: {why or 'nobody says why'}"

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.powershell import tree
 from cli.powershell.errors import Place
 from cli.powershell.methods import called
@@ -22,7 +22,7 @@ def told_at(place: Place) -> Iterator[None]:
     """What fails within says that it happened there, unless it knows better."""
     try:
         yield
-    except ShellError as exc:  # the cluster does not want a property to be so
+    except CliError as exc:  # the cluster does not want a property to be so
         raise Failure(str(exc), place=place, cause=exc) from exc
     except Failure as failure:
         failure.place = failure.place or place

@@ -13,12 +13,12 @@ UNLIMITED = 2**32 - 1
 """The value that Windows uses for "no limit" and for "use the resource type's default"."""
 
 
-def value(of: Any) -> str:
+def format_setting(setting: Any) -> str:
     """Format a setting, marking UNLIMITED as "(none)"."""
-    return f"{of} (none)" if of == UNLIMITED else text(of)
+    return f"{setting} (none)" if setting == UNLIMITED else text(setting)
 
 
-def fields(title: str, rows: Iterable[tuple[str, str]]) -> rich.table.Table:
+def field_table(title: str, rows: Iterable[tuple[str, str]]) -> rich.table.Table:
     return table(title, ("field", "value"), rows)
 
 
@@ -28,9 +28,9 @@ def cluster(status: Row, rows: Iterable[Row]) -> Renderables:
     cells = [
         [
             row["name"],
-            value(row["value"]),
-            value(row.get("default")),
-            range_of(row),
+            format_setting(row["value"]),
+            format_setting(row.get("default")),
+            format_range(row),
             text(row.get("meaning")),
         ]
         for row in rows
@@ -42,7 +42,7 @@ def cluster(status: Row, rows: Iterable[Row]) -> Renderables:
 def clusters(rows: Iterable[Row], free: Iterable[str]) -> Renderables:
     """Render each cluster's nodes, with the last validation before each joined."""
     cells = [
-        [row["name"], node["name"], node["state"], _validated(node["validation"])]
+        [row["name"], node["name"], node["state"], _format_validation(node["validation"])]
         for row in rows
         for node in row["nodes"]
     ]
@@ -51,11 +51,11 @@ def clusters(rows: Iterable[Row], free: Iterable[str]) -> Renderables:
     return [table("Clusters", headings, cells), f"Nodes in no cluster: {names}"]
 
 
-def _validated(found: Row | None) -> str:
+def _format_validation(found: Row | None) -> str:
     return "-" if found is None else f"{found['result']}: {found['report']}"
 
 
-def range_of(row: Row) -> str:
+def format_range(row: Row) -> str:
     """Format a property's allowed range and unit."""
     if not row.get("writable", True):
         return "read-only"
@@ -92,13 +92,13 @@ def node(row: Row) -> Renderables:
         ("votes", text(row["votes"])),
         ("lease", "-" if lease is None else f"{lease:.1f} s"),
         ("memory", format_size(row.get("memory_bytes"))),
-        ("memory free", free(row)),
+        ("memory free", format_free_memory(row)),
         *((name, has) for name, has in processor(row)),
         ("VMs", text(row.get("vms"))),
-        ("migrations", limit(row)),
+        ("migrations", format_rate_limit(row)),
         *((f"address on {name}", at) for name, at in (row.get("addresses") or {}).items()),
     ]
-    parts: list[Any] = [fields(str(row["name"]), facts)]
+    parts: list[Any] = [field_table(str(row["name"]), facts)]
     if row.get("routes"):
         cells = [
             [one["node"], one["network"], "up" if one["up"] else "DOWN"] for one in row["routes"]
@@ -107,43 +107,48 @@ def node(row: Row) -> Renderables:
     return parts
 
 
-def free(row: Row) -> str:
+def format_free_memory(row: Row) -> str:
     """Format the memory available to VMs.
 
     It includes cached images, which are evicted on demand.
     """
-    kept = row.get("memory_kept_bytes")
-    of_it = f", including {format_size(kept)} of cached memory images" if kept else ""
-    return f"{format_size(row.get('memory_free_bytes'))}{of_it}"
+    cached_bytes = row.get("memory_kept_bytes")
+    cached_note = (
+        f", including {format_size(cached_bytes)} of cached memory images" if cached_bytes else ""
+    )
+    return f"{format_size(row.get('memory_free_bytes'))}{cached_note}"
 
 
-def role(row: Row) -> str:
+def format_role(row: Row) -> str:
     return f"{row['role']} ({ROLES.get(row['role'], '?')})"
 
 
-def metric(row: Row) -> str:
+def format_metric(row: Row) -> str:
     return f"{row['metric']} ({'automatic' if row.get('auto_metric') else 'manual'})"
 
 
-def limit(row: Row) -> str:
+def format_rate_limit(row: Row) -> str:
     rate = row.get("migration_rate_bytes_per_s")
     return f"at most {exact_size(rate)}/s" if rate else "no limit"
 
 
 def networks(rows: Iterable[Row]) -> rich.table.Table:
-    cells = [[row["name"], row["state"], role(row), metric(row), row["subnet"]] for row in rows]
+    cells = [
+        [row["name"], row["state"], format_role(row), format_metric(row), row["subnet"]]
+        for row in rows
+    ]
     return table("Networks", ("name", "state", "role", "metric", "subnet"), cells)
 
 
 def network(row: Row) -> Renderables:
     facts = [
         ("state", text(row["state"])),
-        ("role", role(row)),
-        ("metric", metric(row)),
+        ("role", format_role(row)),
+        ("metric", format_metric(row)),
         ("subnet", text(row["subnet"])),
-        ("migrations", limit(row)),
+        ("migrations", format_rate_limit(row)),
     ]
-    parts: list[Any] = [fields(str(row["name"]), facts)]
+    parts: list[Any] = [field_table(str(row["name"]), facts)]
     if row.get("interfaces"):
         cells = [[one["node"], text(one["address"]), one["state"]] for one in row["interfaces"]]
         parts.append(table("Interfaces", ("node", "address", "state"), cells))
@@ -170,7 +175,7 @@ def groups(rows: Iterable[Row]) -> rich.table.Table:
 
 def settings_table(row: Row) -> list[rich.table.Table]:
     settings = row.get("settings") or {}
-    cells = [(name, value(of)) for name, of in settings.items()]
+    cells = [(name, format_setting(setting)) for name, setting in settings.items()]
     return [table("Settings", ("name", "value"), cells)] if cells else []
 
 
@@ -182,7 +187,7 @@ def group(row: Row) -> Renderables:
         ("reason", text(row.get("reason"))),
     ]
     return [
-        fields(str(row["name"]), facts),
+        field_table(str(row["name"]), facts),
         resources({**one, "group": row["name"]} for one in row["resources"]),
         *settings_table(row),
     ]
@@ -203,4 +208,4 @@ def resource(row: Row) -> Renderables:
         ("owner", text(row["owner"])),
         ("depends on", text(row["depends_on"])),
     ]
-    return [fields(str(row["name"]), facts), *settings_table(row)]
+    return [field_table(str(row["name"]), facts), *settings_table(row)]

@@ -16,15 +16,15 @@ from protocol.units import (
 
 Row = Mapping[str, Any]
 
-BOUND = "Ranges in parentheses reflect the variation observed in the guest and the network."
+RANGE_NOTE = "Ranges in parentheses reflect the variation observed in the guest and the network."
 
 
 def estimate(data: Row) -> Renderables:
     """Render the guest's dirty-page curve and the prediction for each policy."""
-    wire = data["wire_bytes_per_s"]
+    throughput = data["wire_bytes_per_s"]
     speed = (
-        f"{format_rate(wire['likely'])} ({format_rate(wire['least'])} to "
-        f"{format_rate(wire['most'])})"
+        f"{format_rate(throughput['likely'])} ({format_rate(throughput['least'])} to "
+        f"{format_rate(throughput['most'])})"
     )
     lines = [
         f"{data['vm']} from {data['source']} to {text(data['target'])}",
@@ -35,10 +35,10 @@ def estimate(data: Row) -> Renderables:
     if data["packed_share"] < 1:
         lines.append(f"Compressed size: {data['packed_share'] * 100:.0f} % of the original.")
     tables = (curve(data["curve"]), policies(data["policies"]))
-    return ["\n".join(lines), *tables, *map(_ending, data["policies"]), BOUND]
+    return ["\n".join(lines), *tables, *map(_stop_reason, data["policies"]), RANGE_NOTE]
 
 
-def _ending(row: Row) -> str:
+def _stop_reason(row: Row) -> str:
     return f"{row['policy']}: {row['reason']}"
 
 
@@ -60,10 +60,10 @@ def policies(rows: list[Row]) -> Any:
     cells = [
         [
             str(row["policy"]),
-            _in_cell(row["rounds"], format_count),
-            _in_cell(row["wire_bytes"], format_size),
-            _in_cell(row["total_s"], format_duration),
-            _in_cell(row["blackout_s"], format_ms),
+            _range_cell(row["rounds"], format_count),
+            _range_cell(row["wire_bytes"], format_size),
+            _range_cell(row["total_s"], format_duration),
+            _range_cell(row["blackout_s"], format_ms),
         ]
         for row in rows
     ]
@@ -71,13 +71,13 @@ def policies(rows: list[Row]) -> Any:
     return table("Predicted migration, by policy", headings, cells)
 
 
-def _in_cell(figure: Row, said: Any) -> str:
-    return _figure(figure, said, "\n")
+def _range_cell(figure: Row, formatter: Any) -> str:
+    return _format_range(figure, formatter, "\n")
 
 
-def _figure(figure: Row, said: Any, between: str = " ") -> str:
-    likely, least, most = (said(figure[name]) for name in ("likely", "least", "most"))
-    return likely if least == most else f"{likely}{between}({least} to {most})"
+def _format_range(figure: Row, formatter: Any, separator: str = " ") -> str:
+    likely, least, most = (formatter(figure[name]) for name in ("likely", "least", "most"))
+    return likely if least == most else f"{likely}{separator}({least} to {most})"
 
 
 def drain(data: Row) -> Renderables:
@@ -85,8 +85,8 @@ def drain(data: Row) -> Renderables:
     rows = [
         [
             *(str(place), str(row["vm"]), str(row["target"])),
-            _in_cell(row["total_s"], format_duration),
-            _in_cell(row["blackout_s"], format_ms),
+            _range_cell(row["total_s"], format_duration),
+            _range_cell(row["blackout_s"], format_ms),
         ]
         for place, row in enumerate(data["vms"], start=1)
     ]
@@ -95,17 +95,17 @@ def drain(data: Row) -> Renderables:
     parts: list[Any] = [table(title, headings, rows)] if rows else [f"{title}: nothing to move"]
     parts += [f"{row['vm']} stays: {row['reason']}" for row in data["stay"]]
     if rows:
-        parts.append(f"Total: {_figure(data['total_s'], format_duration)}.")
+        parts.append(f"Total: {_format_range(data['total_s'], format_duration)}.")
     return parts
 
 
-def score(data: Row, took_s: float) -> str:
+def compare_duration(data: Row, took_s: float) -> str:
     """Compare a drain's actual duration with the prediction."""
     total = data["total_s"]
-    off = (took_s - total["likely"]) / max(took_s, 1e-9)
+    error = (took_s - total["likely"]) / max(took_s, 1e-9)
     inside = "within" if total["least"] <= took_s <= total["most"] else "outside"
     bounds = f"{format_duration(total['least'])} to {format_duration(total['most'])}"
     return (
         f"Predicted {format_duration(total['likely'])}, took {format_duration(took_s)} "
-        f"({off:+.0%}; {inside} the range of {bounds})."
+        f"({error:+.0%}; {inside} the range of {bounds})."
     )

@@ -14,7 +14,7 @@ DESCRIPTIONS = {step.value: step.description for step in Step}
 AFTER_COPYING = {"S8", "S9", "S10", "S11", "S12", "S13", "S14"}
 
 
-def step_of(attempt: Mapping[str, Any]) -> str:
+def current_step(attempt: Mapping[str, Any]) -> str:
     """Return the ID of the attempt's current step, or "" once it has ended."""
     return str((attempt.get("live") or {}).get("step") or "")
 
@@ -38,44 +38,44 @@ def rate_bytes_per_s(attempt: Mapping[str, Any]) -> float | None:
 
 def fraction(attempt: Mapping[str, Any]) -> float | None:
     """Return the estimated fraction completed, or None if it is not known yet."""
-    if ended(attempt):
+    if has_ended(attempt):
         return 1.0
     live = attempt.get("live") or {}
-    if step_of(attempt) in AFTER_COPYING:
+    if current_step(attempt) in AFTER_COPYING:
         return 0.99
     total, sent = live.get("pages_total") or 0, live.get("pages_sent") or 0
     # Dirty-page rounds follow the first full copy, so copying alone never reaches 100 %.
     return min(0.95, sent / total * 0.9) if total and sent else None
 
 
-def ended(attempt: Mapping[str, Any]) -> bool:
+def has_ended(attempt: Mapping[str, Any]) -> bool:
     """Return whether the outcome is decided and both nodes have cleaned up."""
     return attempt.get("outcome") is not None and attempt.get("ended_at", 0) is not None
 
 
-def sentence(attempt: Mapping[str, Any]) -> str:
+def status_line(attempt: Mapping[str, Any]) -> str:
     """Describe the attempt's current activity in one line."""
     live = attempt.get("live") or {}
     if attempt.get("state") == "Queued":
         return f"queued: {attempt['reason']}".rstrip(".")
-    step = step_of(attempt)
-    words = [DESCRIPTIONS.get(step, step) or str(attempt.get("outcome") or "waiting")]
+    step = current_step(attempt)
+    parts = [DESCRIPTIONS.get(step, step) or str(attempt.get("outcome") or "waiting")]
     if step == Step.FIRST_ROUND.value:
-        words.append("round 0")
+        parts.append("round 0")
     elif step == Step.ROUND.value and live.get("round") is not None:
-        words.append(f"round {live['round']}")
+        parts.append(f"round {live['round']}")
     if sent := sent_bytes(attempt):
-        words.append(format_size(sent))
+        parts.append(format_size(sent))
     if rate := rate_bytes_per_s(attempt):
-        words.append(format_rate(rate))
-    return ", ".join(words)
+        parts.append(format_rate(rate))
+    return ", ".join(parts)
 
 
 def title(attempt: Mapping[str, Any]) -> str:
     return f"{attempt['vm']} {attempt['source']} -> {attempt['target']}"
 
 
-class Bars:
+class MigrationProgress:
     """Displays running migrations.
 
     Without a terminal, prints a line whenever the status changes.
@@ -85,7 +85,7 @@ class Bars:
         self._console, self._silent = console, silent
         self._live = console.is_terminal and not silent
         self._tasks: dict[Any, rich.progress.TaskID] = {}
-        self._said: dict[Any, str] = {}
+        self._last_lines: dict[Any, str] = {}
         self._progress = rich.progress.Progress(
             rich.progress.TextColumn("{task.description}", markup=False),
             rich.progress.BarColumn(bar_width=24),
@@ -113,7 +113,7 @@ class Bars:
             if self._live:
                 self._draw(attempt)
             elif not self._silent:
-                self._tell(attempt)
+                self._print_line(attempt)
         if self._live:
             self._progress.refresh()
 
@@ -125,11 +125,11 @@ class Bars:
             self._tasks[key],
             total=None if part is None else 1.0,
             completed=part or 0.0,
-            doing=sentence(attempt),
+            doing=status_line(attempt),
         )
 
-    def _tell(self, attempt: Mapping[str, Any]) -> None:
-        key, line = attempt["attempt"], f"{title(attempt)}: {sentence(attempt)}"
-        if self._said.get(key) != line:
-            self._said[key] = line
+    def _print_line(self, attempt: Mapping[str, Any]) -> None:
+        key, line = attempt["attempt"], f"{title(attempt)}: {status_line(attempt)}"
+        if self._last_lines.get(key) != line:
+            self._last_lines[key] = line
             self._console.print(line, markup=False, highlight=False, soft_wrap=True)

@@ -8,8 +8,8 @@ from protocol.units import plural
 
 PRESENT, ABSENT, LINE = "#", ".", "|"
 
-KINDS = {"Disk": "disk witness", "FileShare": "file share witness"}
-FOUND = {
+WITNESS_KINDS = {"Disk": "disk witness", "FileShare": "file share witness"}
+WITNESS_STATES = {
     "Held": "held",
     "Free": "free, not held",
     "Contending": "being acquired",
@@ -47,8 +47,8 @@ def headline(data: Row) -> str:
 
 def bar(data: Row) -> str:
     """Draw one character for each vote, with a line after the last vote needed for quorum."""
-    signs = PRESENT * data["present"] + ABSENT * (data["votes"] - data["present"])
-    return f"[{signs[: data['needed']]}{LINE}{signs[data['needed'] :]}]"
+    marks = PRESENT * data["present"] + ABSENT * (data["votes"] - data["present"])
+    return f"[{marks[: data['needed']]}{LINE}{marks[data['needed'] :]}]"
 
 
 def _node(one: Row) -> list[str]:
@@ -62,7 +62,7 @@ def _node(one: Row) -> list[str]:
 def _witness(one: Row) -> list[str]:
     return [
         one["name"],
-        KINDS.get(one["kind"], text(one["kind"])),
+        WITNESS_KINDS.get(one["kind"], text(one["kind"])),
         witness_state(one),
         str(one["votes"]),
         _counted(one),
@@ -70,7 +70,7 @@ def _witness(one: Row) -> list[str]:
 
 
 def witness_state(one: Row) -> str:
-    state = FOUND.get(one["state"], text(one["state"]))
+    state = WITNESS_STATES.get(one["state"], text(one["state"]))
     return f"{state} by {one['holder']}" if one.get("holder") else state
 
 

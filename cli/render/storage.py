@@ -5,7 +5,7 @@ from typing import Any
 
 import rich.table
 
-from cli.render.cluster import fields
+from cli.render.cluster import field_table
 from cli.render.tables import Row, table, text
 from cli.session import Renderables
 from protocol.units import format_size, plural
@@ -53,7 +53,7 @@ def disk(row: Row) -> Renderables:
         for one in row["paths"]
     ]
     title = text(row["name"] or row["id"])
-    return [fields(title, facts), table("Paths", ("node", ">up", "registered"), cells)]
+    return [field_table(title, facts), table("Paths", ("node", ">up", "registered"), cells)]
 
 
 def volumes(rows: Iterable[Row]) -> rich.table.Table:
@@ -89,10 +89,13 @@ def volume(row: Row) -> Renderables:
         ("reason", text(row["reason"])),
     ]
     cells = [[one["node"], one["access"], text(one["reason"])] for one in row["nodes"]]
-    return [fields(str(row["name"]), facts), table("Nodes", ("node", "access", "reason"), cells)]
+    return [
+        field_table(str(row["name"]), facts),
+        table("Nodes", ("node", "access", "reason"), cells),
+    ]
 
 
-def checked(data: Row) -> Renderables:
+def check_result(data: Row) -> Renderables:
     """Render the result of a volume check, with one line for each error."""
     if data["sound"]:
         return [f"{data['volume']}: {plural(data['files'], 'file')} checked, no errors."]

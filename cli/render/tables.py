@@ -28,18 +28,18 @@ ROLES: Mapping[Any, str] = {0: "none", 1: "cluster", 3: "cluster and client"}
 
 def table(title: str, headings: Sequence[str], rows: Iterable[Sequence[str]]) -> rich.table.Table:
     """Build a table. A heading that starts with `>` right-aligns its column."""
-    made = rich.table.Table(
+    result = rich.table.Table(
         title=title, title_justify="left", box=rich.box.SIMPLE_HEAD, padding=(0, 1, 0, 0)
     )
     for heading in headings:
-        made.add_column(
+        result.add_column(
             heading.removeprefix(">"),
             justify="right" if heading.startswith(">") else "left",
             overflow="fold",
         )
     for row in rows:
-        made.add_row(*(rich.markup.escape(cell) for cell in row))
-    return made
+        result.add_row(*(rich.markup.escape(cell) for cell in row))
+    return result
 
 
 def text(value: Any) -> str:
@@ -82,12 +82,14 @@ def heading(data: Row) -> list[str]:
         lines.append(f"Witness {witness['name']}: {witness['state']}{holder}")
     if quorum.get("forced"):
         lines.append("Quorum is FORCED: an operator confirmed that no other node is running.")
-    leads = f"Coordinator {text(data.get('leader'))} is the leader in term {text(data.get('term'))}"
+    leader_line = (
+        f"Coordinator {text(data.get('leader'))} is the leader in term {text(data.get('term'))}"
+    )
     if not data.get("leader"):
-        leads = f"No coordinator is the leader; the latest term is {text(data.get('term'))}"
+        leader_line = f"No coordinator is the leader; the latest term is {text(data.get('term'))}"
     if data.get("followers"):
-        leads += f"; standby: {text(data['followers'])}"
-    lines.append(leads)
+        leader_line += f"; standby: {text(data['followers'])}"
+    lines.append(leader_line)
     if data.get("waiting") and not data.get("leader"):
         lines.append(
             f"Failover is on hold, and guests keep running where they can: {data['waiting']}"
@@ -108,8 +110,8 @@ def nodes(rows: Iterable[Row]) -> rich.table.Table:
 
 
 def networks(rows: Iterable[Row]) -> rich.table.Table:
-    words = [{**row, "role": ROLES.get(row.get("role"), row.get("role"))} for row in rows]
-    cells = [_cells(row, "name", "state", "role", "metric", "subnet") for row in words]
+    labelled = [{**row, "role": ROLES.get(row.get("role"), row.get("role"))} for row in rows]
+    cells = [_cells(row, "name", "state", "role", "metric", "subnet") for row in labelled]
     return table("Networks", ("name", "state", "role", ">metric", "subnet"), cells)
 
 
@@ -154,11 +156,11 @@ def vm(row: Row) -> rich.table.Table:
 
 def processor(row: Row) -> list[list[str]]:
     """Return table rows for a node's processor, or for the one that a guest sees."""
-    has = row.get("processor")
-    if not has:
+    cpu = row.get("processor")
+    if not cpu:
         return [["processor", "-"]]
-    which = f"{has['maker']} {has['name']}, family {has['family']}, model {has['model']}"
-    return [["processor", which], ["processor features", " ".join(has["features"])]]
+    model = f"{cpu['maker']} {cpu['name']}, family {cpu['family']}, model {cpu['model']}"
+    return [["processor", model], ["processor features", " ".join(cpu["features"])]]
 
 
 def rounds(rows: Iterable[Row]) -> rich.table.Table:
@@ -199,7 +201,7 @@ def blackout(record: Row) -> str:
     return f"Blackout: {format_ms(total)} = {split}"
 
 
-def cut(row: Row) -> str:
+def reconnect_note(row: Row) -> str:
     """Describe how a round resumed after its connection was lost."""
     times = "once" if row["resumed"] == 1 else f"{row['resumed']} times"
     return (
@@ -208,14 +210,14 @@ def cut(row: Row) -> str:
     )
 
 
-VERDICTS = {
+VERIFICATION_NOTES = {
     True: "Verified: memory was byte-identical on both nodes at switchover.",
     False: "Verification FAILED: memory differed at switchover.",
     None: "Not verified: use --verify full to compare memory at switchover.",
 }
 
 
-def verdict(record: Row) -> str:
+def outcome_line(record: Row) -> str:
     """Summarise the attempt's outcome in one sentence."""
     head = (
         f"Migration {text(record.get('attempt'))} of {record['vm']} from {text(record['source'])} "
@@ -228,7 +230,7 @@ def verdict(record: Row) -> str:
 
 def record(row: Row) -> Renderables:
     """Render the record of a migration attempt."""
-    parts: list[Any] = [verdict(row)]
+    parts: list[Any] = [outcome_line(row)]
     if row.get("rounds"):
         parts.append(rounds(row["rounds"]))
     if row.get("outcome") == "completed":
@@ -236,12 +238,12 @@ def record(row: Row) -> Renderables:
         parts += [
             blackout(row),
             f"Throughput: {goodput} of guest memory, {wire} sent on network {text(row['network'])}",
-            VERDICTS[row.get("verified")],
+            VERIFICATION_NOTES[row.get("verified")],
         ]
     elif row.get("outcome") != "refused":
         parts.append(blackout(row))
-    parts += [cut(one) for one in row.get("rounds") or () if one.get("resumed")]
-    parts += foretold(row)
+    parts += [reconnect_note(one) for one in row.get("rounds") or () if one.get("resumed")]
+    parts += prediction_lines(row)
     if row.get("queued_s"):
         parts.append(f"Queued for {format_ms(row['queued_s'])}.")
     if row.get("waited_s"):
@@ -251,15 +253,17 @@ def record(row: Row) -> Renderables:
     return parts
 
 
-def foretold(row: Row) -> list[str]:
+def prediction_lines(row: Row) -> list[str]:
     """Return the prediction for the attempt and the explanation of any difference."""
-    told = row.get("predicted")
-    if not told:
+    predicted = row.get("predicted")
+    if not predicted:
         return []
-    sent = f"{format_size(told['wire_bytes'])} in {plural(round(told['rounds']), 'round')}"
+    sent = (
+        f"{format_size(predicted['wire_bytes'])} in {plural(round(predicted['rounds']), 'round')}"
+    )
     line = (
-        f"Predicted: {format_duration(told['total_s'])}, {sent}, blackout "
-        f"{format_ms(told['blackout_s'])}."
+        f"Predicted: {format_duration(predicted['total_s'])}, {sent}, blackout "
+        f"{format_ms(predicted['blackout_s'])}."
     )
     explained = row.get("explained")
     return [f"{line} {explained['sentence']}" if explained else line]
@@ -267,7 +271,8 @@ def foretold(row: Row) -> list[str]:
 
 def event(row: Row) -> str:
     """Format one line of the event log."""
-    who = " ".join(str(row[key]) for key in ("node", "group") if row.get(key))
+    subject = " ".join(str(row[key]) for key in ("node", "group") if row.get(key))
     return (
-        f"{row.get('clock', row['at'])}  {row['id']:>5} {row['level']:<8} {who:<16} {row['text']}"
+        f"{row.get('clock', row['at'])}  {row['id']:>5} {row['level']:<8} {subject:<16} "
+        f"{row['text']}"
     )

@@ -9,21 +9,21 @@ import rich.progress
 
 from cli.render.tables import table
 from cli.session import Data, Renderables, Session
-from cli.times import clock
+from cli.times import format_clock
 from cli.waiting import follow
 from protocol.units import plural
 
-TOLD = ("Failed", "Warning", "Canceled")
+PRINTED_RESULTS = ("Failed", "Warning", "Canceled")
 """Results whose details are printed. The others appear only in the HTML report."""
 
 
-class Doing:
+class ValidationProgress:
     """Shows a progress bar on a terminal, and otherwise a line whenever the activity changes."""
 
     def __init__(self, console: rich.console.Console, *, silent: bool) -> None:
         self._console, self._silent = console, silent
         self._live = console.is_terminal and not silent
-        self._said = ""
+        self._last_line = ""
         self._progress = rich.progress.Progress(
             rich.progress.BarColumn(bar_width=24),
             rich.progress.MofNCompleteColumn(),
@@ -52,26 +52,26 @@ class Doing:
             self._progress.update(
                 self._task, total=row["total"], completed=row["tested"], description=doing
             )
-        elif doing not in ("", self._said) and not self._silent:
-            self._said = doing
+        elif doing not in ("", self._last_line) and not self._silent:
+            self._last_line = doing
             self._console.print(doing, markup=False, highlight=False, soft_wrap=True)
 
 
-async def validated(session: Session, body: Data) -> Data:
+async def run_validation(session: Session, body: Data) -> Data:
     """Start a validation and wait for it to end. Ctrl-C cancels it."""
-    begun = await session.api.post("/validations", body)
-    where = f"/validations/{begun['validation']}"
-    with Doing(session.aloud, silent=session.call.as_json) as doing:
+    started = await session.api.post("/validations", body)
+    url_path = f"/validations/{started['validation']}"
+    with ValidationProgress(session.stderr, silent=session.options.as_json) as doing:
 
         def is_over(row: Data) -> bool:
             doing.update(row)
             return bool(row["state"] != "Running")
 
-        what = f"validation {begun['validation']}"
-        return await follow(session, where, is_over, f"{where}/cancel", what)
+        what = f"validation {started['validation']}"
+        return await follow(session, url_path, is_over, f"{url_path}/cancel", what)
 
 
-def board(row: Data) -> Renderables:
+def summary(row: Data) -> Renderables:
     """Render the summary table, followed by failures, warnings and cancelled tests."""
     seconds = (row["ended_at"] or row["begun_at"]) - row["begun_at"]
     cells = [
@@ -79,14 +79,14 @@ def board(row: Data) -> Renderables:
         for one in row["categories"]
     ]
     headings = ("category", "result", ">passed", ">warnings", ">failed", ">not run")
-    said = [
+    details = [
         f"{test['result']}: {test['name']}: {line['text']}"
         for test in row["tests"]
         for line in test["lines"]
-        if line["result"] in TOLD
+        if line["result"] in PRINTED_RESULTS
     ]
     head = f"{', '.join(row['nodes'])}, {plural(row['tested'], 'test')} in {seconds:.1f} s"
-    return [table(head, headings, cells), *said, f"{row['result']}: {row['sentence']}"]
+    return [table(head, headings, cells), *details, f"{row['result']}: {row['sentence']}"]
 
 
 def _counts(tests: Iterable[Data], category: str) -> list[str]:
@@ -103,7 +103,7 @@ def catalogue(rows: list[Data]) -> Any:
 def history(rows: list[Data]) -> Any:
     cells = [
         [
-            *(str(row["validation"]), clock(row["begun_at"]), ", ".join(row["nodes"])),
+            *(str(row["validation"]), format_clock(row["begun_at"]), ", ".join(row["nodes"])),
             *(row["result"] or row["state"], row["report"]),
         ]
         for row in rows

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from coordinator.events import LinkId
-from protocol.installation import READY, Installation
+from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.messages import (
     AttemptReport,
     DiskReport,
@@ -37,7 +37,7 @@ class Agent:
     vms: dict[VmName, VmReport]
     attempts: dict[AttemptId, AttemptReport]
     welcomed: bool = False
-    ponged: bool = False
+    has_reported: bool = False
     acked: ViewNumber = ViewNumber(0)
     """The newest view that the agent acknowledged in this term."""
 
@@ -53,11 +53,11 @@ class Agent:
     lease_s: float = 0.0
     no_lease_since: float | None = None
     routes: tuple[RouteReport, ...] = ()
-    carried: dict[NodeName, set[NetworkName]] = field(default_factory=dict)
+    peer_networks: dict[NodeName, set[NetworkName]] = field(default_factory=dict)
     """For each peer, the networks on which the agent reports a working two-way route."""
 
-    hears: frozenset[NodeName] = frozenset()
-    asked: dict[VmName, tuple[Epoch, float]] = field(default_factory=dict)
+    reachable_peers: frozenset[NodeName] = frozenset()
+    start_requests: dict[VmName, tuple[Epoch, float]] = field(default_factory=dict)
     """The epoch and time of the last start command for each VM."""
 
     orphans: dict[AttemptId, AttemptReport] = field(default_factory=dict)
@@ -66,10 +66,10 @@ class Agent:
     online: dict[VmName, Epoch] = field(default_factory=dict)
     """VMs that the agent reported as started."""
 
-    kept: dict[VmName, int] = field(default_factory=dict)
+    cached_images: dict[VmName, int] = field(default_factory=dict)
     """Bytes of cached memory images of departed VMs. The cache is evicted to make room for VMs."""
 
-    installation: Installation = READY
+    installation: Installation = DEFAULT_INSTALLATION
     """The node's installation, as last requested or reported."""
 
     storage: DiskReport | None = None
@@ -86,52 +86,52 @@ class Agent:
     def as_member(self) -> Member:
         return Member(self.hello.node, self.hello.incarnation, self.hello.endpoint)
 
-    def has(self, vm: VmName, epoch: Epoch) -> bool:
+    def has_vm(self, vm: VmName, epoch: Epoch) -> bool:
         report = self.vms.get(vm)
         return report is not None and report.epoch == epoch
 
-    def online_at(self, vm: VmName, epoch: Epoch) -> bool:
+    def is_online(self, vm: VmName, epoch: Epoch) -> bool:
         """Return whether the guest has started, as opposed to still allocating its memory."""
         if self.online.get(vm) == epoch:
             return True
         report = self.vms.get(vm)
-        if report is None or report.epoch != epoch or self.stands(vm, epoch):
+        if report is None or report.epoch != epoch or self.is_operator_paused(vm, epoch):
             return False
         return report.running or report.steps > 0
 
-    def stands(self, vm: VmName, epoch: Epoch) -> bool:
+    def is_operator_paused(self, vm: VmName, epoch: Epoch) -> bool:
         """Return whether the guest is paused for a save, or restored but not yet resumed."""
         report = self.vms.get(vm)
         return report is not None and report.epoch == epoch and Hold.OPERATOR in report.holds
 
-    def pong(self, pong: Pong, now: float) -> bool:
+    def on_pong(self, pong: Pong, now: float) -> bool:
         """Apply a Pong.
 
         Return whether it is the first or changes routes, witness or lease state.
         """
-        first = not self.ponged
-        self.ponged = True
+        first = not self.has_reported
+        self.has_reported = True
         self.heard_at = now
         self.vms = {report.vm: report for report in pong.vms}
         had_lease = self.no_lease_since is None
         self.lease_s = pong.lease_s
-        self.kept = {image.vm: image.memory_bytes for image in pong.kept}
+        self.cached_images = {image.vm: image.memory_bytes for image in pong.kept}
         if pong.view and not self.view:
             self.no_lease_since = None  # it could not have had a lease without a view
         self.view = pong.view
-        told, self.witness = self.witness != pong.witness, pong.witness
+        witness_changed, self.witness = self.witness != pong.witness, pong.witness
         if pong.lease_s > 0:
             self.no_lease_since = None
         elif self.no_lease_since is None:
             self.no_lease_since = now
         if pong.routes == self.routes:
-            return told or first or had_lease is not (self.no_lease_since is None)
+            return witness_changed or first or had_lease is not (self.no_lease_since is None)
         self.routes = pong.routes
-        self.carried = {}
+        self.peer_networks = {}
         for route in pong.routes:
             if route.up:
-                self.carried.setdefault(route.node, set()).add(route.network)
-        self.hears = frozenset(self.carried)
+                self.peer_networks.setdefault(route.node, set()).add(route.network)
+        self.reachable_peers = frozenset(self.peer_networks)
         return True
 
 
@@ -141,14 +141,14 @@ class Agents:
     def __init__(self) -> None:
         self._by_link: dict[LinkId, Agent] = {}
         self._by_node: dict[NodeName, Agent] = {}
-        self._left: dict[NodeName, Agent] = {}
+        self._disconnected: dict[NodeName, Agent] = {}
         """Each node's most recently disconnected agent."""
 
     def __iter__(self) -> Iterator[Agent]:
         """Iterate in name order, so that behaviour does not depend on connection order."""
         return iter(list(self._by_node.values()))
 
-    def greet(self, link: LinkId, hello: Hello, now: float) -> LinkId | None:
+    def register(self, link: LinkId, hello: Hello, now: float) -> LinkId | None:
         """Register the agent on `link`. Return the node's previous link if this one replaces it."""
         vms = {report.vm: report for report in hello.vms}
         attempts = {report.attempt: report for report in hello.attempts}
@@ -160,14 +160,14 @@ class Agents:
         self._by_node = dict(sorted(self._by_node.items()))
         if earlier is None or earlier.link == link:
             return None
-        self._left[hello.node] = earlier
+        self._disconnected[hello.node] = earlier
         self._by_link.pop(earlier.link, None)
         return earlier.link
 
     def forget(self, link: LinkId) -> Agent | None:
         agent = self._by_link.pop(link, None)
         if agent is not None and self._by_node.get(agent.node) is agent:
-            self._left[agent.node] = self._by_node.pop(agent.node)
+            self._disconnected[agent.node] = self._by_node.pop(agent.node)
         return agent
 
     def forget_all(self) -> tuple[LinkId, ...]:
@@ -176,22 +176,24 @@ class Agents:
         self._by_node.clear()
         return links
 
-    def on(self, link: LinkId) -> Agent | None:
+    def by_link(self, link: LinkId) -> Agent | None:
         return self._by_link.get(link)
 
-    def at(self, node: NodeName | None) -> Agent | None:
+    def by_node(self, node: NodeName | None) -> Agent | None:
         return None if node is None else self._by_node.get(node)
 
-    def living(self, node: NodeName | None, incarnation: Incarnation | None) -> Agent | None:
+    def by_incarnation(
+        self, node: NodeName | None, incarnation: Incarnation | None
+    ) -> Agent | None:
         """Return the agent of `node` if that incarnation is connected and welcomed."""
-        agent = self.at(node)
+        agent = self.by_node(node)
         if agent is None or not agent.welcomed or agent.incarnation != incarnation:
             return None
         return agent
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
         """Return when the incarnation last reported, even if its link has since closed."""
-        for agent in (self._by_node.get(node), self._left.get(node)):
+        for agent in (self._by_node.get(node), self._disconnected.get(node)):
             if agent is not None and agent.incarnation == incarnation:
                 return agent.heard_at
         return None

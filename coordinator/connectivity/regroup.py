@@ -43,34 +43,38 @@ class Peer:
 
 
 @dataclass(frozen=True, slots=True)
-class Pattern:
+class LinkGraph:
     """The connectivity graph: the members, each with a bit mask of the peers it is linked to."""
 
     peers: tuple[Peer, ...]
     links: tuple[int, ...]
 
     @property
-    def all(self) -> int:
+    def full_mask(self) -> int:
         return (1 << len(self.peers)) - 1
 
     @property
-    def whole(self) -> bool:
-        return is_whole(self.links)
+    def is_complete(self) -> bool:
+        return is_fully_connected(self.links)
 
     @property
-    def agreed(self) -> bool:
+    def is_clean_partition(self) -> bool:
         """Whether the graph consists of disjoint cliques, so that no member spans two sides."""
-        circles = [mask | 1 << at for at, mask in enumerate(self.links)]
-        return all(circles[at] == mine for mine in circles for at in _bits(mine))
+        neighbourhoods = [mask | 1 << index for index, mask in enumerate(self.links)]
+        return all(
+            neighbourhoods[index] == neighbourhood
+            for neighbourhood in neighbourhoods
+            for index in _bits(neighbourhood)
+        )
 
     def nodes(self, mask: int) -> frozenset[NodeName]:
-        return frozenset(self.peers[at].node for at in _bits(mask))
+        return frozenset(self.peers[index].node for index in _bits(mask))
 
 
-def is_whole(links: tuple[int, ...]) -> bool:
+def is_fully_connected(links: tuple[int, ...]) -> bool:
     """Return whether every member is linked to every other."""
     everybody = (1 << len(links)) - 1
-    return all(mask | 1 << at == everybody for at, mask in enumerate(links))
+    return all(mask | 1 << index == everybody for index, mask in enumerate(links))
 
 
 Quorate = Callable[[Set[NodeName]], bool]
@@ -82,83 +86,83 @@ class Regroup:
 
     def __init__(self) -> None:
         self.phase = Phase.QUIET
-        self.cut: frozenset[NodeName] = frozenset()
+        self.to_remove: frozenset[NodeName] = frozenset()
         """The members to remove, once the phase is DONE."""
 
         self.lives: dict[Incarnation, float] = {}
         """When each incarnation became a member."""
 
-        self.proven: set[Incarnation] = set()
+        self.confirmed: set[Incarnation] = set()
         """Incarnations whose links to all other members were confirmed once. Only these are Up."""
 
         self._since = 0.0
-        self._seen: tuple[frozenset[NodeName], tuple[int, ...]] | None = None
-        self._seen_at = 0.0
+        self._last_graph: tuple[frozenset[NodeName], tuple[int, ...]] | None = None
+        self._graph_changed_at = 0.0
 
     def advance(
-        self, pattern: Pattern, quorate: Quorate, opening_s: float, pruning_s: float, now: float
+        self, graph: LinkGraph, quorate: Quorate, opening_s: float, pruning_s: float, now: float
     ) -> frozenset[NodeName]:
         """Advance the regroup and return the members to remove. Empty while it is waiting."""
-        seen = (pattern.nodes(pattern.all), pattern.links)
-        changed = seen != self._seen
+        seen = (graph.nodes(graph.full_mask), graph.links)
+        changed = seen != self._last_graph
         if changed:
-            self._seen, self._seen_at = seen, now
-        if pattern.whole:
+            self._last_graph, self._graph_changed_at = seen, now
+        if graph.is_complete:
             self._enter(Phase.QUIET, now)
         elif self.phase is Phase.QUIET or (changed and self.phase in (Phase.STUCK, Phase.DONE)):
             self._enter(Phase.OPENING, now)
         if self.phase is Phase.OPENING:
-            if pattern.agreed and self._all_reported(pattern):
-                self._prune(pattern, quorate, now)
+            if graph.is_clean_partition and self._all_reported(graph):
+                self._prune(graph, quorate, now)
             elif now - self._since >= opening_s:
                 self._enter(Phase.PRUNING, now)
         if self.phase is Phase.PRUNING and now - self._since >= pruning_s:
-            self._prune(pattern, quorate, now)
-        return self.cut
+            self._prune(graph, quorate, now)
+        return self.to_remove
 
-    def rest(self, now: float) -> frozenset[NodeName]:
+    def reset(self, now: float) -> frozenset[NodeName]:
         """Like `advance` for a fully connected graph: end the regroup and remove nobody."""
-        self._seen = None
+        self._last_graph = None
         self._enter(Phase.QUIET, now)
-        return self.cut
+        return self.to_remove
 
-    def is_proven(self, incarnation: Incarnation) -> bool:
+    def is_confirmed(self, incarnation: Incarnation) -> bool:
         """Return whether the incarnation's links are confirmed, or cannot be confirmed at all."""
-        return incarnation in self.proven or not self.lives or self.phase is Phase.STUCK
+        return incarnation in self.confirmed or not self.lives or self.phase is Phase.STUCK
 
-    def _all_reported(self, pattern: Pattern) -> bool:
+    def _all_reported(self, graph: LinkGraph) -> bool:
         """Return whether every responsive member has reported since the graph last changed."""
-        told = [peer.reported_at for peer in pattern.peers if peer.reported_at is not None]
-        return bool(told) and min(told) > self._seen_at
+        report_times = [peer.reported_at for peer in graph.peers if peer.reported_at is not None]
+        return bool(report_times) and min(report_times) > self._graph_changed_at
 
-    def _prune(self, pattern: Pattern, quorate: Quorate, now: float) -> None:
-        stays = largest(pattern, quorate)
-        self._enter(Phase.STUCK if stays is None else Phase.DONE, now)
-        if stays is not None:
-            self.cut = pattern.nodes(pattern.all) - stays
+    def _prune(self, graph: LinkGraph, quorate: Quorate, now: float) -> None:
+        survivors = best_clique(graph, quorate)
+        self._enter(Phase.STUCK if survivors is None else Phase.DONE, now)
+        if survivors is not None:
+            self.to_remove = graph.nodes(graph.full_mask) - survivors
 
     def _enter(self, phase: Phase, now: float) -> None:
         if phase is not self.phase:
             self._since = now
-        self.phase, self.cut = phase, frozenset()
+        self.phase, self.to_remove = phase, frozenset()
 
 
-def largest(pattern: Pattern, quorate: Quorate) -> frozenset[NodeName] | None:
+def best_clique(graph: LinkGraph, quorate: Quorate) -> frozenset[NodeName] | None:
     """Return the fully connected subset with quorum and the most votes, or None.
 
     Ties go to more members, then more responsive members, then the witness holder, then the lowest
     node ids.
     """
     best: tuple[tuple[int, int, int, bool, tuple[int, ...]], int] | None = None
-    for mask in _candidates(pattern):
-        ranked = (_rank(pattern, mask), mask)
-        if (best is None or ranked > best) and quorate(pattern.nodes(mask)):
+    for mask in _candidates(graph):
+        ranked = (_rank(graph, mask), mask)
+        if (best is None or ranked > best) and quorate(graph.nodes(mask)):
             best = ranked
-    return None if best is None else pattern.nodes(best[1])
+    return None if best is None else graph.nodes(best[1])
 
 
-def _rank(pattern: Pattern, mask: int) -> tuple[int, int, int, bool, tuple[int, ...]]:
-    peers = [pattern.peers[at] for at in _bits(mask)]
+def _rank(graph: LinkGraph, mask: int) -> tuple[int, int, int, bool, tuple[int, ...]]:
+    peers = [graph.peers[index] for index in _bits(mask)]
     return (
         sum(peer.votes for peer in peers),
         len(peers),
@@ -168,32 +172,32 @@ def _rank(pattern: Pattern, mask: int) -> tuple[int, int, int, bool, tuple[int, 
     )
 
 
-def _candidates(pattern: Pattern) -> Iterator[int]:
+def _candidates(graph: LinkGraph) -> Iterator[int]:
     """Yield all maximal cliques, or for large graphs those from greedy and bounded search."""
-    exact = len(pattern.peers) <= EXACT_MAX
+    exact = len(graph.peers) <= EXACT_MAX
     if not exact:
-        yield from (_greedy(pattern, start) for start in range(len(pattern.peers)))
-    for steps, mask in enumerate(maximal_cliques(pattern.links)):
+        yield from (_greedy(graph, start) for start in range(len(graph.peers)))
+    for steps, mask in enumerate(maximal_cliques(graph.links)):
         if mask is not None:
             yield mask
         if not exact and steps >= STEPS_MAX:
             return
 
 
-def _greedy(pattern: Pattern, start: int) -> int:
+def _greedy(graph: LinkGraph, start: int) -> int:
     """Grow a clique from `start`, adding the peer with the most votes, then the most links."""
-    clique, left = 1 << start, pattern.links[start]
+    clique, left = 1 << start, graph.links[start]
     while left:
-        at = max(
+        index = max(
             _bits(left),
-            key=lambda at: (
-                pattern.peers[at].votes,
-                (pattern.links[at] & left).bit_count(),
-                -pattern.peers[at].id,
+            key=lambda index: (
+                graph.peers[index].votes,
+                (graph.links[index] & left).bit_count(),
+                -graph.peers[index].id,
             ),
         )
-        clique |= 1 << at
-        left &= pattern.links[at]
+        clique |= 1 << index
+        left &= graph.links[index]
     return clique
 
 
@@ -206,12 +210,14 @@ def maximal_cliques(links: Sequence[int]) -> Iterator[int | None]:
             yield None if done or not clique else clique
             continue
         yield None
-        pivot = max(_bits(candidates | done), key=lambda at: (links[at] & candidates).bit_count())
-        for at in _bits(candidates & ~links[pivot]):
-            near = links[at]
-            stack.append((clique | 1 << at, candidates & near, done & near))
-            candidates &= ~(1 << at)
-            done |= 1 << at
+        pivot = max(
+            _bits(candidates | done), key=lambda index: (links[index] & candidates).bit_count()
+        )
+        for index in _bits(candidates & ~links[pivot]):
+            near = links[index]
+            stack.append((clique | 1 << index, candidates & near, done & near))
+            candidates &= ~(1 << index)
+            done |= 1 << index
 
 
 def _bits(mask: int) -> Iterator[int]:

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 
 from protocol.names import Incarnation, NodeName
 
-LONGEST = 8
+BACKOFF_MAX_LEASES = 8
 """The maximum backoff, in lease periods."""
 
 
 @dataclass(frozen=True, slots=True)
-class SentAway:
+class Removal:
     """A removed incarnation, and the time until which the node's next one must wait."""
 
     incarnation: Incarnation
@@ -23,13 +23,13 @@ class SentAway:
     leases: int
 
 
-class Returns:
+class RejoinBackoff:
     """The backoff state of each node."""
 
     def __init__(self) -> None:
-        self._by_node: dict[NodeName, SentAway] = {}
+        self._by_node: dict[NodeName, Removal] = {}
 
-    def sent_away(
+    def record_removal(
         self, node: NodeName, incarnation: Incarnation, lease_s: float, now: float
     ) -> None:
         """Start the backoff for a live incarnation that is removed. Idempotent per incarnation."""
@@ -37,10 +37,10 @@ class Returns:
         if last is not None and last.incarnation == incarnation:
             return
         leases = 1
-        if last is not None and now - last.until <= 2 * LONGEST * lease_s:
-            leases = min(2 * last.leases, LONGEST)
-        self._by_node[node] = SentAway(incarnation, now + leases * lease_s, leases)
+        if last is not None and now - last.until <= 2 * BACKOFF_MAX_LEASES * lease_s:
+            leases = min(2 * last.leases, BACKOFF_MAX_LEASES)
+        self._by_node[node] = Removal(incarnation, now + leases * lease_s, leases)
 
-    def may_return(self, node: NodeName, now: float) -> bool:
+    def may_rejoin(self, node: NodeName, now: float) -> bool:
         last = self._by_node.get(node)
         return last is None or now >= last.until

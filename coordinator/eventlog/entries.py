@@ -63,7 +63,7 @@ def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
     return LogEntry(9005, "warning", text)
 
 
-def leader_began(leader: str, term: Term) -> LogEntry:
+def leader_elected(leader: str, term: Term) -> LogEntry:
     return LogEntry(9001, "info", f"Coordinator {leader} became the leader in term {term}.")
 
 
@@ -77,9 +77,11 @@ def nodes_validated(nodes: tuple[NodeName, ...], report: str, result: str) -> Lo
     return LogEntry(9003, "info", text)
 
 
-def clustering_installed(node: NodeName, is_there: bool) -> LogEntry:
-    done = "installed on" if is_there else "removed from"
-    return LogEntry(9004, "info", f"The Failover Clustering feature was {done} node {node}.", node)
+def clustering_installed(node: NodeName, is_installed: bool) -> LogEntry:
+    action = "installed on" if is_installed else "removed from"
+    return LogEntry(
+        9004, "info", f"The Failover Clustering feature was {action} node {node}.", node
+    )
 
 
 def node_joined(node: NodeName, incarnation: Incarnation, view: ViewNumber) -> LogEntry:
@@ -88,10 +90,14 @@ def node_joined(node: NodeName, incarnation: Incarnation, view: ViewNumber) -> L
 
 
 def node_removed(
-    node: NodeName, incarnation: Incarnation, view: ViewNumber, reason: str, heard_at: float | None
+    node: NodeName,
+    incarnation: Incarnation,
+    view: ViewNumber,
+    reason: str,
+    last_seen_at: float | None,
 ) -> LogEntry:
     text = f"Node {node} was removed from the active membership in view {view}: {reason}."
-    return LogEntry(1135, "critical", text, node, incarnation=incarnation, since=heard_at)
+    return LogEntry(1135, "critical", text, node, incarnation=incarnation, since=last_seen_at)
 
 
 def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
@@ -103,11 +109,11 @@ def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
 
 
 def quorum_changed(mode: str, witness: str | None) -> LogEntry:
-    told = "without a witness" if witness is None else f"with the witness {witness}"
-    return LogEntry(9010, "info", f"The quorum mode is now {mode}, {told}.")
+    witness_text = "without a witness" if witness is None else f"with the witness {witness}"
+    return LogEntry(9010, "info", f"The quorum mode is now {mode}, {witness_text}.")
 
 
-def witness_wanting(nodes: int) -> LogEntry:
+def witness_recommended(nodes: int) -> LogEntry:
     text = (
         f"The cluster has an even number of nodes ({nodes}) and no witness, so it loses quorum if "
         "half of them fail. Configure a disk or file share witness."
@@ -115,11 +121,11 @@ def witness_wanting(nodes: int) -> LogEntry:
     return LogEntry(9011, "warning", text)
 
 
-def witness_misplaced(witness: str, reason: str) -> LogEntry:
+def witness_rejected(witness: str, reason: str) -> LogEntry:
     return LogEntry(1559, "error", f"The witness {witness} was refused: {reason}")
 
 
-def witness_taken(witness: str, node: NodeName) -> LogEntry:
+def witness_acquired(witness: str, node: NodeName) -> LogEntry:
     return LogEntry(9012, "info", f"Node {node} holds the witness {witness} and its vote.", node)
 
 
@@ -136,11 +142,11 @@ def witness_unreachable(witness: str, node: NodeName, is_share: bool) -> LogEntr
     return LogEntry(1562 if is_share else 1557, "warning", text, node)
 
 
-def node_weighed(node: NodeName, weight: int) -> LogEntry:
+def node_weight_set(node: NodeName, weight: int) -> LogEntry:
     return LogEntry(9013, "info", f"The NodeWeight of node {node} was set to {weight}.", node)
 
 
-def votes_dealt(config: VoteConfig) -> LogEntry:
+def votes_adjusted(config: VoteConfig) -> LogEntry:
     voters = ", ".join(node for node, votes in config.votes if votes) or "no node"
     witness = " and the witness" if config.witness_votes else ""
     return LogEntry(
@@ -156,12 +162,12 @@ def store_is_stale(missing: tuple[NodeName, ...]) -> LogEntry:
     return LogEntry(1561, "critical", text)
 
 
-def copy_not_kept(node: NodeName, reason: str) -> LogEntry:
+def database_copy_failed(node: NodeName, reason: str) -> LogEntry:
     text = f"Node {node} could not write the cluster database to the disk witness: {reason}."
     return LogEntry(1557, "warning", text, node)
 
 
-def database_waits(missing: tuple[NodeName, ...]) -> LogEntry:
+def database_restore_waiting(missing: tuple[NodeName, ...]) -> LogEntry:
     text = (
         "The disk witness has a copy of the cluster database that this store has lost. It will "
         f"be restored when all of its nodes have reported. Still missing: {', '.join(missing)}."
@@ -169,12 +175,12 @@ def database_waits(missing: tuple[NodeName, ...]) -> LogEntry:
     return LogEntry(1561, "critical", text)
 
 
-def copy_is_useless(reason: str) -> LogEntry:
+def database_restore_rejected(reason: str) -> LogEntry:
     text = f"The cluster database was not restored from the disk witness: {reason}."
     return LogEntry(1561, "critical", text)
 
 
-def database_put_back(term: Term, revision: int, rows: int) -> LogEntry:
+def database_restored(term: Term, revision: int, rows: int) -> LogEntry:
     text = (
         f"The cluster database was restored from the disk witness: {plural(rows, 'row')} at "
         f"revision {revision} of term {term}."
@@ -191,7 +197,7 @@ def quorum_forced(nodes: tuple[NodeName, ...]) -> LogEntry:
     return LogEntry(9015, "critical", text)
 
 
-def force_ended() -> LogEntry:
+def forced_quorum_ended() -> LogEntry:
     return LogEntry(
         9016, "info", "Forced quorum has ended: enough nodes are back for a normal quorum."
     )
@@ -236,12 +242,14 @@ def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
     return LogEntry(9025, "info", f"The drain of node {node} is complete.", node)
 
 
-def node_limited(node: NodeName, rate_bytes_per_s: int) -> LogEntry:
-    text = f"An operator changed node {node}: its migrations {rate_words(rate_bytes_per_s)}."
+def node_rate_limit_set(node: NodeName, rate_bytes_per_s: int) -> LogEntry:
+    text = (
+        f"An operator changed node {node}: its migrations {_describe_rate_limit(rate_bytes_per_s)}."
+    )
     return LogEntry(9052, "info", text, node)
 
 
-def rate_words(rate_bytes_per_s: int) -> str:
+def _describe_rate_limit(rate_bytes_per_s: int) -> str:
     if not rate_bytes_per_s:
         return "have no rate limit"
     return f"are limited to {exact_size(rate_bytes_per_s)}/s"
@@ -255,9 +263,9 @@ def group_deleted(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(9031, "info", f"Group {vm} was deleted.", node, vm)
 
 
-def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, how: str = "") -> LogEntry:
+def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, detail: str = "") -> LogEntry:
     """`detail` holds further sentences, such as why this node was chosen."""
-    text = f"Group {vm} is coming online on node {node}. {how}".rstrip()
+    text = f"Group {vm} is coming online on node {node}. {detail}".rstrip()
     return LogEntry(1200, "info", text, node, vm, epoch)
 
 
@@ -273,7 +281,7 @@ def group_offline(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     return LogEntry(1204, "info", f"Group {vm} is offline on node {node}.", node, vm, epoch)
 
 
-def group_without_place(vm: VmName, reason: str) -> LogEntry:
+def group_not_placed(vm: VmName, reason: str) -> LogEntry:
     return LogEntry(1205, "error", f"Group {vm} is not online: {reason}.", vm=vm)
 
 
@@ -303,8 +311,8 @@ def group_configured(vm: VmName, what: str, settings: str) -> LogEntry:
     return LogEntry(9032, "info", f"{what} was changed: {settings}.", vm=vm)
 
 
-def group_moved(vm: VmName, node: NodeName, target: NodeName, how: str) -> LogEntry:
-    text = f"Group {vm} is moving from node {node} to node {target}: {how}."
+def group_moved(vm: VmName, node: NodeName, target: NodeName, detail: str) -> LogEntry:
+    text = f"Group {vm} is moving from node {node} to node {target}: {detail}."
     return LogEntry(1641, "info", text, node, vm)
 
 
@@ -328,9 +336,9 @@ def resource_deadlocked(
     )
 
 
-def owner_lost(vm: VmName, node: NodeName, epoch: Epoch, heard_at: float | None) -> LogEntry:
+def owner_lost(vm: VmName, node: NodeName, epoch: Epoch, last_seen_at: float | None) -> LogEntry:
     text = f"Resource Virtual Machine {vm} and its memory were lost with node {node}."
-    return LogEntry(1069, "error", text, node, vm, epoch, since=heard_at)
+    return LogEntry(1069, "error", text, node, vm, epoch, since=last_seen_at)
 
 
 def group_moving(
@@ -380,50 +388,54 @@ def migration_refused(vm: VmName, attempt: AttemptId, reason: str) -> LogEntry:
 # ---- Saved states
 
 
-def being_saved(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+def save_started(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"Group {vm} is going offline on node {node}: its memory is being saved."
     return LogEntry(1203, "info", text, node, vm, epoch)
 
 
-def saved(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+def save_completed(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = f"The memory of {vm} was saved on node {node}. The VM resumes from it at the next start."
     return LogEntry(9034, "info", text, node, vm, epoch)
 
 
-def not_saved(vm: VmName, node: NodeName, epoch: Epoch, reason: str, stays: bool) -> LogEntry:
-    instead = "keeps running on its node" if stays else "is turned off instead"
+def save_failed(
+    vm: VmName, node: NodeName, epoch: Epoch, reason: str, keeps_running: bool
+) -> LogEntry:
+    instead = "keeps running on its node" if keeps_running else "is turned off instead"
     text = f"{vm} was not saved and {instead}: {reason.rstrip('.')}."
     return LogEntry(9035, "error", text, node, vm, epoch)
 
 
-def save_cut(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
+def save_interrupted(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
     why = f": {reason.rstrip('.')}" if reason else ""
     text = f"{vm} stopped on node {node} before it was saved, and its memory is lost{why}."
     return LogEntry(9035, "error", text, node, vm, epoch)
 
 
-def goes_on(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
+def saved_state_restored(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = (
         f"{vm} resumed from its saved state on node {node}. The saved state cannot be used again."
     )
     return LogEntry(9036, "info", text, node, vm, epoch)
 
 
-def discarded(vm: VmName, node: NodeName) -> LogEntry:
+def saved_state_discarded(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(9037, "warning", f"The saved state of {vm} was discarded.", node, vm)
 
 
-def transfer_begun(vm: VmName, node: NodeName, folder: str, inwards: bool) -> LogEntry:
-    how = "imported from" if inwards else "exported to"
-    return LogEntry(9038, "info", f"{vm} is being {how} {folder} by node {node}.", node, vm)
+def transfer_started(vm: VmName, node: NodeName, folder: str, is_import: bool) -> LogEntry:
+    detail = "imported from" if is_import else "exported to"
+    return LogEntry(9038, "info", f"{vm} is being {detail} {folder} by node {node}.", node, vm)
 
 
-def transfer_ended(vm: VmName, node: NodeName, folder: str, inwards: bool, reason: str) -> LogEntry:
-    how = "imported from" if inwards else "exported to"
+def transfer_ended(
+    vm: VmName, node: NodeName, folder: str, is_import: bool, reason: str
+) -> LogEntry:
+    detail = "imported from" if is_import else "exported to"
     if reason:
-        text = f"{vm} was not {how} {folder}: {reason.rstrip('.')}."
+        text = f"{vm} was not {detail} {folder}: {reason.rstrip('.')}."
         return LogEntry(9039, "error", text, node, vm)
-    return LogEntry(9038, "info", f"{vm} was {how} {folder}.", node, vm)
+    return LogEntry(9038, "info", f"{vm} was {detail} {folder}.", node, vm)
 
 
 # ---- Networks
@@ -478,8 +490,10 @@ def network_set(network: NetworkName, changes: tuple[str, ...]) -> LogEntry:
     return LogEntry(9050, "info", f"An operator changed network {network}: {', '.join(changes)}.")
 
 
-def network_limited(network: NetworkName, rate_bytes_per_s: int) -> LogEntry:
-    return network_set(network, (f"each node's migrations on it {rate_words(rate_bytes_per_s)}",))
+def network_rate_limit_set(network: NetworkName, rate_bytes_per_s: int) -> LogEntry:
+    return network_set(
+        network, (f"each node's migrations on it {_describe_rate_limit(rate_bytes_per_s)}",)
+    )
 
 
 def migration_networks_set(order: tuple[NetworkName, ...]) -> LogEntry:
@@ -490,7 +504,7 @@ def migration_networks_set(order: tuple[NetworkName, ...]) -> LogEntry:
 # ---- Disks and shared volumes
 
 
-def _called(disk: str, volume: VolumeName) -> str:
+def _disk_label(disk: str, volume: VolumeName) -> str:
     return f"{disk} ({volume})" if volume not in ("", disk) else disk
 
 
@@ -510,48 +524,50 @@ def disk_pending(disk: str, node: NodeName, epoch: Epoch) -> LogEntry:
 
 
 def disk_online(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
-    text = f"{_called(disk, volume)} is online on node {node} at epoch {epoch}."
+    text = f"{_disk_label(disk, volume)} is online on node {node} at epoch {epoch}."
     return LogEntry(9063, "info", text, node, epoch=epoch)
 
 
 def disk_moving(disk: str, volume: VolumeName, node: NodeName, why: str) -> LogEntry:
-    text = f"Node {node} is releasing {_called(disk, volume)}: {why}."
+    text = f"Node {node} is releasing {_disk_label(disk, volume)}: {why}."
     return LogEntry(9064, "info", text, node)
 
 
-def fenced(disk: str, lives: tuple[Incarnation, ...]) -> LogEntry:
+def disk_fenced(disk: str, incarnations: tuple[Incarnation, ...]) -> LogEntry:
     text = (
-        f"Fenced {', '.join(lives)} from {disk}: the reservation keys were removed, which blocks "
-        "further writes."
+        f"Fenced {', '.join(incarnations)} from {disk}: the reservation keys were removed, which "
+        "blocks further writes."
     )
     return LogEntry(9065, "warning", text)
 
 
-def forced(disk: str, volume: VolumeName, lives: tuple[Incarnation, ...]) -> LogEntry:
+def fencing_overridden(
+    disk: str, volume: VolumeName, incarnations: tuple[Incarnation, ...]
+) -> LogEntry:
     text = (
-        f"Fencing of {_called(disk, volume)} was skipped: an operator confirmed that the nodes of "
-        f"{', '.join(lives)} are powered off. Their keys were not removed; if one of them still "
-        "writes, data will be corrupted."
+        f"Fencing of {_disk_label(disk, volume)} was skipped: an operator confirmed that the "
+        f"nodes of {', '.join(incarnations)} are powered off. Their keys were not removed; if one "
+        "of them still writes, data will be corrupted."
     )
     return LogEntry(9075, "critical", text)
 
 
 def disk_owner_lost(disk: str, volume: VolumeName, node: NodeName, epoch: Epoch) -> LogEntry:
     text = (
-        f"{_called(disk, volume)} lost its owner: node {node} was removed. The disk moves once "
+        f"{_disk_label(disk, volume)} lost its owner: node {node} was removed. The disk moves once "
         "that node can no longer write to it."
     )
     return LogEntry(9066, "warning", text, node, epoch=epoch)
 
 
 def owner_gave_up(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
-    text = f"Node {node} gave up {_called(disk, volume)}: {reason.rstrip('.')}."
+    text = f"Node {node} gave up {_disk_label(disk, volume)}: {reason.rstrip('.')}."
     return LogEntry(9067, "warning", text, node)
 
 
 def disk_failed(disk: str, volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     """Use event 5150 for a shared volume and 1069 (resource failed) for any other disk."""
-    text = f"{_called(disk, volume)} cannot come online on node {node}: {reason.rstrip('.')}."
+    text = f"{_disk_label(disk, volume)} cannot come online on node {node}: {reason.rstrip('.')}."
     return LogEntry(5150 if volume else 1069, "error", text, node)
 
 
@@ -592,13 +608,15 @@ def disk_left_group(disk: str) -> LogEntry:
 
 def redirection_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
     if on:
-        text = f"An operator has turned on redirected access for {_called(disk, volume)}."
+        text = f"An operator has turned on redirected access for {_disk_label(disk, volume)}."
         return LogEntry(5136, "info", text)
-    return LogEntry(9071, "info", f"Redirected access for {_called(disk, volume)} was turned off.")
+    return LogEntry(
+        9071, "info", f"Redirected access for {_disk_label(disk, volume)} was turned off."
+    )
 
 
 def maintenance_set(disk: str, volume: VolumeName, on: bool) -> LogEntry:
-    text = f"Maintenance mode of {_called(disk, volume)} was turned {'on' if on else 'off'}."
+    text = f"Maintenance mode of {_disk_label(disk, volume)} was turned {'on' if on else 'off'}."
     return LogEntry(9072, "info", text)
 
 
@@ -620,10 +638,10 @@ def reservation_lost(disk: str, node: NodeName, reason: str) -> LogEntry:
     return LogEntry(1038, "critical", text, node)
 
 
-def request_refused(vm: VmName, node: NodeName, epoch: Epoch, deed: str) -> LogEntry:
+def request_refused(vm: VmName, node: NodeName, epoch: Epoch, operation: str) -> LogEntry:
     text = (
-        f"Node {node} refused a disk request ({deed}) from VM {vm} at epoch {epoch}: the guest is "
-        "paused there for a migration."
+        f"Node {node} refused a disk request ({operation}) from VM {vm} at epoch {epoch}: the "
+        "guest is paused there for a migration."
     )
     return LogEntry(9076, "error", text, node, vm, epoch)
 
@@ -646,7 +664,7 @@ def volume_direct(volume: VolumeName, node: NodeName) -> LogEntry:
     return LogEntry(9073, "info", f"Node {node} has direct access to {volume} again.", node)
 
 
-def volume_unreached(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
+def volume_unreachable(volume: VolumeName, node: NodeName, reason: str) -> LogEntry:
     why = _reason(reason, "it has no storage path and cannot redirect through an owner")
     return LogEntry(5142, "error", f"Node {node} cannot reach {volume}: {why}.", node)
 
@@ -662,8 +680,8 @@ def root_renamed(root: str, node: NodeName, reason: str) -> LogEntry:
     return LogEntry(5123, "warning", text, node)
 
 
-def _reason(given: str, otherwise: str) -> str:
-    return given.rstrip(".") or otherwise
+def _reason(given: str, default: str) -> str:
+    return given.rstrip(".") or default
 
 
 def storage_moving(
@@ -695,11 +713,11 @@ def moved_files_removed(vm: VmName, volume: VolumeName) -> LogEntry:
     return LogEntry(9084, "info", text, vm=vm)
 
 
-def disk_is_witness(disk: str) -> LogEntry:
+def witness_disk_assigned(disk: str) -> LogEntry:
     return LogEntry(9090, "info", f"{disk} is now dedicated to the quorum as its disk witness.")
 
 
-def disk_was_witness(disk: str) -> LogEntry:
+def witness_disk_released(disk: str) -> LogEntry:
     return LogEntry(
         9091, "info", f"{disk} is no longer the disk witness and was returned to Available Storage."
     )

@@ -21,7 +21,7 @@ SPARE_BYTES = 8 * 1024 * 1024
 """Space reserved on the disk for the journal, the tables and the VM's configuration."""
 
 
-def wanted_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
+def resolve_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
     """Return the requested disk's row, or a refusal if the VM cannot use it."""
     row = queries.by_name(state, body.disk)
     if row is None:
@@ -30,7 +30,7 @@ def wanted_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
         return not_available_storage(row)
     if row.state is not DiskState.ONLINE or row.maintenance or not fencing.may_move(state, row):
         return busy(row)
-    spec = on_disk(body.spec, row)
+    spec = spec_on_disk(body.spec, row)
     if refusal := unfit(state, row, force=False) or check_files(state, body.vm, spec):
         return refusal
     needed = sum(disk.size_bytes for disk in body.spec.disks) + SPARE_BYTES
@@ -43,47 +43,53 @@ def wanted_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
     return row
 
 
-def on_disk(spec: VmSpec, row: DiskRow) -> VmSpec:
+def spec_on_disk(spec: VmSpec, row: DiskRow) -> VmSpec:
     """Return `spec` with all files on the disk, whose name serves as the volume name."""
     volume = VolumeName(row.name)
     placed = tuple(replace(disk, volume=volume) for disk in spec.disks)
     return replace(spec, disks=placed, home=volume)
 
 
-def in_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
+def assign_to_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
     """Return the disk's row as part of a VM group, moving to `node`, which formats it if blank."""
-    formats = content_of(state, row) is DiskContent.BLANK
+    is_blank = content_of(state, row) is DiskContent.BLANK
     taken = moved(row, "remount" if row.owner == node else "move")
     assert taken is not None, row.state
     return replace(
         taken,
         role=DiskRole.VM,
         volume=VolumeName(row.name),
-        format_as=new_label(state, row) if formats else "",
+        format_as=new_label(state, row) if is_blank else "",
         overwrite=False,
         redirected=False,
         move_to=None,
     )
 
 
-def node_for(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | Declined:
+def choose_node(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | Declined:
     """Return the requested node or one chosen by placement. It must be able to reach the disk."""
     size = body.spec.memory_bytes
-    able = {node for _, _, node in queries.candidates(state, row)}
+    reachable = {node for _, _, node in queries.candidates(state, row)}
     if body.node is None:
-        away = (set(state.cache.nodes) - able) | switches.without(state, body.spec)
+        excluded = (set(state.cache.nodes) - reachable) | switches.nodes_without_switch(
+            state, body.spec
+        )
         refusal = switches.check_anywhere(state, body.vm, body.spec)
-        return best_node(state, size, away) or refusal or vm_checks.no_room(state, size)
-    if refusal := vm_checks.check_receiving(state, body.node):
+        return (
+            best_node(state, size, excluded)
+            or refusal
+            or vm_checks.no_node_with_memory(state, size)
+        )
+    if refusal := vm_checks.check_accepts_vms(state, body.node):
         return refusal
     if refusal := switches.check(state, body.node, body.vm, body.spec):
         return refusal
-    if body.node not in able:
+    if body.node not in reachable:
         message = (
             f"Node {body.node} cannot reach {row.name}, which VM {body.vm} needs: choose another "
             "node, or check its storage paths."
         )
         return Declined(409, "disk-not-reached", message)
     if free_bytes(state, body.node) < size:
-        return vm_checks.too_little(state, body.node, size)
+        return vm_checks.insufficient_memory(state, body.node, size)
     return body.node

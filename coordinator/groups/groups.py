@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.groups.restarting import failover_limit
-from coordinator.groups.saving import goes_by_file
+from coordinator.groups.saving import saves_on_stop
 from coordinator.groups.stops import KINDS
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import group_disks
@@ -53,7 +53,7 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
     group = state.cache.groups.get(vm.name)
     if group is not None and group.move_to is not None:
         return ResourceState.OFFLINE_PENDING
-    owner = state.agents.living(vm.owner, vm.owner_incarnation)
+    owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
     if owner is None:
         # The owner is not connected. Its guests run while it has a lease, and then stop on their
         # own.
@@ -62,7 +62,7 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
     if attempt is not None and attempt.target_incarnation == vm.owner_incarnation:
         return ResourceState.ONLINE  # it just migrated here, so it need not start
     return (
-        ResourceState.ONLINE if owner.online_at(vm.name, vm.epoch) else ResourceState.ONLINE_PENDING
+        ResourceState.ONLINE if owner.is_online(vm.name, vm.epoch) else ResourceState.ONLINE_PENDING
     )
 
 
@@ -145,7 +145,7 @@ def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
         "owner": row.owner,
         "epoch": row.epoch,
         "resources": list(parts),
-        "settings": {**group.shown(), "PersistentState": persistent_state(row, group)},
+        "settings": {**group.effective_settings(), "PersistentState": persistent_state(row, group)},
         "preferred_owners": list(group.preferred),
         "reason": reason(row, group),
         "moving_to": group.move_to,
@@ -159,17 +159,17 @@ def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
     group, nodes = state.cache.group(row.name), sorted(state.cache.nodes)
     found = disk_resources(state, row)
     providers = [part["name"] for part in found]
-    for part, shown in zip(ORDER, resources(row.name, vm_state(state, row)), strict=True):
-        kept: ResourceRow = getattr(group, part)
+    for part, resource in zip(ORDER, resources(row.name, vm_state(state, row)), strict=True):
+        resource_row: ResourceRow = getattr(group, part)
         found.append(
             {
-                **shown.data(),
-                "depends_on": [*(providers if part == CONFIGURATION else ()), *shown.depends_on],
+                **resource.data(),
+                "depends_on": [*(providers if part == CONFIGURATION else ()), *resource.depends_on],
                 "group": row.name,
                 "owner": row.owner,
-                "settings": kept.shown(),
-                "possible_owners": list(kept.names("PossibleOwners")) or nodes,
-                "restarts": kept.restarts,
+                "settings": resource_row.effective_settings(),
+                "possible_owners": list(resource_row.names("PossibleOwners")) or nodes,
+                "restarts": resource_row.restarts,
                 "reason": reason(row, group) if part == MACHINE else "",
             }
         )
@@ -189,10 +189,10 @@ def reason(row: VmRow, group: GroupRow) -> str:
     if row.failed or row.waiting:
         return row.failed or row.waiting
     if group.move_to is not None:
-        by_file = goes_by_file(row, group)
+        is_saved = saves_on_stop(row, group)
         how = (
             "it is saved here and resumed there"
-            if by_file
+            if is_saved
             else "it is stopped here and cold-started there"
         )
         return f"moving to {group.move_to}: {how}"

@@ -32,20 +32,20 @@ class Limits:
     deadlock_s: float
 
     @staticmethod
-    def of(resource: ResourceRow) -> "Limits":
-        looks, alive = (
+    def from_resource(resource: ResourceRow) -> "Limits":
+        looks_alive_ms, is_alive_ms = (
             resource.number(name) for name in ("LooksAlivePollInterval", "IsAlivePollInterval")
         )
         return Limits(
-            (LOOKS_ALIVE_MS if looks == NONE else looks) / 1000,
-            (IS_ALIVE_MS if alive == NONE else alive) / 1000,
+            (LOOKS_ALIVE_MS if looks_alive_ms == NONE else looks_alive_ms) / 1000,
+            (IS_ALIVE_MS if is_alive_ms == NONE else is_alive_ms) / 1000,
             resource.number("PendingTimeout") / 1000,
             resource.number("DeadlockTimeout") / 1000,
         )
 
 
 @dataclass(frozen=True, slots=True)
-class Sight:
+class Sample:
     """One observation of a VM.
 
     `report` is the owner's report for the row's epoch, if any. `reported_at` is the time of the
@@ -53,30 +53,30 @@ class Sight:
     to make progress.
     """
 
-    life: Incarnation
+    incarnation: Incarnation
     epoch: Epoch
     phase: Phase
     reported_at: float | None
     report: VmReport | None
-    excused: bool
+    may_stall: bool
 
 
 @dataclass(frozen=True, slots=True)
-class Watched:
+class History:
     """The state carried between samples: timers, and the step count at the last IsAlive check."""
 
-    life: Incarnation
+    incarnation: Incarnation
     epoch: Epoch
     phase: Phase
     since: float
     seen_at: float
     checked_at: float
     steps: int
-    told: bool = False
+    is_reported: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Sick:
+class Unhealthy:
     """The resource has failed. Its owner must terminate it and confirm."""
 
     reason: str
@@ -89,7 +89,7 @@ class Stuck:
     after_s: float
 
 
-Finding = Sick | Stuck
+Finding = Unhealthy | Stuck
 
 
 def makes_steps(workload: Workload) -> bool:
@@ -100,56 +100,56 @@ def makes_steps(workload: Workload) -> bool:
     return rate == 0 or rate * SLOWEST_S >= PAGE_BYTES  # 0 selects the default rate, which is fast
 
 
-def excuses(report: VmReport | None, workload: Workload, has_lease: bool) -> bool:
+def is_stall_expected(report: VmReport | None, workload: Workload, has_lease: bool) -> bool:
     """Return whether the guest is allowed to stall: it is paused, idle or without a lease."""
-    held = report is not None and report.holds is not Hold.NONE
-    return held or not has_lease or not makes_steps(workload)
+    is_paused = report is not None and report.holds is not Hold.NONE
+    return is_paused or not has_lease or not makes_steps(workload)
 
 
-def look(
-    was: Watched | None, sight: Sight, limits: Limits, now: float
-) -> tuple[Watched, Finding | None]:
+def evaluate(
+    history: History | None, sample: Sample, limits: Limits, now: float
+) -> tuple[History, Finding | None]:
     """Add a sample to the history. Return the new history and any finding, reported only once."""
-    key = (sight.life, sight.epoch, sight.phase)
-    steps = -1 if sight.report is None else sight.report.steps
-    if was is None or (was.life, was.epoch, was.phase) != key:
-        return Watched(*key, now, now, now, steps), None
-    match sight.phase:
+    key = (sample.incarnation, sample.epoch, sample.phase)
+    steps = -1 if sample.report is None else sample.report.steps
+    if history is None or (history.incarnation, history.epoch, history.phase) != key:
+        return History(*key, now, now, now, steps), None
+    match sample.phase:
         case Phase.STARTING:
-            if sight.report is not None and sight.report.holds is not Hold.NONE:
-                return replace(was, since=now), None
-            if not was.told and now - was.since >= limits.pending_s:
+            if sample.report is not None and sample.report.holds is not Hold.NONE:
+                return replace(history, since=now), None
+            if not history.is_reported and now - history.since >= limits.pending_s:
                 reason = (
                     f"it did not come online within its PendingTimeout of {limits.pending_s:g} s"
                 )
-                return replace(was, told=True), Sick(reason)
+                return replace(history, is_reported=True), Unhealthy(reason)
         case Phase.STOPPING:
-            if not was.told and now - was.since >= limits.deadlock_s:
-                return replace(was, told=True), Stuck(limits.deadlock_s)
+            if not history.is_reported and now - history.since >= limits.deadlock_s:
+                return replace(history, is_reported=True), Stuck(limits.deadlock_s)
         case Phase.ONLINE:
-            return _look_alive(was, sight, limits, now)
-    return was, None
+            return _check_liveness(history, sample, limits, now)
+    return history, None
 
 
-def _look_alive(
-    was: Watched, sight: Sight, limits: Limits, now: float
-) -> tuple[Watched, Finding | None]:
-    if sight.reported_at is None:
-        return replace(was, seen_at=now, checked_at=now, steps=-1), None
-    report = sight.report
+def _check_liveness(
+    history: History, sample: Sample, limits: Limits, now: float
+) -> tuple[History, Finding | None]:
+    if sample.reported_at is None:
+        return replace(history, seen_at=now, checked_at=now, steps=-1), None
+    report = sample.report
     if report is None:
-        if not was.told and sight.reported_at - was.seen_at >= limits.looks_alive_s:
-            return replace(was, told=True), Sick(
+        if not history.is_reported and sample.reported_at - history.seen_at >= limits.looks_alive_s:
+            return replace(history, is_reported=True), Unhealthy(
                 "it failed LooksAlive: its node no longer reports it"
             )
-        return was, None
-    if sight.excused or was.steps < 0 or report.steps != was.steps:
-        return _seen(was, now, report.steps, now), None
-    if not was.told and sight.reported_at - was.checked_at >= limits.is_alive_s:
+        return history, None
+    if sample.may_stall or history.steps < 0 or report.steps != history.steps:
+        return _updated_history(history, now, report.steps, now), None
+    if not history.is_reported and sample.reported_at - history.checked_at >= limits.is_alive_s:
         reason = f"it failed IsAlive: its guest made no progress for {limits.is_alive_s:g} s"
-        return replace(was, seen_at=now, told=True), Sick(reason)
-    return _seen(was, now, was.steps, was.checked_at), None
+        return replace(history, seen_at=now, is_reported=True), Unhealthy(reason)
+    return _updated_history(history, now, history.steps, history.checked_at), None
 
 
-def _seen(was: Watched, now: float, steps: int, checked_at: float) -> Watched:
-    return replace(was, seen_at=now, checked_at=checked_at, steps=steps)
+def _updated_history(history: History, now: float, steps: int, checked_at: float) -> History:
+    return replace(history, seen_at=now, checked_at=checked_at, steps=steps)

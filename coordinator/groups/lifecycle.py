@@ -7,15 +7,15 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import create_on_disk, processors, vm_checks
 from coordinator.groups.ownership import (
-    cleaning_up,
-    given,
+    assign_owner,
+    choose_node,
     group_puts,
-    place_for,
-    seated,
-    without_place,
+    mark_placed,
+    nodes_cleaning_up,
+    unplaced_reason,
 )
 from coordinator.groups.placement import free_bytes
-from coordinator.groups.restarting import fresh
+from coordinator.groups.restarting import reset_failures
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import delete_cleanup, files, requirements
@@ -34,7 +34,7 @@ def no_cluster() -> Declined:
     return Declined(409, "no-cluster", message)
 
 
-def wished(group: GroupRow) -> GroupRow:
+def clear_persistent_state(group: GroupRow) -> GroupRow:
     """Remove any explicit PersistentState, which a start or stop sets implicitly."""
     kept = tuple(pair for pair in group.settings if pair[0] != "PersistentState")
     return replace(group, settings=kept)
@@ -75,38 +75,38 @@ class Create(RequestPlan):
         node = vm_checks.node_for_new_vm(core_state, body)
         if isinstance(node, Declined):
             return node
-        earlier = core_state.cache.deleted.get(body.vm)
-        if earlier is not None and (refusal := delete_cleanup.check_gone(core_state, earlier)):
+        previous = core_state.cache.deleted.get(body.vm)
+        if previous is not None and (refusal := delete_cleanup.check_gone(core_state, previous)):
             return refusal
         # Nodes reject epochs they have seen, including those of a deleted VM with the same name.
-        epoch = Epoch(0) if earlier is None else earlier.epoch
+        epoch = Epoch(0) if previous is None else previous.epoch
         row = VmRow(body.vm, body.spec, owner=node, epoch=epoch)
         log_entries = [entries.group_created(body.vm, node)]
         if body.start:
-            row = given(core_state, row, node)
+            row = assign_owner(core_state, row, node)
             log_entries.append(entries.group_coming_online(body.vm, node, row.epoch))
         return WriteSet(
             read_set=(VIEW, node_key(node), *requirements.keys_for(core_state, row.spec)),
             puts=((vm_key(body.vm), row.data()),),
-            deletes=() if earlier is None else (deleted_key(body.vm),),
+            deletes=() if previous is None else (deleted_key(body.vm),),
             log_entries=tuple(log_entries),
         )
 
     def _on_disk(self, state: CoreState, body: CreateVm) -> WriteSet | Declined:
         """Create the VM on a disk from Available Storage. It starts once the disk is online."""
-        disk = create_on_disk.wanted_disk(state, body)
+        disk = create_on_disk.resolve_disk(state, body)
         if isinstance(disk, Declined):
             return disk
-        node = create_on_disk.node_for(state, body, disk)
+        node = create_on_disk.choose_node(state, body, disk)
         if isinstance(node, Declined):
             return node
-        earlier = state.cache.deleted.get(body.vm)
-        if earlier is not None and (refusal := delete_cleanup.check_gone(state, earlier)):
+        previous = state.cache.deleted.get(body.vm)
+        if previous is not None and (refusal := delete_cleanup.check_gone(state, previous)):
             return refusal
-        epoch = Epoch(0) if earlier is None else earlier.epoch
-        spec = create_on_disk.on_disk(body.spec, disk)
+        epoch = Epoch(0) if previous is None else previous.epoch
+        spec = create_on_disk.spec_on_disk(body.spec, disk)
         row = VmRow(body.vm, spec, owner=node, epoch=epoch, on=body.start)
-        taken = create_on_disk.in_group(state, disk, node)
+        taken = create_on_disk.assign_to_group(state, disk, node)
         group = replace(state.cache.group(body.vm), move_to=node if body.start else None)
         log_entries = (
             entries.group_created(body.vm, node),
@@ -119,7 +119,7 @@ class Create(RequestPlan):
                 (disk_key(disk.id), taken.data()),
                 *group_puts(state, group),
             ),
-            deletes=() if earlier is None else (deleted_key(body.vm),),
+            deletes=() if previous is None else (deleted_key(body.vm),),
             log_entries=log_entries,
         )
 
@@ -138,15 +138,15 @@ class Remove(RequestPlan):
         if (vm.on and not vm.failed) or vm.live:
             message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
             return Declined(409, "vm-on", message)
-        if refusal := preconditions.check_at_rest(vm):
+        if refusal := preconditions.check_vm_idle(vm):
             return refusal
         if vm.spec.saved is not None and vm.spec.saved.node:
             message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
             return Declined(409, "vm-saved", message)
         log_entry = entries.group_deleted(vm.name, vm.owner)
-        left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
+        tombstone = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
         return WriteSet(
-            puts=((deleted_key(vm.name), left.data()),),
+            puts=((deleted_key(vm.name), tombstone.data()),),
             deletes=(vm_key(vm.name), *_group_keys(core_state, vm.name)),
             log_entries=(log_entry,),
         )
@@ -166,38 +166,43 @@ class TurnOn(RequestPlan):
         if vm.on and not vm.failed:
             message = f"VM {vm.name} is already on."
             return Declined(409, "vm-on", message)
-        if refusal := preconditions.check_not_copied(vm):
+        if refusal := preconditions.check_no_transfer(vm):
             return refusal
         wanted = replace(vm, on=True, failed="", waiting="")
-        group = wished(fresh(core_state.cache.group(vm.name)))
+        group = clear_persistent_state(reset_failures(core_state.cache.group(vm.name)))
         if vm.live:
             # It is still stopping, and restarts once it has stopped.
             return WriteSet(puts=((vm_key(vm.name), wanted.data()), *group_puts(core_state, group)))
-        busy = vm.owner in cleaning_up(core_state, vm.name)
-        stays = not busy and vm_checks.check_receiving(core_state, vm.owner) is None
-        roomy = stays and free_bytes(core_state, vm.owner) >= 0 and group.may_be_on(vm.owner)
-        roomy = roomy and requirements.may_run(core_state, vm.owner, vm.spec)
-        roomy = roomy and processors.fits(core_state, vm.owner, vm)
-        node = vm.owner if roomy else place_for(core_state, wanted)
+        busy = vm.owner in nodes_cleaning_up(core_state, vm.name)
+        stays = not busy and vm_checks.check_accepts_vms(core_state, vm.owner) is None
+        owner_fits = (
+            stays and free_bytes(core_state, vm.owner) >= 0 and group.is_possible_owner(vm.owner)
+        )
+        owner_fits = owner_fits and requirements.may_run(core_state, vm.owner, vm.spec)
+        owner_fits = owner_fits and processors.fits(core_state, vm.owner, vm)
+        node = vm.owner if owner_fits else choose_node(core_state, wanted)
         if node is None and (refusal := processors.check_saved(core_state, vm)):
             return refusal
         if node is None:
             message = (
-                f"VM {vm.name} cannot start: {without_place(core_state, vm)}. Free up resources "
+                f"VM {vm.name} cannot start: {unplaced_reason(core_state, vm)}. Free up resources "
                 "or add a node."
             )
-            stored = vm.spec.volumes and (
+            storage_blocked = vm.spec.volumes and (
                 requirements.why_waits(core_state, vm.spec)
                 or not any(
                     requirements.is_reached(core_state, n, vm.spec) for n in core_state.cache.nodes
                 )
             )
-            return Declined(409, "volume-offline" if stored else "no-memory", message)
-        row = given(core_state, wanted, node)
+            return Declined(409, "volume-offline" if storage_blocked else "no-memory", message)
+        row = assign_owner(core_state, wanted, node)
         log_entry = entries.group_coming_online(vm.name, node, row.epoch)
-        puts = ((vm_key(vm.name), row.data()), *group_puts(core_state, seated(core_state, group)))
-        relied = (VIEW, *requirements.keys_for(core_state, vm.spec))
-        return WriteSet(read_set=relied, puts=puts, log_entries=(log_entry,))
+        puts = (
+            (vm_key(vm.name), row.data()),
+            *group_puts(core_state, mark_placed(core_state, group)),
+        )
+        read_set = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=read_set, puts=puts, log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,11 +219,13 @@ class TurnOff(RequestPlan):
         if not vm.on and not (vm.live and vm.saves):
             message = f"VM {vm.name} is already off or stopping."
             return Declined(409, "vm-off", message)
-        if refusal := preconditions.check_at_rest(vm):
+        if refusal := preconditions.check_vm_idle(vm):
             return refusal
         row = replace(vm, on=False, failed="", waiting="", saves=False)
         log_entry = entries.group_going_offline(vm.name, vm.owner, vm.epoch)
-        group = replace(wished(core_state.cache.group(vm.name)), move_to=None, retry_at=None)
+        group = replace(
+            clear_persistent_state(core_state.cache.group(vm.name)), move_to=None, retry_at=None
+        )
         return WriteSet(
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
             log_entries=(log_entry,),
@@ -226,7 +233,7 @@ class TurnOff(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class LimitProcessor(RequestPlan):
+class SetProcessorCompatibility(RequestPlan):
     """Set processor compatibility mode, which takes effect at the next start."""
 
     request: RequestId
@@ -248,11 +255,11 @@ class LimitProcessor(RequestPlan):
                 "and stop it, or discard its saved state."
             )
             return Declined(409, "vm-saved", message)
-        if refusal := preconditions.check_not_copied(vm):
+        if refusal := preconditions.check_no_transfer(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, compatible=self.compatible))
-        words = f"compatible = {'on' if self.compatible else 'off'}"
-        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", words)
+        change = f"compatible = {'on' if self.compatible else 'off'}"
+        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", change)
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups import health
-from coordinator.groups.health import Limits, Phase, Sick, Sight, Stuck, Watched
+from coordinator.groups.health import History, Limits, Phase, Sample, Stuck, Unhealthy
 from coordinator.store.group_rows import MACHINE, ResourceRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
@@ -15,81 +15,87 @@ FRESH_PINGS = 2
 
 
 @dataclass(frozen=True, slots=True)
-class Ill:
+class Failure:
     """A failed resource, the reason, and the incarnation and epoch of the VM to terminate."""
 
-    life: Incarnation
+    incarnation: Incarnation
     epoch: Epoch
     part: str
     reason: str
 
 
-DEFAULTS = Limits.of(ResourceRow())
+DEFAULT_LIMITS = Limits.from_resource(ResourceRow())
 
 
-class Watching:
+class HealthMonitor:
     """Runs the health checks. A new leader has no history, so it can only detect failures later."""
 
     def __init__(self, state: CoreState) -> None:
         self._state = state
-        self._watched: dict[VmName, Watched] = {}
-        self._ill: dict[VmName, Ill] = {}
+        self._histories: dict[VmName, History] = {}
+        self._failures: dict[VmName, Failure] = {}
 
     def forget(self, vm: VmName) -> None:
-        self._watched.pop(vm, None)
-        self._ill.pop(vm, None)
+        self._histories.pop(vm, None)
+        self._failures.pop(vm, None)
 
-    def ill(self, row: VmRow) -> Ill | None:
+    def pending_failure(self, row: VmRow) -> Failure | None:
         """Return the VM's pending failure.
 
         One from an earlier incarnation or epoch is discarded.
         """
-        ill = self._ill.get(row.name)
-        if ill is None or (ill.life == row.owner_incarnation and ill.epoch == row.epoch):
-            return ill
-        del self._ill[row.name]
+        failure = self._failures.get(row.name)
+        if failure is None or (
+            failure.incarnation == row.owner_incarnation and failure.epoch == row.epoch
+        ):
+            return failure
+        del self._failures[row.name]
         return None
 
-    def fell_ill(self, row: VmRow, ill: Ill) -> None:
-        self._ill[row.name] = ill
+    def record_failure(self, row: VmRow, failure: Failure) -> None:
+        self._failures[row.name] = failure
 
-    def cause(self, vm: VmName, incarnation: Incarnation, epoch: Epoch) -> Ill | None:
+    def stop_cause(self, vm: VmName, incarnation: Incarnation, epoch: Epoch) -> Failure | None:
         """Return the failure that explains a reported stop, if any."""
-        ill = self._ill.get(vm)
-        if ill is None or ill.life != incarnation or ill.epoch != epoch:
+        failure = self._failures.get(vm)
+        if failure is None or failure.incarnation != incarnation or failure.epoch != epoch:
             return None
-        return ill
+        return failure
 
-    def check(self, row: VmRow, agent: Agent, stopping: bool) -> Ill | Stuck | None:
+    def check(self, row: VmRow, agent: Agent, stopping: bool) -> Failure | Stuck | None:
         """Sample a live VM whose owner is connected and that is not being migrated."""
         state, group = self._state, self._state.cache.groups.get(row.name)
-        plain = group is None or not group.machine.settings
-        limits = DEFAULTS if plain or group is None else Limits.of(group.machine)
+        uses_defaults = group is None or not group.machine.settings
+        limits = (
+            DEFAULT_LIMITS
+            if uses_defaults or group is None
+            else Limits.from_resource(group.machine)
+        )
         report = agent.vms.get(row.name)
         if report is not None and report.epoch != row.epoch:
             report = None
         if stopping:
             phase = Phase.STOPPING
-        elif agent.online_at(row.name, row.epoch):
+        elif agent.is_online(row.name, row.epoch):
             phase = Phase.ONLINE
         else:
             phase = Phase.STARTING
         has_lease = agent.lease_s > 0
         late_s = FRESH_PINGS * state.cache.timing.delay_s
-        sight = Sight(
+        sample = Sample(
             agent.incarnation,
             row.epoch,
             phase,
-            agent.heard_at if agent.ponged and state.now - agent.heard_at <= late_s else None,
+            agent.heard_at if agent.has_reported and state.now - agent.heard_at <= late_s else None,
             report,
-            health.excuses(report, row.spec.workload, has_lease),
+            health.is_stall_expected(report, row.spec.workload, has_lease),
         )
-        watched, finding = health.look(self._watched.get(row.name), sight, limits, state.now)
-        self._watched[row.name] = watched
+        history, finding = health.evaluate(self._histories.get(row.name), sample, limits, state.now)
+        self._histories[row.name] = history
         match finding:
-            case Sick(reason):
-                ill = Ill(agent.incarnation, row.epoch, MACHINE, reason)
-                self._ill[row.name] = ill
-                return ill
+            case Unhealthy(reason):
+                failure = Failure(agent.incarnation, row.epoch, MACHINE, reason)
+                self._failures[row.name] = failure
+                return failure
             case _:
                 return finding

@@ -8,13 +8,13 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import processors, saving, vm_checks
-from coordinator.groups.ownership import cleaning_up
-from coordinator.groups.placement import best_node, fitting
+from coordinator.groups.ownership import nodes_cleaning_up
+from coordinator.groups.placement import best_node, eligible_nodes
 from coordinator.groups.stops import KINDS
 from coordinator.networks import switches
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
-from coordinator.store.group_properties import GROUP, RESOURCE, Value, checked
+from coordinator.store.group_properties import GROUP, RESOURCE, Value, validate_settings
 from coordinator.store.group_rows import (
     CONFIGURATION,
     MACHINE,
@@ -27,23 +27,23 @@ from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, VmName
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
-COLD = "it is stopped here and cold-started there; to keep it running, live migrate it"
+COLD_MOVE = "it is stopped here and cold-started there; to keep it running, live migrate it"
 
 
 def unknown_group(state: CoreState, group: VmName) -> Declined:
-    message = unknown("group", group, state.cache.vms, "specify an existing group")
+    message = unknown_name_message("group", group, state.cache.vms, "specify an existing group")
     return Declined(404, "unknown-group", message)
 
 
 def unknown_resource(state: CoreState, name: str) -> Declined:
     names = [f"{kind} {vm}" for vm in state.cache.vms for kind in KINDS.values()]
-    message = unknown("resource", name, names, "specify an existing resource")
+    message = unknown_name_message("resource", name, names, "specify an existing resource")
     return Declined(404, "unknown-resource", message)
 
 
-def resource_named(state: CoreState, name: str) -> tuple[VmRow, str] | None:
+def find_resource(state: CoreState, name: str) -> tuple[VmRow, str] | None:
     """Resolve a resource name, case-insensitively, to its VM and its part of the group."""
     for part in (CONFIGURATION, MACHINE):
         prefix = f"{KINDS[part]} "
@@ -67,7 +67,7 @@ def with_settings(known: Settings, more: Mapping[str, Value]) -> Settings:
     return tuple(sorted({**dict(known), **more}.items()))
 
 
-def _words(settings: Mapping[str, Value]) -> str:
+def _format_settings(settings: Mapping[str, Value]) -> str:
     plain = {name: list(v) if isinstance(v, tuple) else v for name, v in settings.items()}
     return ", ".join(f"{name} = {value}" for name, value in plain.items())
 
@@ -84,7 +84,7 @@ class ConfigureGroup(RequestPlan):
         vm = core_state.cache.vms.get(self.group)
         if vm is None:
             return unknown_group(core_state, self.group)
-        found = checked(GROUP, self.settings, core_state.cache.nodes, f"Group {vm.name}")
+        found = validate_settings(GROUP, self.settings, core_state.cache.nodes, f"Group {vm.name}")
         if isinstance(found, Declined):
             return found
         if found.get("PersistentState") == 1 and not vm.on:
@@ -92,21 +92,27 @@ class ConfigureGroup(RequestPlan):
             return Declined(409, "group-off", message)
         row = core_state.cache.group(vm.name)
         changed = replace(row, settings=with_settings(row.settings, found))
-        if "PreferredOwners" in found and core_state.held is not None:
+        if "PreferredOwners" in found and core_state.committed_view is not None:
             # Preferred owners that are already members trigger failback only after they rejoin.
-            lives = (core_state.held.incarnation_of(node) for node in changed.preferred)
+            incarnations = (
+                core_state.committed_view.incarnation_of(node) for node in changed.preferred
+            )
             changed = replace(
                 changed,
-                passed=tuple(incarnation for incarnation in lives if incarnation is not None),
+                passed=tuple(
+                    incarnation for incarnation in incarnations if incarnation is not None
+                ),
             )
         return WriteSet(
             read_set=(vm_key(vm.name),),
             puts=((group_key(vm.name), changed.data()),),
-            log_entries=(entries.group_configured(vm.name, f"Group {vm.name}", _words(found)),),
+            log_entries=(
+                entries.group_configured(vm.name, f"Group {vm.name}", _format_settings(found)),
+            ),
         )
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        return {"group": self.group, "settings": state.cache.group(self.group).shown()}
+        return {"group": self.group, "settings": state.cache.group(self.group).effective_settings()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,12 +124,14 @@ class ConfigureResource(RequestPlan):
     settings: tuple[tuple[str, Any], ...]
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        named = resource_named(core_state, self.resource)
+        named = find_resource(core_state, self.resource)
         if named is None:
             return unknown_resource(core_state, self.resource)
         vm, part = named
         name = f"{KINDS[part]} {vm.name}"
-        found = checked(RESOURCE, self.settings, core_state.cache.nodes, f"Resource {name}")
+        found = validate_settings(
+            RESOURCE, self.settings, core_state.cache.nodes, f"Resource {name}"
+        )
         if isinstance(found, Declined):
             return found
         row = core_state.cache.group(vm.name)
@@ -139,16 +147,18 @@ class ConfigureResource(RequestPlan):
         return WriteSet(
             read_set=(vm_key(vm.name),),
             puts=((group_key(vm.name), changed.data()),),
-            log_entries=(entries.group_configured(vm.name, f"Resource {name}", _words(found)),),
+            log_entries=(
+                entries.group_configured(vm.name, f"Resource {name}", _format_settings(found)),
+            ),
         )
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        named = resource_named(state, self.resource)
+        named = find_resource(state, self.resource)
         if named is None:
             return {"resource": self.resource}
         vm, part = named
         resource: ResourceRow = getattr(state.cache.group(vm.name), part)
-        return {"resource": f"{KINDS[part]} {vm.name}", "settings": resource.shown()}
+        return {"resource": f"{KINDS[part]} {vm.name}", "settings": resource.effective_settings()}
 
 
 def with_part(row: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
@@ -173,15 +183,15 @@ class Relocate(RequestPlan):
         vm = core_state.cache.vms.get(self.group)
         if vm is None:
             return unknown_group(core_state, self.group)
-        if refusal := preconditions.check_at_rest(vm):
+        if refusal := preconditions.check_vm_idle(vm):
             return refusal
         node = self._target(core_state, vm)
         if isinstance(node, Declined):
             return node
         group = core_state.cache.group(vm.name)
         if vm.live:
-            by_file = saving.goes_by_file(vm, group)
-            how = "it is saved here and resumed there" if by_file else COLD
+            is_saved = saving.saves_on_stop(vm, group)
+            how = "it is saved here and resumed there" if is_saved else COLD_MOVE
             row, group = vm, replace(group, move_to=node if vm.on else None)
         else:
             how = "it was not running"
@@ -200,56 +210,58 @@ class Relocate(RequestPlan):
             return Declined(409, "vm-pending", message)
         if self.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
-        avoid = cleaning_up(state, vm.name) | {vm.owner}
-        by_file = vm.live and saving.goes_by_file(vm, group)
-        if by_file:
-            avoid |= processors.without(state, vm.spec)
+        avoid = nodes_cleaning_up(state, vm.name) | {vm.owner}
+        is_saved = vm.live and saving.saves_on_stop(vm, group)
+        if is_saved:
+            avoid |= processors.incompatible_nodes(state, vm.spec)
         if self.node is None:
-            return best_node(state, size, avoid, None, group) or vm_checks.no_room(state, size)
+            return best_node(state, size, avoid, None, group) or vm_checks.no_node_with_memory(
+                state, size
+            )
         if self.node not in state.cache.nodes:
             return preconditions.unknown_node(state, self.node)
         if self.node == vm.owner:
             message = f"Group {vm.name} is already on node {vm.owner}: choose another node."
             return Declined(409, "same-node", message)
-        if refusal := vm_checks.check_receiving(state, self.node):
+        if refusal := vm_checks.check_accepts_vms(state, self.node):
             return refusal
         if refusal := switches.check(state, self.node, vm.name, vm.spec):
             return refusal
-        goes_on = by_file or vm.spec.saved is not None
-        if goes_on and (refusal := processors.check(state, self.node, vm)):
+        resumes = is_saved or vm.spec.saved is not None
+        if resumes and (refusal := processors.check(state, self.node, vm)):
             return refusal
-        if not group.may_be_on(self.node):
+        if not group.is_possible_owner(self.node):
             message = f"Node {self.node} is not a possible owner of the resources of {vm.name}."
             return Declined(409, "not-possible-owner", message)
-        if self.node not in fitting(state, size, replace(group, settings=()), avoid):
-            return vm_checks.too_little(state, self.node, size)
+        if self.node not in eligible_nodes(state, size, replace(group, settings=()), avoid):
+            return vm_checks.insufficient_memory(state, self.node, size)
         return self.node
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         vm, group = state.cache.vms[self.group], state.cache.group(self.group)
         how = "cold" if vm.live else "at rest"
-        how = "saved" if vm.live and saving.goes_by_file(vm, group) else how
+        how = "saved" if vm.live and saving.saves_on_stop(vm, group) else how
         return {"group": vm.name, "from": vm.owner, "node": group.move_to or vm.owner, "how": how}
 
 
 @dataclass(frozen=True, slots=True)
-class FailOnPurpose(RequestPlan):
+class InjectFailure(RequestPlan):
     """Test-ClusterResourceFailure: have the owner terminate the VM, then apply its policy."""
 
     request: RequestId
     resource: str
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        named = resource_named(core_state, self.resource)
+        named = find_resource(core_state, self.resource)
         if named is None:
             return unknown_resource(core_state, self.resource)
         vm, _ = named
         if not (vm.on and vm.live):
             message = f"Resource {self.resource} is not online: start group {vm.name} first."
             return Declined(409, "vm-off", message)
-        if refusal := preconditions.check_at_rest(vm):
+        if refusal := preconditions.check_vm_idle(vm):
             return refusal
-        if core_state.agents.living(vm.owner, vm.owner_incarnation) is None:
+        if core_state.agents.by_incarnation(vm.owner, vm.owner_incarnation) is None:
             message = (
                 f"Node {vm.owner}, which runs {vm.name}, is not connected: wait for it to "
                 "reconnect."
@@ -258,6 +270,6 @@ class FailOnPurpose(RequestPlan):
         return WriteSet(read_set=(vm_key(vm.name),))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
-        named = resource_named(state, self.resource)
+        named = find_resource(state, self.resource)
         node = None if named is None else named[0].owner
         return {"resource": self.resource, "node": node}

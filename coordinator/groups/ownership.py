@@ -11,7 +11,7 @@ from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import processors
-from coordinator.groups.placement import best_node, fitting
+from coordinator.groups.placement import best_node, eligible_nodes
 from coordinator.networks import switches
 from coordinator.storage.vm import moves, requirements
 from coordinator.store.group_rows import GroupRow, group_key
@@ -31,9 +31,9 @@ from protocol.units import format_size
 Puts = list[tuple[str, dict[str, Any]]]
 
 
-def given(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
+def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
     """Return `vm` assigned to the current incarnation of `node`, at the next epoch."""
-    agent = state.agents.at(node)
+    agent = state.agents.by_node(node)
     assert agent is not None, node
     assert state.may_own(node, agent.incarnation), node
     assert requirements.may_start(state, vm.spec), (
@@ -43,7 +43,9 @@ def given(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
     is_saved = vm.spec.saved is not None
     return replace(
         vm,
-        spec=vm.spec if is_saved else processors.fitted(vm.spec, agent.hello.processor),
+        spec=vm.spec
+        if is_saved
+        else processors.with_host_processor(vm.spec, agent.hello.processor),
         owner=node,
         owner_incarnation=agent.incarnation,
         epoch=Epoch(vm.epoch + 1),
@@ -55,11 +57,13 @@ def given(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
     )
 
 
-def seated(state: CoreState, group: GroupRow) -> GroupRow:
+def mark_placed(state: CoreState, group: GroupRow) -> GroupRow:
     """Return `group` after placement, recording which preferred owners were members."""
-    held = state.held
-    lives = () if held is None else tuple(held.incarnation_of(n) for n in group.preferred)
-    passed = tuple(incarnation for incarnation in lives if incarnation is not None)
+    committed = state.committed_view
+    incarnations = (
+        () if committed is None else tuple(committed.incarnation_of(n) for n in group.preferred)
+    )
+    passed = tuple(incarnation for incarnation in incarnations if incarnation is not None)
     return replace(group, move_to=None, waits_until=0.0, passed=passed)
 
 
@@ -70,11 +74,11 @@ def group_puts(state: CoreState, group: GroupRow) -> Puts:
     return [(group_key(group.name), group.data())]
 
 
-def without_place(state: CoreState, vm: VmRow) -> str:
+def unplaced_reason(state: CoreState, vm: VmRow) -> str:
     """Explain why `choose_node` found no node."""
-    if why := requirements.why_waits(state, vm.spec):
-        return why
-    if cleaning_up(state, vm.name):
+    if explanation := requirements.why_waits(state, vm.spec):
+        return explanation
+    if nodes_cleaning_up(state, vm.name):
         return "its last migration is still being cleaned up on the nodes that have room for it"
     if (node := requirements.only_node(state, vm)) is not None:
         what = "it" if vm.spec.saved is None else "its saved state"
@@ -86,10 +90,10 @@ def without_place(state: CoreState, vm: VmRow) -> str:
         return refusal.message.rstrip(".")
     where = ""
     group = state.cache.group(vm.name)
-    if any(not group.may_be_on(node) for node in state.cache.nodes):
+    if any(not group.is_possible_owner(node) for node in state.cache.nodes):
         where = " and is one of its possible owners"
-    if why := switches.why_nowhere(state, vm.spec) if vm.spec.switch else "":
-        return why
+    if explanation := switches.missing_switch_reason(state, vm.spec) if vm.spec.switch else "":
+        return explanation
     if vm.spec.volumes and not any(
         requirements.is_reached(state, n, vm.spec) for n in state.cache.nodes
     ):
@@ -100,7 +104,7 @@ def without_place(state: CoreState, vm: VmRow) -> str:
     )
 
 
-def cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
+def nodes_cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
     """Return the nodes on which a migration of `vm` has not been cleaned up yet."""
     return {
         node
@@ -111,22 +115,22 @@ def cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
     }
 
 
-def place_for(state: CoreState, vm: VmRow, stays: bool = False) -> NodeName | None:
+def choose_node(state: CoreState, vm: VmRow, stays: bool = False) -> NodeName | None:
     """Choose a node to start the VM on, excluding nodes that are still cleaning it up.
 
     The target of a move comes first. With `stays`, the last owner is next, unless the group has
     preferred owners.
     """
-    group, cleaning = state.cache.group(vm.name), cleaning_up(state, vm.name)
+    group, cleaning = state.cache.group(vm.name), nodes_cleaning_up(state, vm.name)
     size = vm.spec.memory_bytes
     if group.move_to is not None or (stays and not group.preferred):
         wanted = group.move_to or vm.owner
-        if wanted in fitting(state, size, group, cleaning, vm.owner):
+        if wanted in eligible_nodes(state, size, group, cleaning, vm.owner):
             return wanted
     return best_node(state, size, cleaning, vm.owner, group)
 
 
-def why_there(state: CoreState, vm: VmRow, node: NodeName, stays: bool = False) -> str:
+def placement_reason(state: CoreState, vm: VmRow, node: NodeName, stays: bool = False) -> str:
     """Explain in one sentence, for the event log, why `choose_node` returned `node`."""
     group = state.cache.group(vm.name)
     if node == group.move_to:
@@ -138,24 +142,26 @@ def why_there(state: CoreState, vm: VmRow, node: NodeName, stays: bool = False) 
     return "This node had the fewest groups among the eligible nodes."
 
 
-def began_cold(state: CoreState) -> bool:
+def is_cold_start(state: CoreState) -> bool:
     """Return whether the cluster cold-started within the last ClusterGroupWaitDelay."""
-    return state.wall <= _waits_until(state)
+    return state.wall <= _cold_start_deadline(state)
 
 
-def _waits_until(state: CoreState) -> float:
+def _cold_start_deadline(state: CoreState) -> float:
     view = state.cache.view
     if view is None or view.cold_at is None:
         return float("-inf")
     return view.cold_at + float(properties.value(state.cache, "ClusterGroupWaitDelay"))
 
 
-def awaited(state: CoreState, vm: VmRow) -> str:
+def preferred_owner_wait(state: CoreState, vm: VmRow) -> str:
     """Return a reason if the VM waits for a preferred owner after a cold start, else empty."""
     group = state.cache.group(vm.name)
     if state.wall >= group.waits_until or not group.preferred:
         return ""
-    found = fitting(state, vm.spec.memory_bytes, group, cleaning_up(state, vm.name), vm.owner)
+    found = eligible_nodes(
+        state, vm.spec.memory_bytes, group, nodes_cleaning_up(state, vm.name), vm.owner
+    )
     if set(found) & set(group.preferred):
         return ""
     return (
@@ -164,7 +170,7 @@ def awaited(state: CoreState, vm: VmRow) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Give(InternalPlan):
+class PlaceVm(InternalPlan):
     """Start a VM that should be on and is not live, or record why it cannot be placed."""
 
     vm: VmName
@@ -173,21 +179,21 @@ class Give(InternalPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None or not vm.on or vm.live or vm.failed:
             return None
-        reason = awaited(core_state, vm)
-        stays = began_cold(core_state)
-        node = None if reason else place_for(core_state, vm, stays)
+        reason = preferred_owner_wait(core_state, vm)
+        stays = is_cold_start(core_state)
+        node = None if reason else choose_node(core_state, vm, stays)
         if node is None:
-            reason = reason or without_place(core_state, vm)
+            reason = reason or unplaced_reason(core_state, vm)
             if vm.waiting == reason:
                 return None
             row = replace(vm, waiting=reason)
             return WriteSet(
                 puts=((vm_key(vm.name), row.data()),),
-                log_entries=(entries.group_without_place(vm.name, reason),),
+                log_entries=(entries.group_not_placed(vm.name, reason),),
             )
-        row = given(core_state, vm, node)
-        how = why_there(core_state, vm, node, stays)
-        group = seated(core_state, core_state.cache.group(vm.name))
+        row = assign_owner(core_state, vm, node)
+        how = placement_reason(core_state, vm, node, stays)
+        group = mark_placed(core_state, core_state.cache.group(vm.name))
         return WriteSet(
             read_set=(VIEW, *requirements.keys_for(core_state, vm.spec)),
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
@@ -206,54 +212,56 @@ class FailOver(InternalPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None or not vm.live or vm.owner_incarnation != self.incarnation:
             return None
-        if core_state.in_held_view(vm.owner, self.incarnation):
+        if core_state.in_committed_view(vm.owner, self.incarnation):
             return None
         reason = f"node {vm.owner}, the source, was removed from the cluster"
-        row, puts, log_entries = released(core_state, vm, reason)
+        row, puts, log_entries = release_vm(core_state, vm, reason)
         heard_at = core_state.last_heard(vm.owner, self.incarnation)
         log_entries.insert(0, entries.owner_lost(vm.name, vm.owner, vm.epoch, heard_at))
         if vm.on:
-            row, more_puts, more_notes = self._elsewhere(core_state, row)
+            row, more_puts, more_entries = self._restart_elsewhere(core_state, row)
             puts += more_puts
-            log_entries += more_notes
+            log_entries += more_entries
         puts.append((vm_key(vm.name), row.data()))
-        relied = (VIEW, *requirements.keys_for(core_state, vm.spec))
-        return WriteSet(read_set=relied, puts=tuple(puts), log_entries=tuple(log_entries))
+        read_set = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=read_set, puts=tuple(puts), log_entries=tuple(log_entries))
 
-    def _elsewhere(self, state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
-        group, cold = state.cache.group(vm.name), began_cold(state)
+    def _restart_elsewhere(self, state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
+        group, cold = state.cache.group(vm.name), is_cold_start(state)
         if cold and not group.number("PersistentState"):
             log_entry = entries.group_stays_offline(vm.name, vm.owner)
             return replace(vm, on=False), [], [log_entry]
         if cold and group.preferred:
             # The next reconciliation places it, possibly after waiting for a preferred owner.
-            waits = replace(group, waits_until=_waits_until(state))
-            return vm, group_puts(state, waits), []
-        node = place_for(state, vm, stays=cold)
+            waiting_group = replace(group, waits_until=_cold_start_deadline(state))
+            return vm, group_puts(state, waiting_group), []
+        node = choose_node(state, vm, stays=cold)
         if node is None:
-            reason = without_place(state, vm)
-            log_entry = entries.group_without_place(vm.name, reason)
+            reason = unplaced_reason(state, vm)
+            log_entry = entries.group_not_placed(vm.name, reason)
             return replace(vm, waiting=reason), [], [log_entry]
-        row = given(state, vm, node)
-        how = f"It is cold-started from its specification. {why_there(state, vm, node, cold)}"
+        row = assign_owner(state, vm, node)
+        how = (
+            f"It is cold-started from its specification. {placement_reason(state, vm, node, cold)}"
+        )
         log_entry = entries.group_coming_online(vm.name, node, row.epoch, how)
-        return row, group_puts(state, seated(state, group)), [log_entry]
+        return row, group_puts(state, mark_placed(state, group)), [log_entry]
 
 
-def released(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[LogEntry]]:
+def release_vm(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[LogEntry]]:
     """Release `vm` from its owner, and abort any open migration with `reason`."""
     vm, puts, log_entries = moves.cut_short(state, vm)
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is None or attempt.decision is not Decision.OPEN:
         return replace(vm, live=False, waiting="", saves=None), puts, log_entries
-    ended = aborted(attempt, Outcome.FAILED, reason)
+    ended = abort_attempt(attempt, Outcome.FAILED, reason)
     epoch = Epoch(vm.epoch + 1)
     log_entry = entries.migration_failed(vm.name, attempt.id, vm.owner, epoch, reason)
     row = replace(vm, live=False, epoch=epoch, waiting="", saves=None)
     return row, [*puts, (attempt_key(attempt.id), ended.data())], [*log_entries, log_entry]
 
 
-def aborted(attempt: AttemptRow, outcome: Outcome, reason: str) -> AttemptRow:
+def abort_attempt(attempt: AttemptRow, outcome: Outcome, reason: str) -> AttemptRow:
     return replace(attempt, decision=Decision.ABORTED, outcome=outcome, reason=reason)
 
 
@@ -262,14 +270,14 @@ class RaiseEpoch(InternalPlan):
     """Raise a VM's epoch above one that an agent reported but a restored store has lost."""
 
     vm: VmName
-    heard: Epoch
+    reported: Epoch
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
-        if vm is None or not vm.epoch < self.heard <= vm.epoch + LEAP_MAX:
+        if vm is None or not vm.epoch < self.reported <= vm.epoch + LEAP_MAX:
             return None
         attempt = None if vm.attempt is None else core_state.cache.attempts.get(vm.attempt)
         if attempt is not None and attempt.decision is Decision.OPEN:
             return None
-        row = replace(vm, epoch=Epoch(self.heard + 1))
+        row = replace(vm, epoch=Epoch(self.reported + 1))
         return WriteSet(puts=((vm_key(vm.name), row.data()),))

@@ -13,7 +13,7 @@ NO_GROUP = GroupRow(VmName(""))
 
 
 def node_memory_bytes(state: CoreState, node: NodeName) -> int:
-    agent = state.agents.at(node)
+    agent = state.agents.by_node(node)
     if agent is not None:
         return agent.hello.memory_bytes
     row = state.cache.nodes.get(node)
@@ -40,25 +40,25 @@ def reserved_bytes(state: CoreState) -> dict[NodeName, int]:
 def owned_bytes(state: CoreState) -> dict[NodeName, int]:
     """Return the memory committed on each node, including migration reservations."""
     taken = reserved_bytes(state)
-    for node in state.cache.tally.nodes():
-        owned = state.cache.tally.of(node).memory_bytes
+    for node in state.cache.ownership.nodes():
+        owned = state.cache.ownership.owned_by(node).memory_bytes
         if owned or node in taken:
             taken[node] = taken.get(node, 0) + owned
     return taken
 
 
 def free_bytes(state: CoreState, node: NodeName) -> int:
-    taken = reserved_bytes(state).get(node, 0) + state.cache.tally.of(node).memory_bytes
+    taken = reserved_bytes(state).get(node, 0) + state.cache.ownership.owned_by(node).memory_bytes
     return node_memory_bytes(state, node) - taken
 
 
 def groups_owned(state: CoreState) -> dict[NodeName, int]:
-    return {node: len(state.cache.tally.of(node).groups) for node in state.cache.nodes}
+    return {node: len(state.cache.ownership.owned_by(node).groups) for node in state.cache.nodes}
 
 
 def accepts_groups(state: CoreState, node: NodeName) -> bool:
     """Return whether the node is Up and connected, and its incarnation may own VMs."""
-    agent, row = state.agents.at(node), state.cache.nodes.get(node)
+    agent, row = state.agents.by_node(node), state.cache.nodes.get(node)
     return (
         agent is not None
         and agent.welcomed
@@ -76,7 +76,7 @@ def node_list(state: CoreState, group: GroupRow) -> list[NodeName]:
     return preferred + others
 
 
-def fitting(
+def eligible_nodes(
     state: CoreState,
     memory_bytes: int,
     group: GroupRow = NO_GROUP,
@@ -91,30 +91,38 @@ def fitting(
 
     AntiAffinityClassNames is a soft constraint, ignored if no node satisfies it.
     """
-    reserved, tally = reserved_bytes(state), state.cache.tally
+    reserved, ownership = reserved_bytes(state), state.cache.ownership
     vm = state.cache.vms.get(group.name)
     stays_on = None if vm is None else requirements.only_node(state, vm)
     found = []
     for node in node_list(state, group):
-        if node in avoid or not group.may_be_on(node) or stays_on not in (None, node):
+        if node in avoid or not group.is_possible_owner(node) or stays_on not in (None, node):
             continue
         if vm is not None and not requirements.may_run(state, node, vm.spec):
             continue
         if vm is not None and not processors.fits(state, node, vm):
             continue
-        room = node_memory_bytes(state, node) - reserved.get(node, 0) - tally.of(node).memory_bytes
+        available_bytes = (
+            node_memory_bytes(state, node)
+            - reserved.get(node, 0)
+            - ownership.owned_by(node).memory_bytes
+        )
         if node == already_on:
-            room += memory_bytes
-        if room >= memory_bytes and accepts_groups(state, node):
+            available_bytes += memory_bytes
+        if available_bytes >= memory_bytes and accepts_groups(state, node):
             found.append(node)
     classes = group.names("AntiAffinityClassNames")
-    apart = [node for node in found if not _meets(state, node, group.name, classes)]
-    return apart or found
+    conflict_free = [
+        node for node in found if not _has_affinity_conflict(state, node, group.name, classes)
+    ]
+    return conflict_free or found
 
 
-def _meets(state: CoreState, node: NodeName, group: VmName, classes: tuple[str, ...]) -> bool:
+def _has_affinity_conflict(
+    state: CoreState, node: NodeName, group: VmName, classes: tuple[str, ...]
+) -> bool:
     """Return whether `node` has another group in one of the anti-affinity classes."""
-    known = state.cache.tally.of(node).classes
+    known = state.cache.ownership.owned_by(node).classes
     return any(known.get(name, frozenset()) - {group} for name in classes)
 
 
@@ -129,13 +137,15 @@ def best_node(
 
     Ties are broken by node list order.
     """
-    found = fitting(state, memory_bytes, group, avoid, already_on)
+    found = eligible_nodes(state, memory_bytes, group, avoid, already_on)
     preferred = set(group.preferred)
     for node in found:
         if node in preferred:
             return node
-    tally = state.cache.tally
-    counts = [(len(tally.of(n).groups) - (n == already_on), nth) for nth, n in enumerate(found)]
+    ownership = state.cache.ownership
+    counts = [
+        (len(ownership.owned_by(n).groups) - (n == already_on), nth) for nth, n in enumerate(found)
+    ]
     return found[min(counts)[1]] if found else None
 
 
@@ -145,5 +155,5 @@ def next_node(
     """Return the failover target: the next eligible node in the node list, wrapping around."""
     names = node_list(state, group)
     at = names.index(failed_on) + 1 if failed_on in names else 0
-    found = set(fitting(state, memory_bytes, group, avoid | {failed_on}))
+    found = set(eligible_nodes(state, memory_bytes, group, avoid | {failed_on}))
     return next((node for node in (*names[at:], *names[:at]) if node in found), None)

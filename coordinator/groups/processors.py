@@ -14,33 +14,37 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmSpec
 from protocol.processors import PROCESSORS, Maker, Processor
 
-COMMON = {
+COMMON_FEATURES = {
     maker: frozenset.intersection(
-        *(frozenset(one.features) for one in PROCESSORS.values() if one.maker is maker)
+        *(
+            frozenset(processor.features)
+            for processor in PROCESSORS.values()
+            if processor.maker is maker
+        )
     )
     for maker in Maker
 }
 """The features common to all hypervisor-capable processors of each vendor."""
 
 
-def fitted(spec: VmSpec, host: Processor) -> VmSpec:
+def with_host_processor(spec: VmSpec, host: Processor) -> VmSpec:
     """Return `spec` with the host's features, or only the common ones in compatibility mode."""
     features = host.features
     if spec.compatible:
-        features = tuple(word for word in features if word in COMMON[host.maker])
+        features = tuple(feature for feature in features if feature in COMMON_FEATURES[host.maker])
     return replace(spec, processor=replace(host, features=features))
 
 
-def can_go_on(given: Processor | None, host: Processor) -> bool:
+def is_compatible(given: Processor | None, host: Processor) -> bool:
     """Return whether a guest started on `given` can run on `host`. None has no requirements."""
-    return given is None or (given.maker is host.maker and not lacking(given, host))
+    return given is None or (given.maker is host.maker and not missing_features(given, host))
 
 
-def lacking(given: Processor, host: Processor) -> tuple[str, ...]:
-    return tuple(word for word in given.features if word not in host.features)
+def missing_features(given: Processor, host: Processor) -> tuple[str, ...]:
+    return tuple(feature for feature in given.features if feature not in host.features)
 
 
-class Likeness(enum.Enum):
+class Similarity(enum.Enum):
     """How similar several nodes' processors are. Each value says which running VMs can migrate."""
 
     ALIKE = "every VM"
@@ -48,22 +52,28 @@ class Likeness(enum.Enum):
     MAKERS = "none"
 
 
-def likeness(processors: Collection[Processor]) -> Likeness:
-    if len({one.maker for one in processors}) > 1:
-        return Likeness.MAKERS
-    return Likeness.GENERATIONS if len({one.features for one in processors}) > 1 else Likeness.ALIKE
+def compare_processors(processors: Collection[Processor]) -> Similarity:
+    if len({processor.maker for processor in processors}) > 1:
+        return Similarity.MAKERS
+    return (
+        Similarity.GENERATIONS
+        if len({processor.features for processor in processors}) > 1
+        else Similarity.ALIKE
+    )
 
 
-def without(state: CoreState, spec: VmSpec) -> set[NodeName]:
+def incompatible_nodes(state: CoreState, spec: VmSpec) -> set[NodeName]:
     """Return the connected nodes whose processor cannot run the VM."""
     return {
-        agent.node for agent in state.agents if not can_go_on(spec.processor, agent.hello.processor)
+        agent.node
+        for agent in state.agents
+        if not is_compatible(spec.processor, agent.hello.processor)
     }
 
 
 def fits(state: CoreState, node: NodeName, vm: VmRow) -> bool:
     """Return whether `vm` may start on `node`. Only a saved VM has processor requirements."""
-    return vm.spec.saved is None or node not in without(state, vm.spec)
+    return vm.spec.saved is None or node not in incompatible_nodes(state, vm.spec)
 
 
 def check_saved(state: CoreState, vm: VmRow) -> Declined | None:
@@ -81,23 +91,28 @@ def _others(state: CoreState, vm: VmRow) -> set[NodeName]:
 
 def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
     """Decline if the processor of `node` cannot run the VM."""
-    agent, given = state.agents.at(node), vm.spec.processor
-    if agent is None or given is None or can_go_on(given, agent.hello.processor):
+    agent, given = state.agents.by_node(node), vm.spec.processor
+    if agent is None or given is None or is_compatible(given, agent.hello.processor):
         return None
-    host, there = agent.hello.processor, sorted(_others(state, vm) - without(state, vm.spec))
-    choose = f"choose {' or '.join(there)}, or " if there else ""
+    host, alternatives = (
+        agent.hello.processor,
+        sorted(_others(state, vm) - incompatible_nodes(state, vm.spec)),
+    )
+    choose = f"choose {' or '.join(alternatives)}, or " if alternatives else ""
     is_saved = vm.spec.saved is not None
-    ran = "was saved" if is_saved else "runs"
-    anew = "discard its saved state and cold-start it" if is_saved else ""
+    verb = "was saved" if is_saved else "runs"
+    remedy = "discard its saved state and cold-start it" if is_saved else ""
     if given.maker is not host.maker:
         message = (
-            f"VM {vm.name} {ran} on a processor from {given.maker.value}, but node {node} has one "
-            f"from {host.maker.value} (21502): {choose}{anew or 'turn it off and start it there'}."
+            f"VM {vm.name} {verb} on a processor from {given.maker.value}, but node {node} has "
+            f"one from {host.maker.value} (21502): "
+            f"{choose}{remedy or 'turn it off and start it there'}."
         )
     else:
         message = (
-            f"VM {vm.name} uses {', '.join(lacking(given, host))}, which the processor of node "
-            f"{node} lacks (21502): {choose}{anew or 'turn it off and make it compatible'}."
+            f"VM {vm.name} uses {', '.join(missing_features(given, host))}, which the processor "
+            f"of node {node} lacks (21502): "
+            f"{choose}{remedy or 'turn it off and make it compatible'}."
         )
     return Declined(409, "other-processor", message)
 
@@ -105,7 +120,7 @@ def check(state: CoreState, node: NodeName, vm: VmRow) -> Declined | None:
 def check_anywhere(state: CoreState, vm: VmRow) -> Declined | None:
     """Decline if other nodes are connected but none has a processor that can run the VM."""
     others = _others(state, vm)
-    if not others or others - without(state, vm.spec):
+    if not others or others - incompatible_nodes(state, vm.spec):
         return None
     message = (
         f"No other connected node has all the processor features that VM {vm.name} uses (21502): "

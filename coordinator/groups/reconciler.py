@@ -2,12 +2,12 @@
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups import saving
-from coordinator.groups.monitor import Ill, Watching
-from coordinator.groups.ownership import FailOver, Give, RaiseEpoch
-from coordinator.groups.saving import GoOn, NotSaved
-from coordinator.groups.starts import Starts
-from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
-from coordinator.groups.transfer_reconciler import TransferWatch
+from coordinator.groups.monitor import Failure, HealthMonitor
+from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
+from coordinator.groups.saving import ConsumeSavedState, RecordSaveFailure
+from coordinator.groups.starts import StartLimiter
+from coordinator.groups.stops import Deadlocked, RecordStopped, Retry
+from coordinator.groups.transfer_reconciler import TransferReconciler
 from coordinator.storage.vm import group_disks
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
@@ -26,80 +26,80 @@ from protocol.messages import (
 )
 from protocol.names import Epoch, Incarnation, VmName
 
-ASK_AGAIN_S = 2.0
+START_RETRY_S = 2.0
 """Time allowed for a node to report a VM before the start command is resent."""
 
 
-class Tending:
+class VmReconciler:
     """Compares rows with agent reports, resends idempotent commands and queues plans."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._starts = Starts()
-        self._watching = Watching(context.state)
-        self.transfers = TransferWatch(context)
+        self._starts = StartLimiter()
+        self._monitor = HealthMonitor(context.state)
+        self.transfers = TransferReconciler(context)
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Discard all observations after a loss of leadership, as they will be stale."""
-        self._starts = Starts()
-        self._watching = Watching(self._context.state)
+        self._starts = StartLimiter()
+        self._monitor = HealthMonitor(self._context.state)
 
-    def all(self) -> None:
+    def reconcile_all(self) -> None:
         """Reconcile all VMs in name order, which is also the order in which they restart."""
         self._starts.recount(self._context.state)
         for _, row in sorted(self._context.state.cache.vms.items()):
-            self.tend(row)
+            self.reconcile(row)
 
-    def named(self, vm: VmName) -> None:
+    def reconcile_vm(self, vm: VmName) -> None:
         row = self._context.state.cache.vms.get(vm)
         if row is None:
-            self._watching.forget(vm)
+            self._monitor.forget(vm)
         else:
-            self.tend(row)
+            self.reconcile(row)
 
-    def tend(self, row: VmRow) -> None:
+    def reconcile(self, row: VmRow) -> None:
         state, writer = self._context.state, self._context.writer
         if not row.live:
-            self._watching.forget(row.name)
-            self.transfers.tend(row)
-            self._bring_back(row)
+            self._monitor.forget(row.name)
+            self.transfers.reconcile(row)
+            self._restart_if_due(row)
             return
         incarnation = row.owner_incarnation
         assert incarnation is not None, "a live VM has an owner"
-        if not state.in_held_view(row.owner, incarnation):
+        if not state.in_committed_view(row.owner, incarnation):
             writer.put(FailOver(row.name, incarnation))
             return
-        agent = state.agents.living(row.owner, incarnation)
-        if agent is None or self._moves(row.name, incarnation):
-            self._watching.forget(row.name)
+        agent = state.agents.by_incarnation(row.owner, incarnation)
+        if agent is None or self._is_migrating(row.name, incarnation):
+            self._monitor.forget(row.name)
             return
-        if self._leaves(row) and saving.goes_by_file(row, state.cache.group(row.name)):
+        if self._must_stop(row) and saving.saves_on_stop(row, state.cache.group(row.name)):
             self._save(agent, row)
-        elif self._leaves(row):
+        elif self._must_stop(row):
             self.stop(agent, row.name, row.epoch)
-            self._note_stuck(row, agent)
-        elif (ill := self._watching.ill(row)) is not None:
-            self._end(agent, row, ill)
-            self._note_stuck(row, agent)
-        elif not agent.has(row.name, row.epoch) and not group_disks.is_ready(state, row):
-            self._watching.forget(row.name)  # its disks must come online first
-        elif not agent.has(row.name, row.epoch) and self._may_ask(agent, row):
+            self._check_deadlock(row, agent)
+        elif (failure := self._monitor.pending_failure(row)) is not None:
+            self._terminate(agent, row, failure)
+            self._check_deadlock(row, agent)
+        elif not agent.has_vm(row.name, row.epoch) and not group_disks.is_ready(state, row):
+            self._monitor.forget(row.name)  # its disks must come online first
+        elif not agent.has_vm(row.name, row.epoch) and self._may_send_start(agent, row):
             self._start(agent, row)
-        elif agent.stands(row.name, row.epoch):
-            self._let_go_on(agent, row)
+        elif agent.is_operator_paused(row.name, row.epoch):
+            self._resume_saved(agent, row)
         else:
-            self._check(row, agent)
+            self._check_health(row, agent)
 
-    def _bring_back(self, row: VmRow) -> None:
+    def _restart_if_due(self, row: VmRow) -> None:
         if row.on and not row.failed:
-            self._context.writer.put(Give(row.name))
+            self._context.writer.put(PlaceVm(row.name))
         elif row.on:
             group = self._context.state.cache.groups.get(row.name)
             retry_at = None if group is None else group.retry_at
             if retry_at is not None and self._context.state.wall >= retry_at:
                 self._context.writer.put(Retry(row.name))
 
-    def _leaves(self, row: VmRow) -> bool:
+    def _must_stop(self, row: VmRow) -> bool:
         """Return whether the VM must stop here: it is turned off or moved, or its node stops."""
         if not row.on:
             return True
@@ -111,44 +111,46 @@ class Tending:
 
     # ---- Health
 
-    def _check(self, row: VmRow, agent: Agent) -> None:
+    def _check_health(self, row: VmRow, agent: Agent) -> None:
         if self._starts.is_queued(row.owner, row.name):
-            self._watching.forget(row.name)
+            self._monitor.forget(row.name)
             return
-        ill = self._watching.check(row, agent, stopping=False)
-        if isinstance(ill, Ill):
-            self._end(agent, row, ill)
+        failure = self._monitor.check(row, agent, stopping=False)
+        if isinstance(failure, Failure):
+            self._terminate(agent, row, failure)
 
-    def _note_stuck(self, row: VmRow, agent: Agent) -> None:
-        stuck = self._watching.check(row, agent, stopping=True)
-        if stuck is not None and not isinstance(stuck, Ill):
+    def _check_deadlock(self, row: VmRow, agent: Agent) -> None:
+        stuck = self._monitor.check(row, agent, stopping=True)
+        if stuck is not None and not isinstance(stuck, Failure):
             self._context.writer.put(Deadlocked(row.name, agent.incarnation, stuck.after_s))
 
     def fail(self, vm: VmName, part: str, reason: str) -> None:
         """Mark a resource as failed, so that its owner is told to terminate the VM."""
         row = self._context.state.cache.vms.get(vm)
         if row is not None and row.live and row.owner_incarnation is not None:
-            self._watching.fell_ill(row, Ill(row.owner_incarnation, row.epoch, part, reason))
-            self.tend(row)
+            self._monitor.record_failure(
+                row, Failure(row.owner_incarnation, row.epoch, part, reason)
+            )
+            self.reconcile(row)
 
-    def _end(self, agent: Agent, row: VmRow, ill: Ill) -> None:
+    def _terminate(self, agent: Agent, row: VmRow, failure: Failure) -> None:
         state = self._context.state
         self._context.send(
             agent,
-            FailVm(self._context.cluster, state.term, agent.incarnation, row.name, ill.epoch),
+            FailVm(self._context.cluster, state.term, agent.incarnation, row.name, failure.epoch),
         )
 
     # ---- Starting and stopping
 
-    def _may_ask(self, agent: Agent, row: VmRow) -> bool:
-        epoch, at = agent.asked.get(row.name, (None, 0.0))
-        if epoch == row.epoch and self._context.state.now - at < ASK_AGAIN_S:
+    def _may_send_start(self, agent: Agent, row: VmRow) -> bool:
+        epoch, at = agent.start_requests.get(row.name, (None, 0.0))
+        if epoch == row.epoch and self._context.state.now - at < START_RETRY_S:
             return False
-        return self._starts.may_begin(row.owner, row.name)
+        return self._starts.try_acquire(row.owner, row.name)
 
     def _start(self, agent: Agent, row: VmRow) -> None:
         state = self._context.state
-        agent.asked[row.name] = (row.epoch, state.now)
+        agent.start_requests[row.name] = (row.epoch, state.now)
         message = StartVm(
             self._context.cluster, state.term, agent.incarnation, row.name, row.epoch, row.spec
         )
@@ -159,33 +161,33 @@ class Tending:
         head = self._context.cluster, self._context.state.term, agent.incarnation
         self._context.send(agent, SaveVm(*head, row.name, row.epoch))
 
-    def _let_go_on(self, agent: Agent, row: VmRow) -> None:
+    def _resume_saved(self, agent: Agent, row: VmRow) -> None:
         """Resume a guest restored from saved state, after recording that state as consumed."""
         if row.spec.saved is not None:
-            self._context.writer.put(GoOn(row.name, agent.incarnation, row.epoch))
-        elif self._may_ask(agent, row):
+            self._context.writer.put(ConsumeSavedState(row.name, agent.incarnation, row.epoch))
+        elif self._may_send_start(agent, row):
             self._start(agent, row)
 
-    def goes_on(self, vm: VmName) -> None:
+    def on_saved_state_consumed(self, vm: VmName) -> None:
         """Tell the owner to resume the guest, now that its saved state is recorded as consumed."""
         row = self._context.state.cache.vms[vm]
-        agent = self._context.state.agents.living(row.owner, row.owner_incarnation)
+        agent = self._context.state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if agent is not None:
             self._start(agent, row)
 
-    def discarded(self, vm: VmName) -> None:
+    def on_saved_state_discarded(self, vm: VmName) -> None:
         """Tell the owner to delete the saved state. If it cannot, the next save overwrites it."""
         row = self._context.state.cache.vms[vm]
-        agent = self._context.state.agents.at(row.owner)
+        agent = self._context.state.agents.by_node(row.owner)
         if agent is not None and agent.welcomed:
             head = self._context.cluster, self._context.state.term, agent.incarnation
             self._context.send(agent, DropState(*head, row.name, row.spec))
 
     def _start_next(self, agent: Agent, vm: VmName) -> None:
         """Free the start slot of `vm` and reconcile the next queued VM on that node."""
-        after = self._starts.ended(agent.node, vm)
-        if after is not None:
-            self.named(after)
+        next_vm = self._starts.release(agent.node, vm)
+        if next_vm is not None:
+            self.reconcile_vm(next_vm)
 
     def stop(self, agent: Agent, vm: VmName, epoch: Epoch) -> None:
         message = StopVm(
@@ -193,17 +195,17 @@ class Tending:
         )
         self._context.send(agent, message)
 
-    def settled(self, vm: VmName) -> None:
+    def on_attempt_closed(self, vm: VmName) -> None:
         """Delay start commands after a migration closes, as the owner's report may predate it."""
         state = self._context.state
         row = state.cache.vms.get(vm)
         if row is None:
             return
-        owner = state.agents.living(row.owner, row.owner_incarnation)
+        owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if owner is not None:
-            owner.asked[vm] = (row.epoch, state.now)
+            owner.start_requests[vm] = (row.epoch, state.now)
 
-    def _moves(self, vm: VmName, incarnation: Incarnation) -> bool:
+    def _is_migrating(self, vm: VmName, incarnation: Incarnation) -> bool:
         """Return whether this incarnation is part of an unclosed migration of the VM."""
         return any(
             attempt.vm == vm
@@ -213,44 +215,50 @@ class Tending:
 
     # ---- Agent messages
 
-    def reported(self, agent: Agent, report: VmReport) -> None:
+    def on_report(self, agent: Agent, report: VmReport) -> None:
         """Handle a reported VM: stop it if the agent no longer owns it, and catch up on epochs."""
         row = self._context.state.cache.vms.get(report.vm)
         if row is not None and row.live and row.owner_incarnation == agent.incarnation:
             if report.epoch > row.epoch:
                 self._context.writer.put(RaiseEpoch(row.name, report.epoch))
             return
-        if self._moves(report.vm, agent.incarnation):
+        if self._is_migrating(report.vm, agent.incarnation):
             return
         if row is not None and report.epoch > row.epoch:
             self._context.writer.put(RaiseEpoch(row.name, report.epoch))
         self.stop(agent, report.vm, report.epoch)
 
-    def started(self, agent: Agent, said: VmStarted) -> bool:
+    def on_started(self, agent: Agent, message: VmStarted) -> bool:
         """Record a start. Return whether it is the first report of a start that was requested."""
-        row = self._context.state.cache.vms.get(said.vm)
-        if row is None or row.owner_incarnation != agent.incarnation or row.epoch != said.epoch:
+        row = self._context.state.cache.vms.get(message.vm)
+        if row is None or row.owner_incarnation != agent.incarnation or row.epoch != message.epoch:
             return False
-        known = agent.online.get(said.vm) == said.epoch
-        agent.online[said.vm] = said.epoch
-        self._start_next(agent, said.vm)
-        return not known and said.vm in agent.asked
+        known = agent.online.get(message.vm) == message.epoch
+        agent.online[message.vm] = message.epoch
+        self._start_next(agent, message.vm)
+        return not known and message.vm in agent.start_requests
 
-    def restored(self, agent: Agent, said: VmRestored) -> None:
-        self._context.writer.put(GoOn(said.vm, agent.incarnation, said.epoch), urgent=True)
-        self._start_next(agent, said.vm)
+    def on_restored(self, agent: Agent, message: VmRestored) -> None:
+        self._context.writer.put(
+            ConsumeSavedState(message.vm, agent.incarnation, message.epoch), urgent=True
+        )
+        self._start_next(agent, message.vm)
 
-    def not_saved(self, agent: Agent, said: VmNotSaved) -> None:
-        self._context.writer.put(NotSaved(said.vm, agent.incarnation, said.epoch, said.reason))
+    def on_save_failed(self, agent: Agent, message: VmNotSaved) -> None:
+        self._context.writer.put(
+            RecordSaveFailure(message.vm, agent.incarnation, message.epoch, message.reason)
+        )
 
-    def stopped(self, agent: Agent, said: VmStopped) -> None:
-        report = agent.vms.get(said.vm)
-        if report is not None and report.epoch <= said.epoch:
-            del agent.vms[said.vm]
-        part, reason = MACHINE, said.reason
-        ill = self._watching.cause(said.vm, agent.incarnation, said.epoch)
-        if ill is not None:
-            part, reason = ill.part, ill.reason
-        stopped = TakeStopped(said.vm, agent.incarnation, said.epoch, reason, part, said.saved)
+    def on_stopped(self, agent: Agent, message: VmStopped) -> None:
+        report = agent.vms.get(message.vm)
+        if report is not None and report.epoch <= message.epoch:
+            del agent.vms[message.vm]
+        part, reason = MACHINE, message.reason
+        failure = self._monitor.stop_cause(message.vm, agent.incarnation, message.epoch)
+        if failure is not None:
+            part, reason = failure.part, failure.reason
+        stopped = RecordStopped(
+            message.vm, agent.incarnation, message.epoch, reason, part, message.saved
+        )
         self._context.writer.put(stopped)
-        self._start_next(agent, said.vm)
+        self._start_next(agent, message.vm)

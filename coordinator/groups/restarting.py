@@ -31,37 +31,37 @@ def failover_limit(group: GroupRow, nodes: int) -> int:
     return max(0, nodes - 1) if threshold == NONE else threshold
 
 
-def judge(group: GroupRow, part: str, has_other: bool, nodes: int, wall: float) -> Verdict:
+def decide_remedy(group: GroupRow, part: str, has_other: bool, nodes: int, wall: float) -> Verdict:
     """Decide how to handle a failure of resource `part`. `has_other`: a failover target exists."""
     resource: ResourceRow = getattr(group, part)
     action = resource.number("RestartAction")
     if action == 0:
         failed = replace(group, retry_at=None)
         return Verdict(Remedy.STAY_FAILED, failed, "RestartAction 0 does not allow a restart")
-    restarts, since = _counted(
+    restarts, since = _current_period(
         resource.restarts, resource.restarts_since, wall, resource.number("RestartPeriod") / 1000
     )
     if restarts < resource.number("RestartThreshold"):
         restarted = replace(resource, restarts=restarts + 1, restarts_since=since)
-        return Verdict(Remedy.RESTART, _with(group, part, restarted))
+        return Verdict(Remedy.RESTART, _with_resource(group, part, restarted))
     if action == 1:
         why = "RestartThreshold was reached, and RestartAction 1 does not allow failover"
-        return Verdict(Remedy.STAY_FAILED, _failed(group, resource, wall), why)
-    failovers, begun = _counted(
+        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, wall), why)
+    failovers, period_start = _current_period(
         group.failovers, group.failovers_since, wall, group.number("FailoverPeriod") * 3600
     )
     limit = failover_limit(group, nodes)
     if failovers >= limit:
         why = f"FailoverThreshold ({limit} in {group.number('FailoverPeriod')} h) was reached"
-        return Verdict(Remedy.STAY_FAILED, _failed(group, resource, wall), why)
+        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, wall), why)
     if not has_other:
         why = "no other node can take it"
-        return Verdict(Remedy.STAY_FAILED, _failed(group, resource, wall), why)
-    moved = replace(forgiven(group), failovers=failovers + 1, failovers_since=begun)
+        return Verdict(Remedy.STAY_FAILED, _schedule_retry(group, resource, wall), why)
+    moved = replace(reset_restarts(group), failovers=failovers + 1, failovers_since=period_start)
     return Verdict(Remedy.FAIL_OVER, moved)
 
 
-def forgiven(group: GroupRow) -> GroupRow:
+def reset_restarts(group: GroupRow) -> GroupRow:
     """Reset the restart counters, which apply per node and per retry."""
     return replace(
         group,
@@ -71,25 +71,27 @@ def forgiven(group: GroupRow) -> GroupRow:
     )
 
 
-def fresh(group: GroupRow) -> GroupRow:
+def reset_failures(group: GroupRow) -> GroupRow:
     """Reset all failure history, after an operator starts the group."""
-    return replace(forgiven(group), failovers=0, failovers_since=0.0, move_to=None, waits_until=0.0)
+    return replace(
+        reset_restarts(group), failovers=0, failovers_since=0.0, move_to=None, waits_until=0.0
+    )
 
 
-def _counted(count: int, since: float, wall: float, period_s: float) -> tuple[int, float]:
+def _current_period(count: int, since: float, wall: float, period_s: float) -> tuple[int, float]:
     """Return the count and start of the current period, which begins with its first event."""
     if count == 0 or wall - since > period_s:
         return 0, wall
     return count, since
 
 
-def _with(group: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
+def _with_resource(group: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
     if part == "configuration":
         return replace(group, configuration=resource)
     return replace(group, machine=resource)
 
 
-def _failed(group: GroupRow, resource: ResourceRow, wall: float) -> GroupRow:
+def _schedule_retry(group: GroupRow, resource: ResourceRow, wall: float) -> GroupRow:
     """Schedule a retry after RetryPeriodOnFailure. The maximum value means never."""
     period_ms = resource.number("RetryPeriodOnFailure")
     return replace(group, retry_at=None if period_ms == NONE else wall + period_ms / 1000)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import TurnOff, wished
+from coordinator.groups.lifecycle import TurnOff, clear_persistent_state
 from coordinator.groups.ownership import group_puts
 from coordinator.requests import Declined
 from coordinator.store.group_properties import OfflineAction
@@ -21,7 +21,7 @@ from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Epoch, Incarnation, VmName
 
 
-def goes_by_file(vm: VmRow, group: GroupRow) -> bool:
+def saves_on_stop(vm: VmRow, group: GroupRow) -> bool:
     """Return whether the VM's memory is saved when it stops.
 
     An explicit request wins. Otherwise OfflineAction decides, provided that other nodes can read
@@ -44,27 +44,29 @@ class Save(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.vm)
-        if refusal := _check_runs(core_state, vm):
+        if refusal := _check_running(core_state, vm):
             return refusal
         row = replace(vm, on=False, waiting="", saves=True)
-        group = replace(wished(core_state.cache.group(vm.name)), move_to=None, retry_at=None)
-        log_entry = entries.being_saved(vm.name, vm.owner, vm.epoch)
+        group = replace(
+            clear_persistent_state(core_state.cache.group(vm.name)), move_to=None, retry_at=None
+        )
+        log_entry = entries.save_started(vm.name, vm.owner, vm.epoch)
         return WriteSet(
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
             log_entries=(log_entry,),
         )
 
 
-def _check_runs(state: CoreState, vm: VmRow) -> Declined | None:
+def _check_running(state: CoreState, vm: VmRow) -> Declined | None:
     if not (vm.on and vm.live) or vm.failed:
         message = f"VM {vm.name} is not running, so there is no memory to save: start it first."
         return Declined(409, "vm-off", message)
-    if refusal := preconditions.check_at_rest(vm) or preconditions.check_files_rest(vm):
+    if refusal := preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
         return refusal
-    owner = state.agents.living(vm.owner, vm.owner_incarnation)
+    owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
     if owner is None:
-        return preconditions.source_away(vm)
-    if not owner.online_at(vm.name, vm.epoch):
+        return preconditions.source_unreachable(vm)
+    if not owner.is_online(vm.name, vm.epoch):
         message = f"VM {vm.name} is not online yet: wait until it is Online, then save it."
         return Declined(409, "vm-pending", message)
     return None
@@ -81,15 +83,15 @@ class TakeOffline(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         if (
             vm is not None
-            and goes_by_file(vm, core_state.cache.group(vm.name))
-            and _check_runs(core_state, vm) is None
+            and saves_on_stop(vm, core_state.cache.group(vm.name))
+            and _check_running(core_state, vm) is None
         ):
             return Save(self.request, self.vm).prepare(core_state)
         return TurnOff(self.request, self.vm).prepare(core_state)
 
 
 @dataclass(frozen=True, slots=True)
-class NotSaved(InternalPlan):
+class RecordSaveFailure(InternalPlan):
     """Record a failed save. The VM keeps running, or is turned off if its node is stopping."""
 
     vm: VmName
@@ -99,12 +101,12 @@ class NotSaved(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
-        if vm is None or not _is_at(vm, self.incarnation, self.epoch) or vm.saves is False:
+        if vm is None or not _is_live_at(vm, self.incarnation, self.epoch) or vm.saves is False:
             return None
         group, node = core_state.cache.group(vm.name), core_state.cache.nodes.get(vm.owner)
         stays = node is None or not node.stopped
         row = replace(vm, on=True, saves=None) if stays else replace(vm, saves=False)
-        log_entry = entries.not_saved(vm.name, vm.owner, vm.epoch, self.reason, stays)
+        log_entry = entries.save_failed(vm.name, vm.owner, vm.epoch, self.reason, stays)
         puts = (
             (vm_key(vm.name), row.data()),
             *group_puts(core_state, replace(group, move_to=None)),
@@ -113,7 +115,7 @@ class NotSaved(InternalPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class GoOn(InternalPlan):
+class ConsumeSavedState(InternalPlan):
     """Mark the saved state as consumed once the owner has loaded it, so that the guest may run."""
 
     vm: VmName
@@ -122,18 +124,18 @@ class GoOn(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
-        if vm is None or vm.spec.saved is None or not _is_at(vm, self.incarnation, self.epoch):
+        if vm is None or vm.spec.saved is None or not _is_live_at(vm, self.incarnation, self.epoch):
             return None
-        if not vm.on or not core_state.in_held_view(vm.owner, self.incarnation):
+        if not vm.on or not core_state.in_committed_view(vm.owner, self.incarnation):
             return None  # it is stopped before it resumes, so the file stays valid
         row = replace(vm, spec=replace(vm.spec, saved=None))
-        log_entry = entries.goes_on(vm.name, vm.owner, vm.epoch)
+        log_entry = entries.saved_state_restored(vm.name, vm.owner, vm.epoch)
         return WriteSet(
             read_set=(VIEW,), puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,)
         )
 
 
-def _is_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
+def _is_live_at(vm: VmRow, incarnation: Incarnation, epoch: Epoch) -> bool:
     return vm.live and (vm.owner_incarnation, vm.epoch) == (incarnation, epoch)
 
 
@@ -154,8 +156,8 @@ class Discard(RequestPlan):
         if vm.live or (vm.on and not vm.failed):
             message = f"VM {vm.name} is resuming from its saved state: stop it first."
             return Declined(409, "vm-on", message)
-        if refusal := preconditions.check_not_copied(vm):
+        if refusal := preconditions.check_no_transfer(vm):
             return refusal
         row = replace(vm, spec=replace(vm.spec, saved=None), on=False, failed="", waiting="")
-        log_entry = entries.discarded(vm.name, vm.owner)
+        log_entry = entries.saved_state_discarded(vm.name, vm.owner)
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))

@@ -10,37 +10,37 @@ IN_FLIGHT_MAX = 32
 
 def is_starting(agent: Agent, row: VmRow) -> bool:
     """Return whether the VM was told to start or is allocating memory, and is not online yet."""
-    if agent.online_at(row.name, row.epoch):
+    if agent.is_online(row.name, row.epoch):
         return False
     report = agent.vms.get(row.name)
     if report is not None and report.epoch == row.epoch:
         return report.holds is Hold.NONE
-    asked = agent.asked.get(row.name)
+    asked = agent.start_requests.get(row.name)
     return asked is not None and asked[0] == row.epoch
 
 
-class Starts:
+class StartLimiter:
     """Tracks starts in flight: recounted on each full reconciliation, updated in between."""
 
     def __init__(self) -> None:
-        self._flying: dict[NodeName, set[VmName]] = {}
+        self._in_flight: dict[NodeName, set[VmName]] = {}
         self._queues: dict[NodeName, dict[VmName, None]] = {}
 
     def recount(self, state: CoreState) -> None:
         """Rebuild the in-flight sets from rows and reports, which corrects any missed update."""
-        self._flying.clear()
+        self._in_flight.clear()
         for row in state.cache.vms.values():
             if not (row.live and row.on):
                 continue
-            agent = state.agents.living(row.owner, row.owner_incarnation)
+            agent = state.agents.by_incarnation(row.owner, row.owner_incarnation)
             if agent is not None and is_starting(agent, row):
-                self._flying.setdefault(row.owner, set()).add(row.name)
+                self._in_flight.setdefault(row.owner, set()).add(row.name)
 
-    def may_begin(self, node: NodeName, vm: VmName) -> bool:
+    def try_acquire(self, node: NodeName, vm: VmName) -> bool:
         """Take a start slot on `node` and return True, or queue `vm` and return False."""
-        flying = self._flying.get(node, set())
-        if vm in flying or len(flying) < IN_FLIGHT_MAX:
-            self._flying.setdefault(node, set()).add(vm)
+        in_flight = self._in_flight.get(node, set())
+        if vm in in_flight or len(in_flight) < IN_FLIGHT_MAX:
+            self._in_flight.setdefault(node, set()).add(vm)
             self._queues.get(node, {}).pop(vm, None)
             return True
         self._queues.setdefault(node, {})[vm] = None
@@ -49,13 +49,13 @@ class Starts:
     def is_queued(self, node: NodeName, vm: VmName) -> bool:
         return vm in self._queues.get(node, {})
 
-    def ended(self, node: NodeName, vm: VmName) -> VmName | None:
+    def release(self, node: NodeName, vm: VmName) -> VmName | None:
         """Release the slot of `vm`, and return the next queued VM that may start, if any."""
-        flying, queue = self._flying.get(node, set()), self._queues.get(node, {})
-        flying.discard(vm)
+        in_flight, queue = self._in_flight.get(node, set()), self._queues.get(node, {})
+        in_flight.discard(vm)
         queue.pop(vm, None)
-        if not queue or len(flying) >= IN_FLIGHT_MAX:
+        if not queue or len(in_flight) >= IN_FLIGHT_MAX:
             return None
-        after = next(iter(queue))
-        del queue[after]
-        return after
+        next_vm = next(iter(queue))
+        del queue[next_vm]
+        return next_vm

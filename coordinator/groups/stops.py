@@ -6,14 +6,14 @@ from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups.ownership import (
     Puts,
-    cleaning_up,
-    given,
+    assign_owner,
     group_puts,
-    released,
-    seated,
+    mark_placed,
+    nodes_cleaning_up,
+    release_vm,
 )
 from coordinator.groups.placement import next_node
-from coordinator.groups.restarting import Remedy, forgiven, judge
+from coordinator.groups.restarting import Remedy, decide_remedy, reset_restarts
 from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
@@ -28,7 +28,7 @@ KINDS = {
 
 
 @dataclass(frozen=True, slots=True)
-class TakeStopped(InternalPlan):
+class RecordStopped(InternalPlan):
     """Record the owner's confirmation that the VM will never run there again at this epoch.
 
     A non-empty `reason` makes it a failure of resource `part`. `saved` means that the memory is in
@@ -50,35 +50,37 @@ class TakeStopped(InternalPlan):
             # This confirms a stop from before the current start, so the VM may be running there
             # now.
             return None
-        row, puts, log_entries = released(core_state, vm, "the VM stopped on the source")
+        row, puts, log_entries = release_vm(core_state, vm, "the VM stopped on the source")
         group = core_state.cache.group(vm.name)
         if vm.on and self.reason and group.move_to is None:
-            row, more_puts, more_notes = self._failed(core_state, row, group)
+            row, more_puts, more_entries = self._handle_failure(core_state, row, group)
         else:
             # If it should still be on, it is being moved, its node is stopping, or it was started
             # again before the stop was confirmed.
             more_puts = []
-            more_notes = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
+            more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
         if self.saved and vm.saves is not False:
             node = NodeName("") if vm.spec.home else vm.owner
             row = replace(row, spec=replace(row.spec, saved=SavedState(self.epoch, node)))
-            more_notes.append(entries.saved(vm.name, vm.owner, vm.epoch))
+            more_entries.append(entries.save_completed(vm.name, vm.owner, vm.epoch))
         elif vm.saves and vm.spec.saved is None:
-            more_notes.append(entries.save_cut(vm.name, vm.owner, vm.epoch, self.reason))
+            more_entries.append(entries.save_interrupted(vm.name, vm.owner, vm.epoch, self.reason))
         puts += more_puts
-        log_entries += more_notes
+        log_entries += more_entries
         puts.append((vm_key(vm.name), row.data()))
-        relied = (VIEW, *requirements.keys_for(core_state, vm.spec))
-        return WriteSet(read_set=relied, puts=tuple(puts), log_entries=tuple(log_entries))
+        read_set = (VIEW, *requirements.keys_for(core_state, vm.spec))
+        return WriteSet(read_set=read_set, puts=tuple(puts), log_entries=tuple(log_entries))
 
-    def _failed(
+    def _handle_failure(
         self, state: CoreState, vm: VmRow, group: GroupRow
     ) -> tuple[VmRow, Puts, list[LogEntry]]:
         kind = KINDS[self.part]
         log_entries = [entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
-        cleaning, size = cleaning_up(state, vm.name), vm.spec.memory_bytes
+        cleaning, size = nodes_cleaning_up(state, vm.name), vm.spec.memory_bytes
         other = next_node(state, size, group, vm.owner, cleaning)
-        verdict = judge(group, self.part, other is not None, len(state.cache.nodes), state.wall)
+        verdict = decide_remedy(
+            group, self.part, other is not None, len(state.cache.nodes), state.wall
+        )
         match verdict.remedy:
             case Remedy.STAY_FAILED:
                 log_entries.append(entries.group_failed(vm.name, vm.owner, verdict.why))
@@ -96,21 +98,21 @@ class TakeStopped(InternalPlan):
             case Remedy.RESTART if vm.owner in cleaning or not _may_restart(state, vm):
                 return vm, group_puts(state, verdict.group), log_entries
             case Remedy.RESTART:
-                row = given(state, vm, vm.owner)
+                row = assign_owner(state, vm, vm.owner)
                 log_entries.append(entries.group_coming_online(vm.name, vm.owner, row.epoch))
-                return row, group_puts(state, seated(state, verdict.group)), log_entries
+                return row, group_puts(state, mark_placed(state, verdict.group)), log_entries
 
 
 def _may_restart(state: CoreState, vm: VmRow) -> bool:
     """Return whether the VM may restart in place. Its node may be paused, but not stopping."""
-    node, agent = state.cache.nodes.get(vm.owner), state.agents.at(vm.owner)
+    node, agent = state.cache.nodes.get(vm.owner), state.agents.by_node(vm.owner)
     return (
         node is not None
         and not node.stopped
         and agent is not None
         and agent.welcomed
         and state.may_own(vm.owner, agent.incarnation)
-        and state.cache.group(vm.name).may_be_on(vm.owner)
+        and state.cache.group(vm.name).is_possible_owner(vm.owner)
         and requirements.may_run(state, vm.owner, vm.spec)
     )
 
@@ -129,7 +131,7 @@ class Retry(InternalPlan):
             return None
         row = replace(vm, failed="")
         return WriteSet(
-            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, forgiven(group))),
+            puts=((vm_key(vm.name), row.data()), *group_puts(core_state, reset_restarts(group))),
             log_entries=(entries.group_retried(vm.name, vm.owner),),
         )
 

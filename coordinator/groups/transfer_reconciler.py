@@ -8,41 +8,41 @@ from coordinator.txn.context import CoreContext
 from protocol.messages import CancelTransfer, TransferFiles, TransferProgress, TransferReport
 
 
-class TransferWatch:
+class TransferReconciler:
     """Holds only resend timers and progress. Everything else is in the rows."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
         self._pace = Pace()
 
-    def tend(self, vm: VmRow) -> None:
+    def reconcile(self, vm: VmRow) -> None:
         state, transfer = self._context.state, vm.transfer
         if transfer is None or not transfer.is_open:
             return
-        if not state.in_held_view(transfer.node, transfer.incarnation):
+        if not state.in_committed_view(transfer.node, transfer.incarnation):
             reason = (
                 f"node {transfer.node}, which was copying its files, was removed from the cluster"
             )
             self._context.writer.put(EndTransfer(vm.name, transfer.number, reason))
             return
-        agent = state.agents.living(transfer.node, transfer.incarnation)
+        agent = state.agents.by_incarnation(transfer.node, transfer.incarnation)
         if agent is None:
             return
         head = self._context.cluster, state.term, agent.incarnation, vm.name, vm.epoch
-        order = TransferFiles(*head, transfer.number, vm.spec, transfer.folder, transfer.inwards)
-        if self._pace.may_say((agent.link, vm.name), order, state.now):
-            self._context.send(agent, order)
+        command = TransferFiles(*head, transfer.number, vm.spec, transfer.folder, transfer.inwards)
+        if self._pace.may_say((agent.link, vm.name), command, state.now):
+            self._context.send(agent, command)
 
-    def told(self, agent: Agent, said: TransferReport) -> None:
-        vm = self._context.state.cache.vms.get(said.vm)
+    def on_report(self, agent: Agent, report: TransferReport) -> None:
+        vm = self._context.state.cache.vms.get(report.vm)
         transfer = None if vm is None else vm.transfer
-        is_known = transfer is not None and transfer.is_open and transfer.number == said.transfer
+        is_known = transfer is not None and transfer.is_open and transfer.number == report.transfer
         if transfer is None or not is_known or transfer.incarnation != agent.incarnation:
             head = self._context.cluster, self._context.state.term, agent.incarnation
-            if isinstance(said, TransferProgress):
-                self._context.send(agent, CancelTransfer(*head, said.vm, said.transfer))
-        elif isinstance(said, TransferProgress):
-            copied = said.transfer, said.copied_bytes, said.total_bytes
-            self._context.state.transferred[said.vm] = copied
+            if isinstance(report, TransferProgress):
+                self._context.send(agent, CancelTransfer(*head, report.vm, report.transfer))
+        elif isinstance(report, TransferProgress):
+            copied = report.transfer, report.copied_bytes, report.total_bytes
+            self._context.state.transfer_progress[report.vm] = copied
         else:
-            self._context.writer.put(EndTransfer(said.vm, said.transfer, said.reason))
+            self._context.writer.put(EndTransfer(report.vm, report.transfer, report.reason))

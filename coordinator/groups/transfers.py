@@ -11,7 +11,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create
-from coordinator.groups.processors import fitted
+from coordinator.groups.processors import with_host_processor
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import delete_cleanup, requirements
 from coordinator.store.group_rows import group_key
@@ -24,11 +24,11 @@ from protocol.names import Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
 
 
-def _copier(state: CoreState, vm: VmRow) -> Agent | Declined:
+def _choose_copier(state: CoreState, vm: VmRow) -> Agent | Declined:
     """Choose the node that copies: the owner if possible, else any that can reach the files."""
     only = requirements.only_node(state, vm)
     for node in (vm.owner, *sorted(state.cache.nodes)):
-        agent = state.agents.at(node)
+        agent = state.agents.by_node(node)
         if agent is None or not agent.welcomed or only not in (None, node):
             continue
         if not vm.spec.volumes or requirements.is_reached(state, node, vm.spec):
@@ -37,7 +37,7 @@ def _copier(state: CoreState, vm: VmRow) -> Agent | Declined:
     return Declined(409, "volume-not-reached", message)
 
 
-def _number(state: CoreState) -> int:
+def _next_transfer_number(state: CoreState) -> int:
     """Return a transfer number that is unique across all VMs: the id of the next event."""
     return state.cache.counter.events + 1
 
@@ -62,21 +62,21 @@ class Export(RequestPlan):
         if vm.live or (vm.on and not vm.failed):
             message = f"VM {vm.name} is not off: save it or stop it, then export it."
             return Declined(409, "vm-on", message)
-        if refusal := preconditions.check_at_rest(vm):
+        if refusal := preconditions.check_vm_idle(vm):
             return refusal
-        agent = _copier(core_state, vm)
+        agent = _choose_copier(core_state, vm)
         if isinstance(agent, Declined):
             return agent
-        words = (
-            _number(core_state),
+        fields = (
+            _next_transfer_number(core_state),
             self.folder,
             False,
             agent.node,
             agent.incarnation,
             core_state.wall,
         )
-        log_entry = entries.transfer_begun(vm.name, agent.node, self.folder, False)
-        row = replace(vm, on=False, transfer=Transfer(*words))
+        log_entry = entries.transfer_started(vm.name, agent.node, self.folder, False)
+        row = replace(vm, on=False, transfer=Transfer(*fields))
         return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
@@ -98,30 +98,30 @@ class Import(RequestPlan):
         if isinstance(write_set, Declined):
             return write_set
         key = vm_key(self.body.vm)
-        made = VmRow.read(dict(write_set.puts)[key])
-        row = self._with_memory(made)
-        agent = _copier(core_state, row)
+        created = VmRow.read(dict(write_set.puts)[key])
+        row = self._with_saved_state(created)
+        agent = _choose_copier(core_state, row)
         if isinstance(agent, Declined):
             return agent
-        words = (
-            _number(core_state),
+        fields = (
+            _next_transfer_number(core_state),
             self.folder,
             True,
             agent.node,
             agent.incarnation,
             core_state.wall,
         )
-        row = replace(row, owner=agent.node, transfer=Transfer(*words))
+        row = replace(row, owner=agent.node, transfer=Transfer(*fields))
         puts = tuple((k, row.data() if k == key else value) for k, value in write_set.puts)
-        log_entry = entries.transfer_begun(row.name, agent.node, self.folder, True)
+        log_entry = entries.transfer_started(row.name, agent.node, self.folder, True)
         return replace(write_set, puts=puts, log_entries=(*write_set.log_entries, log_entry))
 
-    def _with_memory(self, row: VmRow) -> VmRow:
+    def _with_saved_state(self, row: VmRow) -> VmRow:
         """Attach the imported saved state, with the processor that it was saved on."""
         given = PROCESSORS.get(self.processor)
         if self.saved is None:
             return row
-        spec = row.spec if given is None else fitted(row.spec, given)
+        spec = row.spec if given is None else with_host_processor(row.spec, given)
         node = NodeName("") if spec.home else row.owner
         return replace(row, spec=replace(spec, saved=SavedState(self.saved, node)))
 
@@ -143,7 +143,7 @@ class EndTransfer(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         transfer = None if vm is None else vm.transfer
         if vm is None or transfer is None or not transfer.is_open:
-            return None if self.request is None else self._too_late()
+            return None if self.request is None else self._no_transfer()
         if self.number not in (None, transfer.number):
             return None
         done = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
@@ -157,14 +157,14 @@ class EndTransfer(RequestPlan):
             vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
         )
         if transfer.inwards and self.reason:
-            left = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
-            puts = ((deleted_key(vm.name), left.data()),)
+            tombstone = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
+            puts = ((deleted_key(vm.name), tombstone.data()),)
             group = (group_key(vm.name),) if vm.name in core_state.cache.groups else ()
             return WriteSet(puts=puts, deletes=(vm_key(vm.name), *group), log_entries=(log_entry,))
         puts = ((vm_key(vm.name), replace(vm, transfer=ended).data()),)
         return WriteSet(puts=puts, log_entries=(log_entry,))
 
-    def _too_late(self) -> Declined:
+    def _no_transfer(self) -> Declined:
         message = f"VM {self.vm} is not being exported or imported: there is nothing to cancel."
         return Declined(409, "no-transfer", message)
 

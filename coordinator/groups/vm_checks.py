@@ -36,10 +36,10 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
         return Declined(422, "bad-memory", message)
     if size % PAGE_BYTES:
         below, above = size // PAGE_BYTES * PAGE_BYTES, -(-size // PAGE_BYTES) * PAGE_BYTES
-        fitting = f"{below} or {above}" if below else f"{above}"
+        suggestion = f"{below} or {above}" if below else f"{above}"
         message = (
             f"A memory size of {size} {'byte' if size == 1 else 'bytes'} is not a multiple of the "
-            f"page size, {PAGE_BYTES} bytes: use {fitting}."
+            f"page size, {PAGE_BYTES} bytes: use {suggestion}."
         )
         return Declined(422, "bad-memory", message)
     largest = max((node_memory_bytes(state, node) for node in state.cache.nodes), default=0)
@@ -49,15 +49,16 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
             "request at most that."
         )
         return Declined(422, "too-large", message)
-    work = spec.workload
-    if work.rate_bytes_per_s < 0 or not 0 <= work.set_bytes <= size:
+    workload = spec.workload
+    if workload.rate_bytes_per_s < 0 or not 0 <= workload.set_bytes <= size:
         message = (
-            f"Invalid working set of {work.set_bytes} bytes at {work.rate_bytes_per_s} bytes/s: "
-            f"the set must be 0 to {size} bytes (the VM's memory), and the rate 0 or more."
+            f"Invalid working set of {workload.set_bytes} bytes at {workload.rate_bytes_per_s} "
+            f"bytes/s: the set must be 0 to {size} bytes (the VM's memory), and the rate 0 or "
+            "more."
         )
         return Declined(422, "bad-workload", message)
-    if wrong := check_workload_disks(work, tuple(disk.size_bytes for disk in spec.disks)):
-        return Declined(422, "no-disk", wrong)
+    if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
+        return Declined(422, "no-disk", error)
     return None
 
 
@@ -67,19 +68,25 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     if refusal := files.check_volumes(state, body.vm, body.spec, body.start):
         return refusal
     if body.node is None:
-        away = files.without_volumes(state, body.spec) | switches.without(state, body.spec)
+        excluded = files.without_volumes(state, body.spec) | switches.nodes_without_switch(
+            state, body.spec
+        )
         refusal = switches.check_anywhere(state, body.vm, body.spec)
-        return best_node(state, size, away) or refusal or no_room(state, size)
-    if refusal := check_receiving(state, body.node):
+        return best_node(state, size, excluded) or refusal or no_node_with_memory(state, size)
+    if refusal := check_accepts_vms(state, body.node):
         return refusal
     if refusal := switches.check(state, body.node, body.vm, body.spec):
         return refusal
     if body.start and (refusal := files.check_reached(state, body.node, body.spec)):
         return refusal
-    return body.node if free_bytes(state, body.node) >= size else too_little(state, body.node, size)
+    return (
+        body.node
+        if free_bytes(state, body.node) >= size
+        else insufficient_memory(state, body.node, size)
+    )
 
 
-def check_receiving(core_state: CoreState, node: NodeName) -> Declined | None:
+def check_accepts_vms(core_state: CoreState, node: NodeName) -> Declined | None:
     """Return why `node` cannot accept a VM now, or None."""
     if node not in core_state.cache.nodes:
         return unknown_node(core_state, node)
@@ -94,7 +101,7 @@ def check_receiving(core_state: CoreState, node: NodeName) -> Declined | None:
     return None
 
 
-def too_little(state: CoreState, node: NodeName, size: int) -> Declined:
+def insufficient_memory(state: CoreState, node: NodeName, size: int) -> Declined:
     free = max(0, free_bytes(state, node))
     message = (
         f"Node {node} has {format_size(free)} of memory free, but {format_size(size)} is needed: "
@@ -103,7 +110,7 @@ def too_little(state: CoreState, node: NodeName, size: int) -> Declined:
     return Declined(409, "no-memory", message)
 
 
-def no_room(state: CoreState, size: int) -> Declined:
+def no_node_with_memory(state: CoreState, size: int) -> Declined:
     message = (
         f"No node that is Up has {format_size(size)} of memory free: free up memory or add a node."
     )

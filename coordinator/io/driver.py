@@ -19,29 +19,29 @@ from coordinator.actions import (
 )
 from coordinator.core import CoordinatorCore
 from coordinator.events import (
-    Answered,
-    Asked,
+    AgentMessage,
     Event,
     LinkClosed,
     LinkId,
-    Met,
+    NeighboursUpdated,
     RequestId,
+    RequestReceived,
     RowsRead,
-    Said,
     StoreFailed,
     TermTaken,
     Tick,
+    TxnCompleted,
     WorkId,
 )
 from coordinator.multicluster.neighbours import Neighbours
 from coordinator.requests import Declined, Request, Response, Unknown
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Applied, Indefinite, Row, Store, Txn
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.clock import boottime
 from protocol.io.link import Link
 from protocol.io.outbox import Outbox
-from protocol.io.realtime import Haste
+from protocol.io.realtime import ProcessBoost
 from protocol.messages import FromAgent, Message, ToAgent
 from protocol.names import AttemptId
 
@@ -51,12 +51,12 @@ UNSENT_MESSAGES_MAX = 1000
 It reconnects and reports its state again.
 """
 
-ROWS_AT_ONCE = 1000
+READ_BATCH_ROWS = 1000
 
-TIMER_S_MAX = 1.0
+TIMER_INTERVAL_MAX_S = 1.0
 """Event loop timers stop while the machine is suspended, but the lease clock keeps running."""
 
-HASTE_S_MAX = 0.1
+BOOST_MAX_S = 0.1
 """The longest real-time boost.
 
 Longer than an agent's, because it starts while a post-copy sends its discard bitmap and is mostly
@@ -64,30 +64,30 @@ spent waiting.
 """
 
 STOPPING = Declined(503, "stopping", "The coordinator is shutting down. Retry when it is back.")
-LEFT_OPEN = Unknown(
+STOPPED_WITHOUT_OUTCOME = Unknown(
     "The coordinator stopped before the outcome was known. Check whether the operation took effect."
 )
 
 
-class Onlooker(Protocol):
+class Observer(Protocol):
     """A listener for changes in the driver.
 
     Its methods must not block or call back into the driver.
     """
 
-    def changed(self) -> None:
+    def on_change(self) -> None:
         """Called after every event; the status snapshot may have changed."""
 
-    def written(self) -> None:
+    def on_write(self) -> None:
         """Called after every store transaction; the event log may have grown."""
 
-    def progressed(self, attempt: AttemptId) -> None: ...
+    def on_progress(self, attempt: AttemptId) -> None: ...
 
 
-class Occupant(Protocol):
+class Backend(Protocol):
     """The server of operator requests and agent links: a leader's driver, or a follower."""
 
-    def picture(self) -> Picture: ...
+    def snapshot(self) -> StatusSnapshot: ...
 
     async def ask(self, request: Request) -> Response: ...
 
@@ -111,30 +111,30 @@ class Driver:
         self.core = core
         self.store = store
         self.leader = leader
-        self._onlooker: Onlooker | None = None
-        self._seen: Picture | None = None
+        self._observer: Observer | None = None
+        self._snapshot: StatusSnapshot | None = None
         self._clock = clock
         self._log = structlog.get_logger(part="coordinator")
         self._loop = asyncio.get_running_loop()
         self._group = asyncio.TaskGroup()
-        self._begun = asyncio.Event()
+        self._started = asyncio.Event()
         self._end: asyncio.Future[None] = self._loop.create_future()
         self._timer: asyncio.Handle | None = None
         self._tick_at = 0.0
-        self._haste = Haste(HASTE_S_MAX)
+        self._boost = ProcessBoost(BOOST_MAX_S)
         self._link_ids = itertools.count(1)
         self._request_ids = itertools.count(1)
         self._outboxes: dict[LinkId, Outbox[ToAgent]] = {}
-        self._answers: dict[RequestId, asyncio.Future[Response]] = {}
+        self._pending_responses: dict[RequestId, asyncio.Future[Response]] = {}
 
-    def watched_by(self, onlooker: Onlooker) -> None:
-        self._onlooker = onlooker
+    def set_observer(self, observer: Observer) -> None:
+        self._observer = observer
 
-    def picture(self) -> Picture:
+    def snapshot(self) -> StatusSnapshot:
         """Return the core's status snapshot, cached until the next event."""
-        if self._seen is None:
-            self._seen = self.core.picture()
-        return self._seen
+        if self._snapshot is None:
+            self._snapshot = self.core.snapshot()
+        return self._snapshot
 
     async def run(self) -> None:
         """Lead, or try to, until `stop` is called.
@@ -146,12 +146,12 @@ class Driver:
             async with self._group:
                 if not self._end.done():
                     self._perform(self.core.begin(self._clock()))
-                    self._plan_tick()
-                self._begun.set()
+                    self._schedule_tick()
+                self._started.set()
                 await self._end
         finally:
             self.stop()
-            self._haste.follow(False)
+            self._boost.set_active(False)
             if self._timer is not None:
                 self._timer.cancel()
 
@@ -159,35 +159,35 @@ class Driver:
         """Stop feeding the core, close every link and answer every pending request."""
         if not self._end.done():
             self._end.set_result(None)
-        self._begun.set()
+        self._started.set()
         for link in list(self._outboxes):
-            self._hang_up(link)
-        for answer in self._answers.values():
+            self._close_link(link)
+        for answer in self._pending_responses.values():
             if not answer.done():
-                answer.set_result(LEFT_OPEN)
+                answer.set_result(STOPPED_WITHOUT_OUTCOME)
 
     async def ask(self, request: Request) -> Response:
         """Pass an operator's request to the core, and return the response once it is stored."""
-        await self._begun.wait()
+        await self._started.wait()
         if self._end.done():
             return STOPPING
         number = RequestId(next(self._request_ids))
         answer: asyncio.Future[Response] = self._loop.create_future()
-        self._answers[number] = answer
+        self._pending_responses[number] = answer
         try:
-            self._feed(Asked(number, request))
+            self._dispatch(RequestReceived(number, request))
             return await answer
         finally:
-            del self._answers[number]
+            del self._pending_responses[number]
 
-    async def meet(self, neighbours: Neighbours) -> None:
+    async def update_neighbours(self, neighbours: Neighbours) -> None:
         """Give the core the current state of this coordinator's other clusters."""
-        await self._begun.wait()
-        self._feed(Met(neighbours))
+        await self._started.wait()
+        self._dispatch(NeighboursUpdated(neighbours))
 
     async def serve(self, link: Link) -> None:
         """Exchange messages with one agent until its link closes."""
-        await self._begun.wait()
+        await self._started.wait()
         if self._end.done():
             return
         number = LinkId(next(self._link_ids))
@@ -199,24 +199,24 @@ class Driver:
                 sender = group.create_task(self._send_all(link, outbox))
                 try:
                     async for message in link:
-                        self._said(number, message)
+                        self._on_message(number, message)
                 except (PeerUnreachable, ProtocolError) as exc:
                     reason = str(exc)
                 sender.cancel()
         finally:
             del self._outboxes[number]
             self._log.info("link-closed", link=number, peer=link.peer, reason=reason)
-            self._feed(LinkClosed(number, reason))
+            self._dispatch(LinkClosed(number, reason))
 
-    def _said(self, link: LinkId, message: Message) -> None:
+    def _on_message(self, link: LinkId, message: Message) -> None:
         if not isinstance(message, FromAgent):
             raise ProtocolError(f"unexpected message for a coordinator: {type(message).__name__}")
-        self._feed(Said(link, message))
+        self._dispatch(AgentMessage(link, message))
 
     async def _send_all(self, link: Link, outbox: Outbox[ToAgent]) -> None:
         """Send the core's messages in order until the outbox or the link closes."""
         try:
-            await outbox.sent()
+            await outbox.run()
         except PeerUnreachable as exc:
             self._log.info("link-broke", peer=link.peer, reason=str(exc))
         except ProtocolError as exc:
@@ -224,25 +224,27 @@ class Driver:
             self._log.error("message-not-sendable", peer=link.peer, reason=str(exc))
         await link.close()
 
-    def _feed(self, event: Event) -> None:
+    def _dispatch(self, event: Event) -> None:
         if self._end.done():
             return
         try:
             self._perform(self.core.handle(event, self._clock()))
-            self._haste.follow(self.core.is_awaited)
-            self._plan_tick()
+            self._boost.set_active(self.core.is_in_switchover)
+            self._schedule_tick()
         except Exception as exc:
             # Fail `run`, and with it the process, whichever task delivered the event.
             self._end.set_exception(exc)
             raise
         finally:
-            self._seen = None
-        if self._onlooker is not None:
-            self._onlooker.changed()
+            self._snapshot = None
+        if self._observer is not None:
+            self._observer.on_change()
 
-    def _plan_tick(self) -> None:
+    def _schedule_tick(self) -> None:
         """Set the timer for the core's next deadline, at most `TIMER_INTERVAL_MAX_S` ahead."""
-        at = self._loop.time() + min(max(0.0, self.core.wake_at() - self._clock()), TIMER_S_MAX)
+        at = self._loop.time() + min(
+            max(0.0, self.core.wake_at() - self._clock()), TIMER_INTERVAL_MAX_S
+        )
         if self._timer is not None:
             if self._tick_at <= at:
                 return
@@ -253,9 +255,9 @@ class Driver:
     def _tick(self) -> None:
         self._timer = None
         if self.core.wake_at() <= self._clock():
-            self._feed(Tick())
+            self._dispatch(Tick())
         else:
-            self._plan_tick()
+            self._schedule_tick()
 
     def _perform(self, actions: tuple[Action, ...]) -> None:
         for action in actions:
@@ -264,7 +266,7 @@ class Driver:
                     self._send(link, message)
                 case CloseLink(link, reason):
                     self._log.info("hung-up", link=link, reason=reason)
-                    self._hang_up(link)
+                    self._close_link(link)
                 case Transact(work, txn):
                     self._group.create_task(self._transact(work, txn))
                 case TakeTerm(work, at_least):
@@ -272,12 +274,12 @@ class Driver:
                 case ReadRows(work, prefix):
                     self._group.create_task(self._read(work, prefix))
                 case Answer(request, response):
-                    answer = self._answers.get(request)
+                    answer = self._pending_responses.get(request)
                     if answer is not None and not answer.done():
                         answer.set_result(response)
                 case PublishProgress(attempt):
-                    if self._onlooker is not None:
-                        self._onlooker.progressed(attempt)
+                    if self._observer is not None:
+                        self._observer.on_progress(attempt)
 
     def _send(self, link: LinkId, message: ToAgent) -> None:
         outbox = self._outboxes.get(link)
@@ -285,16 +287,16 @@ class Driver:
             return
         if len(outbox) >= UNSENT_MESSAGES_MAX:
             self._log.warning("agent-does-not-read", link=link, unsent=len(outbox))
-            self._hang_up(link)
+            self._close_link(link)
         else:
-            outbox.say(message)
+            outbox.put(message)
 
-    def _hang_up(self, link: LinkId) -> None:
+    def _close_link(self, link: LinkId) -> None:
         """Close the link after its queued messages are sent."""
         outbox = self._outboxes.get(link)
         if outbox is None:
             return
-        outbox.end()
+        outbox.close()
 
     async def _transact(self, work: WorkId, txn: Txn) -> None:
         try:
@@ -302,45 +304,45 @@ class Driver:
         except (StoreError, StoreIndefinite) as exc:
             # A definite failure is also safe to retry, so both are reported as indefinite.
             result = Indefinite(str(exc))
-        self._feed(Answered(work, result))  # before logging: a paused guest may be waiting
+        self._dispatch(TxnCompleted(work, result))  # before logging: a paused guest may be waiting
         match result:
             case Applied():
                 self._log_events(txn)
             case Indefinite(reason):
                 self._log.warning("store-indefinite", reason=reason)
-        if self._onlooker is not None:
-            self._onlooker.written()
+        if self._observer is not None:
+            self._observer.on_write()
 
     def _log_events(self, txn: Txn) -> None:
         for put in txn.puts:
             if put.key.startswith("event/"):
-                told = {key: put.value[key] for key in ("id", "node", "group", "term")}
+                fields = {key: put.value[key] for key in ("id", "node", "group", "term")}
                 severity = put.value["level"]
-                self._log.info("event", severity=severity, text=put.value["text"], **told)
+                self._log.info("event", severity=severity, text=put.value["text"], **fields)
 
     async def _take_term(self, work: WorkId, at_least: int) -> None:
         try:
             term = await self.store.take_term(at_least, self.leader)
         except (StoreError, StoreIndefinite) as exc:
-            self._store_failed(work, exc)
+            self._on_store_error(work, exc)
             return
         self._log.info("term-taken", term=term)
-        self._feed(TermTaken(work, term))
+        self._dispatch(TermTaken(work, term))
 
     async def _read(self, work: WorkId, prefix: str) -> None:
         rows: list[Row] = []
         try:
             while batch := await self.store.range(
-                prefix, rows[-1].key if rows else "", ROWS_AT_ONCE
+                prefix, rows[-1].key if rows else "", READ_BATCH_ROWS
             ):
                 rows += batch
-                if len(batch) < ROWS_AT_ONCE:
+                if len(batch) < READ_BATCH_ROWS:
                     break
         except (StoreError, StoreIndefinite) as exc:
-            self._store_failed(work, exc)
+            self._on_store_error(work, exc)
             return
-        self._feed(RowsRead(work, tuple(rows)))
+        self._dispatch(RowsRead(work, tuple(rows)))
 
-    def _store_failed(self, work: WorkId, why: Exception) -> None:
-        self._log.error("store-failed", reason=str(why))
-        self._feed(StoreFailed(work, str(why)))
+    def _on_store_error(self, work: WorkId, error: Exception) -> None:
+        self._log.error("store-failed", reason=str(error))
+        self._dispatch(StoreFailed(work, str(error)))

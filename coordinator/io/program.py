@@ -24,9 +24,9 @@ from aiohttp.http import HttpProcessingError
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.server import application
-from coordinator.leadership.io.role import Seat
-from coordinator.multicluster.io.cluster_host import Rooms
-from coordinator.multicluster.io.slot import LoneSeat
+from coordinator.leadership.io.role import RoleSwitch
+from coordinator.multicluster.io.cluster_host import ClusterHost
+from coordinator.multicluster.io.slot import StandaloneDriver
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from protocol.errors import Refused
@@ -34,7 +34,7 @@ from protocol.io.clock import boottime
 from protocol.io.link import serve_links
 from protocol.names import Timing
 
-SHUTDOWN_S = 2.0
+SHUTDOWN_TIMEOUT_S = 2.0
 """How long responses in flight may take during shutdown."""
 
 
@@ -63,63 +63,65 @@ class Settings:
 async def run(settings: Settings) -> None:
     """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
     _make_state_dir(settings.state_dir)
-    async with contextlib.AsyncExitStack() as opened:
-        rooms = Rooms(partial(_furnished, settings), settings.timing, grows=not settings.etcd)
-        opened.push_async_callback(rooms.close)
-        for number in range(1, _rooms_kept(settings.state_dir) + 1):
-            await rooms.open(number)
+    async with contextlib.AsyncExitStack() as stack:
+        slots = ClusterHost(partial(_open_slot, settings), settings.timing, grows=not settings.etcd)
+        stack.push_async_callback(slots.close)
+        for number in range(1, _count_slots(settings.state_dir) + 1):
+            await slots.open(number)
         for signal_number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(signal_number, rooms.stop)
+            asyncio.get_running_loop().add_signal_handler(signal_number, slots.stop)
         control = []
         for host, port in settings.listen:
-            server = await serve_links(host, port, rooms.serve)
-            await opened.enter_async_context(server)
-            control.append(address_text(server.host, server.port))
-        first = rooms.first
-        app = application(first.routes.values(), first.feed, settings.api_names, rooms.of)
+            server = await serve_links(host, port, slots.serve)
+            await stack.enter_async_context(server)
+            control.append(format_address(server.host, server.port))
+        first = slots.first
+        app = application(first.routes.values(), first.feed, settings.api_names, slots.of)
         close, api = await serve_http(app, *settings.api)
-        opened.push_async_callback(close)
+        stack.push_async_callback(close)
         if settings.ready_fd is not None:
-            _say_ready(settings.ready_fd, control, api)
+            _report_ready(settings.ready_fd, control, api)
         structlog.get_logger(part="program").info("ready", control=control, api=api)
-        await rooms.run(api)
+        await slots.run(api)
     structlog.get_logger(part="program").info("ended")
 
 
-def _folder(state_dir: Path, room: int) -> Path:
+def _slot_folder(state_dir: Path, slot: int) -> Path:
     """Return the folder of a cluster slot. Slot 1 uses the state folder itself."""
-    return state_dir if room == 1 else state_dir / "clusters" / str(room)
+    return state_dir if slot == 1 else state_dir / "clusters" / str(slot)
 
 
-def _rooms_kept(state_dir: Path) -> int:
+def _count_slots(state_dir: Path) -> int:
     """Count the cluster slots from earlier runs. Slots are numbered without gaps."""
-    return next(n for n in itertools.count(1) if not (_folder(state_dir, n + 1) / STORE).exists())
+    return next(
+        n for n in itertools.count(1) if not (_slot_folder(state_dir, n + 1) / STORE).exists()
+    )
 
 
-async def _furnished(
-    settings: Settings, room: int
-) -> tuple[SqliteStore | EtcdStore, Seat | LoneSeat]:
+async def _open_slot(
+    settings: Settings, slot: int
+) -> tuple[SqliteStore | EtcdStore, RoleSwitch | StandaloneDriver]:
     """Open the store of a cluster slot and create the role that serves it."""
-    store = await _opened(settings, room)
+    store = await _open_store(settings, slot)
     try:
-        config = partial(_config, settings, await store.secret(), room)
+        config = partial(_config, settings, await store.secret(), slot)
     except BaseException:
         await store.close()
         raise
     if isinstance(store, EtcdStore):
-        return store, Seat(store, config, boottime)
+        return store, RoleSwitch(store, config, boottime)
     core = CoordinatorCore(config(), boottime())
-    return store, LoneSeat(core, store, _leader(settings, room))
+    return store, StandaloneDriver(core, store, _leader_name(settings, slot))
 
 
-async def _opened(settings: Settings, room: int) -> SqliteStore | EtcdStore:
+async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:
     if not settings.etcd:
-        folder = _folder(settings.state_dir, room)
+        folder = _slot_folder(settings.state_dir, slot)
         _make_state_dir(folder)
         return await SqliteStore.open(folder / STORE)
     store = await EtcdStore.open(settings.etcd, settings.cluster_prefix or f"hvlab/{settings.lab}")
     try:
-        await store.claim(settings.lab, settings.leader, _life(settings.state_dir))
+        await store.claim(settings.lab, settings.leader, _instance_id(settings.state_dir))
     except BaseException:
         await store.close()
         raise
@@ -138,14 +140,14 @@ async def serve_http(
             handler_cancellation=True,
             access_log=None,
             logger=_http_log(),
-            shutdown_timeout=SHUTDOWN_S,
+            shutdown_timeout=SHUTDOWN_TIMEOUT_S,
         )
         await runner.setup()
         await web.SockSite(runner, sock).start()
     except BaseException:
         sock.close()
         raise
-    return runner.cleanup, f"http://{address_text(*sock.getsockname()[:2])}"
+    return runner.cleanup, f"http://{format_address(*sock.getsockname()[:2])}"
 
 
 class _HttpLog(logging.Handler):
@@ -168,19 +170,19 @@ def _http_log() -> logging.Logger:
     return log
 
 
-def address_text(host: str, port: int) -> str:
+def format_address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def _leader(settings: Settings, room: int) -> str:
+def _leader_name(settings: Settings, slot: int) -> str:
     """Return the leader name for a slot. Each cluster's log gets a different one."""
-    return settings.leader if room == 1 else f"{settings.leader}/{room}"
+    return settings.leader if slot == 1 else f"{settings.leader}/{slot}"
 
 
-def _config(settings: Settings, secret: bytes, room: int) -> CoordinatorConfig:
+def _config(settings: Settings, secret: bytes, slot: int) -> CoordinatorConfig:
     return CoordinatorConfig(
         lab=settings.lab,
-        leader=_leader(settings, room),
+        leader=_leader_name(settings, slot),
         networks=settings.networks,
         wall_offset_s=time.time() - boottime(),
         local_offset_s=float(time.localtime().tm_gmtoff),
@@ -190,7 +192,7 @@ def _config(settings: Settings, secret: bytes, room: int) -> CoordinatorConfig:
     )
 
 
-def _life(folder: Path) -> str:
+def _instance_id(folder: Path) -> str:
     """Return the id that distinguishes this coordinator from others with the same name.
 
     It is created on first use and stored in the state folder.
@@ -198,9 +200,9 @@ def _life(folder: Path) -> str:
     path = folder / "life"
     try:
         if not path.exists():
-            write_set = path.with_suffix(".new")
-            write_set.write_text(uuid.uuid4().hex, encoding="ascii")
-            write_set.replace(path)
+            temporary = path.with_suffix(".new")
+            temporary.write_text(uuid.uuid4().hex, encoding="ascii")
+            temporary.replace(path)
         return path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError) as exc:
         raise Refused(f"cannot create or read {path}: {exc}") from exc
@@ -234,8 +236,8 @@ def _tcp_socket(host: str, port: int) -> socket.socket:
     return sock
 
 
-def _say_ready(fd: int, control: list[str], api: str) -> None:
-    said = {"pid": os.getpid(), "control": control, "api": api}
+def _report_ready(fd: int, control: list[str], api: str) -> None:
+    ready = {"pid": os.getpid(), "control": control, "api": api}
     # The coordinator keeps running if its launcher has already exited.
     with contextlib.suppress(BrokenPipeError), os.fdopen(fd, "wb", buffering=0) as pipe:
-        pipe.write(b"ready " + json.dumps(said).encode() + b"\n")
+        pipe.write(b"ready " + json.dumps(ready).encode() + b"\n")

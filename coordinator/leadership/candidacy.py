@@ -7,25 +7,25 @@ from the store, so clock errors can cost time but never correctness.
 import enum
 from dataclasses import dataclass
 
-LOOK_S = 0.25
+POLL_INTERVAL_S = 0.25
 """How often a follower checks whether the election is open."""
 
-KEEP_EVERY = 6
+RENEWALS_PER_LEASE = 6
 """Number of renewals per lease period."""
 
 MARGIN = 0.9
 """Fraction of the lease that a leader uses, so that it steps down before another can win."""
 
-PATIENCE_FIRST_S = 6.0
-PATIENCE_LAST_S = 60.0
+QUORUM_TIMEOUT_MIN_S = 6.0
+QUORUM_TIMEOUT_MAX_S = 60.0
 """Bounds of the timeout after which a leader without quorum yields. It doubles each time."""
 
-ASIDE_S = 2.0
+COOLDOWN_S = 2.0
 """How long a coordinator that has yielded stays out of the election."""
 
 
 @dataclass(frozen=True, slots=True)
-class Rival:
+class Candidate:
     """The name and API address of a coordinator in the election."""
 
     name: str
@@ -38,10 +38,10 @@ class Tick:
 
 
 @dataclass(frozen=True, slots=True)
-class Looked:
+class HolderObserved:
     """The election is held by `holder`, or is open if that is None."""
 
-    holder: Rival | None
+    holder: Candidate | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ class NotWon:
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class LeaseRenewed:
     """The lease was renewed by a request sent at `asked_at`."""
 
     asked_at: float
@@ -74,17 +74,17 @@ class Deposed:
 
 
 @dataclass(frozen=True, slots=True)
-class Decides:
+class QuorumChanged:
     """This coordinator gained or lost a quorum of agents."""
 
-    so: bool
+    has_quorum: bool
 
 
-Event = Tick | Looked | Won | NotWon | Kept | LeaseEnded | Deposed | Decides
+Event = Tick | HolderObserved | Won | NotWon | LeaseRenewed | LeaseEnded | Deposed | QuorumChanged
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class ReadHolder:
     """Read the election holder. Yields HolderObserved, or nothing on failure."""
 
 
@@ -94,7 +94,7 @@ class Campaign:
 
 
 @dataclass(frozen=True, slots=True)
-class Keep:
+class RenewLease:
     """Renew the lease. Yields LeaseRenewed, LeaseEnded, or nothing on failure."""
 
 
@@ -104,21 +104,21 @@ class Lead:
 
 
 @dataclass(frozen=True, slots=True)
-class LetGo:
+class StepDown:
     """Stop leading immediately, whatever is in progress, and become a follower."""
 
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class GiveBack:
+class RevokeLease:
     """Revoke the lease, so that others need not wait for it to expire."""
 
 
-Action = Look | Campaign | Keep | Lead | LetGo | GiveBack
+Action = ReadHolder | Campaign | RenewLease | Lead | StepDown | RevokeLease
 
 
-class Standing(enum.Enum):
+class ElectionRole(enum.Enum):
     """A coordinator's role in the election."""
 
     FOLLOWER = "not the leader"
@@ -132,92 +132,92 @@ class Candidacy:
     def __init__(self, lease_s: float, now: float) -> None:
         if lease_s <= 0:
             raise ValueError(f"invalid lease of {lease_s} s: it must be positive")
-        self.standing = Standing.FOLLOWER
-        self.holder: Rival | None = None
+        self.role = ElectionRole.FOLLOWER
+        self.holder: Candidate | None = None
         self._lease_s = lease_s
         self._next_at = now
         self._lease_end = 0.0
-        self._aside_until = now
-        self._timeout_s = PATIENCE_FIRST_S
-        self._decides = False
-        self._in_vain_at = 0.0
+        self._cooldown_until = now
+        self._timeout_s = QUORUM_TIMEOUT_MIN_S
+        self._has_quorum = False
+        self._quorum_deadline = 0.0
 
     def wake_at(self) -> float:
-        if self.standing is not Standing.ELECTED:
+        if self.role is not ElectionRole.ELECTED:
             return self._next_at
-        vain = float("inf") if self._decides else self._in_vain_at
-        return min(self._next_at, self._lease_end, vain)
+        quorum_deadline = float("inf") if self._has_quorum else self._quorum_deadline
+        return min(self._next_at, self._lease_end, quorum_deadline)
 
     def handle(self, event: Event, now: float) -> tuple[Action, ...]:
-        if self.standing is Standing.ELECTED:
-            return self._elected(event, now)
+        if self.role is ElectionRole.ELECTED:
+            return self._handle_as_leader(event, now)
         match event:
             case Tick() if now >= self._next_at:
-                return self._look_again(now)
-            case Looked(holder):
+                return self._poll(now)
+            case HolderObserved(holder):
                 self.holder = holder
-                if holder is None and now >= self._aside_until:
-                    self.standing = Standing.CAMPAIGNING
+                if holder is None and now >= self._cooldown_until:
+                    self.role = ElectionRole.CAMPAIGNING
                     return (Campaign(),)
             case NotWon():
-                self.standing = Standing.FOLLOWER
-            case Won(asked_at) if self._end_of(asked_at) <= now:
-                self.standing = Standing.FOLLOWER
-                return (GiveBack(),)
+                self.role = ElectionRole.FOLLOWER
+            case Won(asked_at) if self._lease_deadline(asked_at) <= now:
+                self.role = ElectionRole.FOLLOWER
+                return (RevokeLease(),)
             case Won(asked_at):
                 return self._win(asked_at, now)
         return ()
 
-    def _look_again(self, now: float) -> tuple[Action, ...]:
-        self._next_at = now + LOOK_S
-        return (Look(),) if self.standing is Standing.FOLLOWER else ()
+    def _poll(self, now: float) -> tuple[Action, ...]:
+        self._next_at = now + POLL_INTERVAL_S
+        return (ReadHolder(),) if self.role is ElectionRole.FOLLOWER else ()
 
     def _win(self, asked_at: float, now: float) -> tuple[Action, ...]:
-        self.standing = Standing.ELECTED
-        self._lease_end = self._end_of(asked_at)
-        self._next_at = now + self._lease_s / KEEP_EVERY
-        self._decides = False
-        self._in_vain_at = now + self._timeout_s
+        self.role = ElectionRole.ELECTED
+        self._lease_end = self._lease_deadline(asked_at)
+        self._next_at = now + self._lease_s / RENEWALS_PER_LEASE
+        self._has_quorum = False
+        self._quorum_deadline = now + self._timeout_s
         return (Lead(),)
 
-    def _elected(self, event: Event, now: float) -> tuple[Action, ...]:
+    def _handle_as_leader(self, event: Event, now: float) -> tuple[Action, ...]:
         # A frozen process may wake up with any event, so check for lease expiry first.
-        if now >= self._lease_end and not isinstance(event, Kept):
-            return self._follow("its election lease timed out", now, aside_s=0.0)
+        if now >= self._lease_end and not isinstance(event, LeaseRenewed):
+            return self._step_down("its election lease timed out", now, cooldown_s=0.0)
         match event:
             case LeaseEnded():
-                return self._follow("its election lease was ended by etcd", now, aside_s=0.0)
+                return self._step_down("its election lease was ended by etcd", now, cooldown_s=0.0)
             case Deposed():
-                return self._follow(
-                    "the store granted a higher term to another coordinator", now, ASIDE_S
+                return self._step_down(
+                    "the store granted a higher term to another coordinator", now, COOLDOWN_S
                 )
-            case Kept(asked_at):
-                self._lease_end = max(self._lease_end, self._end_of(asked_at))
+            case LeaseRenewed(asked_at):
+                self._lease_end = max(self._lease_end, self._lease_deadline(asked_at))
                 if now >= self._lease_end:
-                    return self._follow("its election lease timed out", now, aside_s=0.0)
-            case Decides(so):
-                self._deciding(so, now)
-            case Tick() if not self._decides and now >= self._in_vain_at:
-                self._timeout_s = min(2 * self._timeout_s, PATIENCE_LAST_S)
-                return self._follow("no quorum of agents connected", now, ASIDE_S)
+                    return self._step_down("its election lease timed out", now, cooldown_s=0.0)
+            case QuorumChanged(has_quorum):
+                self._on_quorum_changed(has_quorum, now)
+            case Tick() if not self._has_quorum and now >= self._quorum_deadline:
+                self._timeout_s = min(2 * self._timeout_s, QUORUM_TIMEOUT_MAX_S)
+                return self._step_down("no quorum of agents connected", now, COOLDOWN_S)
             case Tick() if now >= self._next_at:
-                self._next_at = now + self._lease_s / KEEP_EVERY
-                return (Keep(),)
+                self._next_at = now + self._lease_s / RENEWALS_PER_LEASE
+                return (RenewLease(),)
         return ()
 
-    def _deciding(self, so: bool, now: float) -> None:
-        if so:
-            self._timeout_s = PATIENCE_FIRST_S
-        elif self._decides:
-            self._in_vain_at = now + self._timeout_s
-        self._decides = so
+    def _on_quorum_changed(self, has_quorum: bool, now: float) -> None:
+        if has_quorum:
+            self._timeout_s = QUORUM_TIMEOUT_MIN_S
+        elif self._has_quorum:
+            self._quorum_deadline = now + self._timeout_s
+        self._has_quorum = has_quorum
 
-    def _follow(self, why: str, now: float, aside_s: float) -> tuple[Action, ...]:
-        self.standing = Standing.FOLLOWER
+    def _step_down(self, reason: str, now: float, cooldown_s: float) -> tuple[Action, ...]:
+        self.role = ElectionRole.FOLLOWER
         self.holder = None
         self._next_at = now
-        self._aside_until = now + aside_s
-        return (LetGo(why), GiveBack())
+        self._cooldown_until = now + cooldown_s
+        return (StepDown(reason), RevokeLease())
 
-    def _end_of(self, asked_at: float) -> float:
+    def _lease_deadline(self, asked_at: float) -> float:
         return asked_at + self._lease_s * MARGIN

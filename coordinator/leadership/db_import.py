@@ -10,7 +10,7 @@ from typing import Any
 
 from coordinator.eventlog import entries
 from coordinator.store.cache import StoreCache
-from coordinator.store.database import Snapshot, rows_of
+from coordinator.store.database import Snapshot, export_rows
 from coordinator.store.import_row import IMPORT, ImportRow
 from coordinator.store.interface import pack
 from coordinator.store.rows import CLUSTER, COUNTER, VIEW
@@ -22,14 +22,14 @@ ROWS_MAX = 100
 """Maximum rows per transaction, which leaves room for the counter and a log entry."""
 
 BYTES_MAX = 512 * 1024
-LAST = (CLUSTER, VIEW)
+FINAL_KEYS = (CLUSTER, VIEW)
 
 Write = tuple[str, dict[str, Any] | None]
 """A key with the value to write, or with None to delete the row."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Import(InternalPlan):
+class ImportBatch(InternalPlan):
     """One transaction of an import. After the first, each requires the import marker to match."""
 
     snapshot: Snapshot
@@ -38,16 +38,16 @@ class Import(InternalPlan):
     is_last: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        mark = ImportRow(int(self.snapshot.term), self.snapshot.revision)
+        marker = ImportRow(int(self.snapshot.term), self.snapshot.revision)
         cluster = core_state.cache.cluster
         if cluster is not None and cluster.id != self.snapshot.cluster:
             return None
-        if not self.is_first and core_state.cache.importing != mark:
+        if not self.is_first and core_state.cache.importing != marker:
             return None
         puts = tuple((key, value) for key, value in self.writes if value is not None)
         deletes = tuple(key for key, value in self.writes if value is None)
         if self.is_first:
-            return WriteSet(puts=((IMPORT, mark.data()), *puts), deletes=deletes)
+            return WriteSet(puts=((IMPORT, marker.data()), *puts), deletes=deletes)
         if not self.is_last:
             return WriteSet((IMPORT,), puts, deletes)
         return self._last(core_state, puts, deletes)
@@ -59,7 +59,9 @@ class Import(InternalPlan):
         deletes: tuple[str, ...],
     ) -> WriteSet:
         found = self.snapshot
-        log_entry = entries.database_put_back(found.term, found.revision, len(rows_of(found.cache)))
+        log_entry = entries.database_restored(
+            found.term, found.revision, len(export_rows(found.cache))
+        )
         attempts = max(found.cache.counter.attempts, state.cache.counter.attempts)
         return WriteSet(
             puts=puts,
@@ -69,16 +71,16 @@ class Import(InternalPlan):
         )
 
 
-def imports(store: StoreCache, found: Snapshot) -> Iterator[Import]:
+def import_plans(store: StoreCache, found: Snapshot) -> Iterator[ImportBatch]:
     """Yield, in order, the plans that replace everything but the event log with the snapshot."""
-    rows = rows_of(found.cache)
+    rows = export_rows(found.cache)
     del rows[COUNTER]
-    gone = store.revisions.keys() - rows.keys() - {COUNTER, IMPORT}
-    yield Import(found, (), is_first=True)
-    writes: list[Write] = [(key, rows[key]) for key in sorted(rows.keys() - set(LAST))]
-    for chunk in _chunks([*writes, *((key, None) for key in sorted(gone))]):
-        yield Import(found, chunk)
-    yield Import(found, tuple((key, rows[key]) for key in LAST), is_last=True)
+    obsolete = store.revisions.keys() - rows.keys() - {COUNTER, IMPORT}
+    yield ImportBatch(found, (), is_first=True)
+    writes: list[Write] = [(key, rows[key]) for key in sorted(rows.keys() - set(FINAL_KEYS))]
+    for chunk in _chunks([*writes, *((key, None) for key in sorted(obsolete))]):
+        yield ImportBatch(found, chunk)
+    yield ImportBatch(found, tuple((key, rows[key]) for key in FINAL_KEYS), is_last=True)
 
 
 def _chunks(writes: Iterable[Write]) -> Iterator[tuple[Write, ...]]:
@@ -86,11 +88,11 @@ def _chunks(writes: Iterable[Write]) -> Iterator[tuple[Write, ...]]:
     chunk: list[Write] = []
     size = 0
     for key, value in writes:
-        more = 0 if value is None else len(pack(value))
-        if chunk and (len(chunk) == ROWS_MAX or size + more > BYTES_MAX):
+        row_bytes = 0 if value is None else len(pack(value))
+        if chunk and (len(chunk) == ROWS_MAX or size + row_bytes > BYTES_MAX):
             yield tuple(chunk)
             chunk, size = [], 0
         chunk.append((key, value))
-        size += more
+        size += row_bytes
     if chunk:
         yield tuple(chunk)

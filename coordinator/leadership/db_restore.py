@@ -11,54 +11,54 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.leadership import staleness
-from coordinator.leadership.db_import import Import, imports
-from coordinator.leadership.db_restore_checks import Missing, Useless, judged
-from coordinator.leadership.hello_checks import may_bring_database
-from coordinator.quorum.arbitration import HOLDING
-from coordinator.store.database import Damaged, Snapshot, unpacked
+from coordinator.leadership.db_import import ImportBatch, import_plans
+from coordinator.leadership.db_restore_checks import AwaitingNodes, Unusable, check_restore
+from coordinator.leadership.hello_checks import may_have_db_copy
+from coordinator.quorum.arbitration import HOLDING_STATES
+from coordinator.store.database import InvalidDatabase, Snapshot, deserialize
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan
-from protocol.chunks import Assembly
-from protocol.messages import CopyOffered, WantCopy
+from protocol.chunks import Reassembler
+from protocol.messages import ReadWitnessCopy, WitnessCopyPart
 from protocol.names import ClusterId, Incarnation, Term, WitnessKind, WitnessState
 
-ANSWER_MAX_S = 15.0
+READ_TIMEOUT_S = 15.0
 """Time allowed for a node to read and send the copy before the next node is asked."""
 
-Name = tuple[Incarnation, ClusterId, Term, int]
+CopyKey = tuple[Incarnation, ClusterId, Term, int]
 
 
-class Revival:
+class DbRestore:
     """The state of a restore: which nodes were asked, the copy received and the import."""
 
-    def __init__(self, context: CoreContext, turn_away: Callable[[Agent], None]) -> None:
+    def __init__(self, context: CoreContext, reject: Callable[[Agent], None]) -> None:
         """`reject` is called for agents that have no usable copy for an empty store."""
         self._context = context
-        self._turn_away = turn_away
+        self._reject = reject
         self._asked: Agent | None = None
         self._asked_at = 0.0
         self._tried: set[Incarnation] = set()
-        self._coming: Assembly[Name] = Assembly()
-        self._found: Snapshot | None = None
-        self._told: LogEntry | None = None
+        self._assembly: Reassembler[CopyKey] = Reassembler()
+        self._snapshot: Snapshot | None = None
+        self._last_logged: LogEntry | None = None
         self.is_importing = False
-        self.waits = ""
+        self.wait_message = ""
         """Explanation for operators while a restore blocks the coordinator; otherwise empty."""
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Discard all progress.
 
         In a new term agents reconnect, and earlier replies may be stale.
         """
-        self._asked, self._found, self.waits = None, None, ""
+        self._asked, self._snapshot, self.wait_message = None, None, ""
         self._tried.clear()
-        self._coming.forget()
+        self._assembly.reset()
         self.is_importing = False
 
     # ---- Deciding whether to restore
 
-    def holds_back(self, is_forced: bool = False) -> bool:
+    def advance(self, is_forced: bool = False) -> bool:
         """Advance the restore, and return whether it blocks leading from the current rows.
 
         A forced quorum uses the current rows, unless an import is incomplete.
@@ -66,64 +66,66 @@ class Revival:
         state = self._context.state
         if self.is_importing:
             return True
-        self.waits = ""
+        self.wait_message = ""
         half_done = state.cache.importing is not None
-        if not is_wanted(state) or (is_forced and not half_done):
+        if not is_restore_needed(state) or (is_forced and not half_done):
             return False
         if half_done:
-            self.waits = (
+            self.wait_message = (
                 "The database is only partly restored from the disk witness (1561): start nodes "
                 "that can reach the disk, or restore the store from a backup."
             )
-        if self._found is None:
-            asks = self._asks()
-            return half_done or (asks and state.cache.cluster is not None)
-        return self._judges(self._found) or half_done
+        if self._snapshot is None:
+            is_requesting = self._request_copy()
+            return half_done or (is_requesting and state.cache.cluster is not None)
+        return self._try_restore(self._snapshot) or half_done
 
-    def _judges(self, found: Snapshot) -> bool:
-        match judged(self._context.state, found):
-            case Missing(nodes):
-                self.waits = (
+    def _try_restore(self, found: Snapshot) -> bool:
+        match check_restore(self._context.state, found):
+            case AwaitingNodes(nodes):
+                self.wait_message = (
                     "The store is older than its copy on the disk witness, which will be "
                     f"restored once all nodes have reported: start {', '.join(nodes)} (1561)."
                     if nodes
                     else "No node has read the disk witness yet: wait a moment."
                 )
                 if nodes:
-                    self._tell(entries.database_waits(nodes))
+                    self._log_once(entries.database_restore_waiting(nodes))
                 return True
-            case Useless(reason):
-                self._tell(entries.copy_is_useless(reason))
-                self._found = None  # the node that sent it is not asked again
+            case Unusable(reason):
+                self._log_once(entries.database_restore_rejected(reason))
+                self._snapshot = None  # the node that sent it is not asked again
                 self._give_up()
                 return False
             case None:
-                self.waits = "The database is being restored from the disk witness: wait a moment."
+                self.wait_message = (
+                    "The database is being restored from the disk witness: wait a moment."
+                )
                 self.is_importing = True
-                for plan in imports(self._context.state.cache, found):
+                for plan in import_plans(self._context.state.cache, found):
                     self._context.writer.put(plan)
                 return True
 
-    def _tell(self, log_entry: LogEntry) -> None:
+    def _log_once(self, log_entry: LogEntry) -> None:
         """Log an entry, without repeats. Only a leader of an empty store can write it."""
-        if log_entry != self._told and self._context.state.cache.cluster is None:
-            self._told = log_entry
+        if log_entry != self._last_logged and self._context.state.cache.cluster is None:
+            self._last_logged = log_entry
             self._context.writer.put(LogEvents((log_entry,)))
 
     # ---- Requesting the copy
 
-    def _asks(self) -> bool:
+    def _request_copy(self) -> bool:
         """Ask the next node if necessary. Return whether a request is outstanding."""
         context, state = self._context, self._context.state
         asked = self._asked
         if asked is not None:
-            self._asked = asked if state.agents.on(asked.link) is asked else None
+            self._asked = asked if state.agents.by_link(asked.link) is asked else None
             if self._asked is None:
                 self._tried.discard(asked.incarnation)  # it may reconnect
-            elif state.now < self._asked_at + ANSWER_MAX_S:
+            elif state.now < self._asked_at + READ_TIMEOUT_S:
                 return True
             self._asked = None
-        best = min(candidates(state, self._tried), key=_last_asked, default=None)
+        best = min(candidates(state, self._tried), key=_request_order, default=None)
         if best is None:
             self._give_up()
             return False
@@ -131,15 +133,15 @@ class Revival:
         assert cluster is not None, "a candidate belongs to a cluster"
         self._asked, self._asked_at = best, state.now
         self._tried.add(best.incarnation)
-        self._coming.forget()
-        context.send(best, WantCopy(cluster, state.term, best.incarnation))
-        if not self.waits:
-            self.waits = (
+        self._assembly.reset()
+        context.send(best, ReadWitnessCopy(cluster, state.term, best.incarnation))
+        if not self.wait_message:
+            self.wait_message = (
                 f"The coordinator is reading the disk witness through {best.node}: wait a moment."
             )
         return True
 
-    def offered(self, agent: Agent, offer: CopyOffered) -> None:
+    def on_copy_part(self, agent: Agent, offer: WitnessCopyPart) -> None:
         """Handle one part of a copy. Unrequested or outdated parts are ignored."""
         if self._asked is not agent or offer.cluster != agent.hello.cluster:
             return
@@ -147,20 +149,20 @@ class Revival:
             self._asked = None
             return
         name = (agent.incarnation, offer.cluster, offer.copy_term, offer.revision)
-        content = self._coming.add(name, offer.part, offer.parts, offer.content)
+        content = self._assembly.add(name, offer.part, offer.parts, offer.content)
         if content is None:
             return
         self._asked = None
         try:
-            found = unpacked(content, offer.copy_term, offer.revision)
-        except Damaged as error:
-            self._tell(entries.copy_is_useless(str(error)))
+            found = deserialize(content, offer.copy_term, offer.revision)
+        except InvalidDatabase as error:
+            self._log_once(entries.database_restore_rejected(str(error)))
             return
         if found.cluster == offer.cluster:
-            self._found = found
-            self._context.state.given_up.clear()  # all nodes of that cluster are needed now
+            self._snapshot = found
+            self._context.state.without_db_copy.clear()  # all nodes of that cluster are needed now
         if self._context.state.cache.cluster is None:
-            self.holds_back()  # the leader of an empty store is past gathering, so advance here
+            self.advance()  # the leader of an empty store is past gathering, so advance here
 
     def _give_up(self) -> None:
         """Reject the agents that have no usable copy.
@@ -172,28 +174,28 @@ class Revival:
             self._tried.clear()
             return
         for agent in list(state.agents):
-            if may_bring_database(state, agent.hello):
-                state.given_up.add(agent.incarnation)
-                self._turn_away(agent)
+            if may_have_db_copy(state, agent.hello):
+                state.without_db_copy.add(agent.incarnation)
+                self._reject(agent)
 
     # ---- Import results
 
     def is_done(self, plan: Plan) -> bool:
         """Return whether the committed `plan` completed the import."""
-        return isinstance(plan, Import) and plan.is_last
+        return isinstance(plan, ImportBatch) and plan.is_last
 
-    def dropped(self, plan: Plan) -> None:
+    def on_dropped(self, plan: Plan) -> None:
         """Restart if an import plan was dropped, which means that the store has changed."""
-        if isinstance(plan, Import):
-            self.begin_anew()
+        if isinstance(plan, ImportBatch):
+            self.reset()
 
 
-def is_wanted(state: CoreState) -> bool:
+def is_restore_needed(state: CoreState) -> bool:
     """Return whether the store is empty, partly imported, or older than what nodes report."""
     return (
         state.cache.importing is not None
         or state.cache.cluster is None
-        or any(staleness.knows_more(state, agent) for agent in state.agents)
+        or any(staleness.is_ahead_of_store(state, agent) for agent in state.agents)
     )
 
 
@@ -206,7 +208,7 @@ def candidates(state: CoreState, tried: set[Incarnation]) -> list[Agent]:
         witness = None if hello.votes is None else hello.votes.witness
         if (
             hello.cluster is not None
-            and (may_bring_database(state, hello) if cluster is None else True)
+            and (may_have_db_copy(state, hello) if cluster is None else True)
             and (cluster is None or hello.cluster == cluster.id)
             and witness is not None
             and witness.kind is WitnessKind.DISK
@@ -217,7 +219,7 @@ def candidates(state: CoreState, tried: set[Incarnation]) -> list[Agent]:
     return found
 
 
-def _last_asked(agent: Agent) -> tuple[bool, str]:
+def _request_order(agent: Agent) -> tuple[bool, str]:
     """Return a sort key that puts the holder of the disk first."""
-    holds = agent.witness is not None and agent.witness.state in HOLDING
+    holds = agent.witness is not None and agent.witness.state in HOLDING_STATES
     return not holds, agent.node

@@ -17,40 +17,43 @@ from protocol.names import NodeName, VmName
 
 
 @dataclass(frozen=True, slots=True)
-class Missing:
+class AwaitingNodes:
     """The restore must wait for `nodes`, or, if empty, for any node to read the witness record."""
 
     nodes: tuple[NodeName, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Useless:
+class Unusable:
     """The copy cannot be restored, regardless of further reports."""
 
     reason: str
 
 
-def judged(state: CoreState, found: Snapshot) -> Missing | Useless | None:
+def check_restore(state: CoreState, snapshot: Snapshot) -> AwaitingNodes | Unusable | None:
     """Return what prevents restoring the copy, or None if it can be restored now."""
-    agents = [agent for agent in state.agents if agent.hello.cluster == found.cluster]
-    for reason in (*_newer_told(found.cache, agents), *_newer_kept(found.cache, state.cache)):
-        return Useless(reason)
+    agents = [agent for agent in state.agents if agent.hello.cluster == snapshot.cluster]
+    for reason in (
+        *_conflicts_with_agents(snapshot.cache, agents),
+        *_conflicts_with_store(snapshot.cache, state.cache),
+    ):
+        return Unusable(reason)
     # A node that lost its own record remembers nothing, so it does not count as having reported.
-    heard = {agent.node for agent in agents}
-    missing = tuple(sorted(found.cache.nodes.keys() - heard))
+    connected = {agent.node for agent in agents}
+    missing = tuple(sorted(snapshot.cache.nodes.keys() - connected))
     if missing:
-        return Missing(missing)
+        return AwaitingNodes(missing)
     if not any(agent.witness is not None and agent.witness.newest_index for agent in agents):
-        return Missing(())
+        return AwaitingNodes(())
     return None
 
 
-def _newer_told(cache: StoreCache, agents: list[Agent]) -> Iterator[str]:
+def _conflicts_with_agents(cache: StoreCache, agents: list[Agent]) -> Iterator[str]:
     """Yield each way in which the agents or the witness are ahead of the copy."""
     view = cache.view
     assert view is not None, "a snapshot has a view"
-    told = [staleness.told_by(agent) for agent in agents]
-    for agent, (number, index) in zip(agents, told, strict=True):
+    reported = [staleness.reported_numbers(agent) for agent in agents]
+    for agent, (number, index) in zip(agents, reported, strict=True):
         if number > view.view.number:
             yield f"{agent.node} knows of view {number}, but the copy has view {view.view.number}"
         if index > view.view.votes.index:
@@ -68,14 +71,14 @@ def _newer_told(cache: StoreCache, agents: list[Agent]) -> Iterator[str]:
         for attempt in agent.hello.attempts:
             if attempt.attempt > cache.counter.attempts:
                 yield f"{agent.node} is part of attempt {attempt.attempt}, which the copy lacks"
-    newest = (max((n for n, _ in told), default=0), max((i for _, i in told), default=0))
-    if told and (
+    newest = (max((n for n, _ in reported), default=0), max((i for _, i in reported), default=0))
+    if reported and (
         view.view.number > newest[0] + LEAP_MAX or view.view.votes.index > newest[1] + LEAP_MAX
     ):
         yield "its view or vote numbers are implausibly high for this cluster"
 
 
-def _newer_kept(cache: StoreCache, store: StoreCache) -> Iterator[str]:
+def _conflicts_with_store(cache: StoreCache, store: StoreCache) -> Iterator[str]:
     """Yield each way in which the store contradicts the copy or is ahead of it."""
     cluster = cache.cluster
     assert cluster is not None, "a snapshot has a cluster"
@@ -91,12 +94,12 @@ def _newer_kept(cache: StoreCache, store: StoreCache) -> Iterator[str]:
     for name, vm in store.vms.items():
         if vm.epoch > _epoch(cache, name):
             yield f"the store has {name} at epoch {vm.epoch}"
-    for name, gone in store.deleted.items():
-        if gone.epoch > _epoch(cache, name):
-            yield f"the store has {name} deleted at epoch {gone.epoch}"
+    for name, tombstone in store.deleted.items():
+        if tombstone.epoch > _epoch(cache, name):
+            yield f"the store has {name} deleted at epoch {tombstone.epoch}"
 
 
 def _epoch(cache: StoreCache, name: VmName) -> int:
     """Return the latest epoch of an existing or deleted VM, or -1 if it is unknown."""
-    vm, gone = cache.vms.get(name), cache.deleted.get(name)
-    return max(-1 if vm is None else vm.epoch, -1 if gone is None else gone.epoch)
+    vm, tombstone = cache.vms.get(name), cache.deleted.get(name)
+    return max(-1 if vm is None else vm.epoch, -1 if tombstone is None else tombstone.epoch)

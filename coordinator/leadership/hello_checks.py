@@ -4,11 +4,11 @@ import ipaddress
 
 from coordinator.quorum.arbitration import vote_configs
 from coordinator.txn.state import LEAP_MAX, CoreState
-from protocol.messages import Evicted, Hello, TurnedAway, WitnessStatus
+from protocol.messages import Evicted, Hello, HelloRejected, WitnessStatus
 from protocol.names import WitnessKind
 
 
-def belongs(state: CoreState, hello: Hello) -> bool:
+def is_configured(state: CoreState, hello: Hello) -> bool:
     """Return whether the sender is a configured node. One never welcomed has no cluster id yet."""
     cluster = state.cache.cluster
     return (
@@ -18,12 +18,12 @@ def belongs(state: CoreState, hello: Hello) -> bool:
     )
 
 
-def why_turned_away(state: CoreState, hello: Hello) -> str:
+def rejection_reason(state: CoreState, hello: Hello) -> str:
     """Return the reason to reject a Hello, or an empty string if it is acceptable."""
-    if reason := why_unreachable(hello):
+    if reason := endpoint_error(hello):
         return reason
     cluster = state.cache.cluster
-    if may_bring_database(state, hello):
+    if may_have_db_copy(state, hello):
         return ""
     if hello.cluster is not None and (cluster is None or hello.cluster != cluster.id):
         known = "has no cluster" if cluster is None else f"manages cluster {cluster.id}"
@@ -32,12 +32,12 @@ def why_turned_away(state: CoreState, hello: Hello) -> str:
             "start its agent with the address of its own coordinator, or with an empty state "
             "folder."
         )
-    if hello.cluster is not None and not belongs(state, hello):
+    if hello.cluster is not None and not is_configured(state, hello):
         return f"Node {hello.node} is not configured in this cluster: join it first."
-    return _why_unbelievable(state, hello) if belongs(state, hello) else ""
+    return _implausible_reason(state, hello) if is_configured(state, hello) else ""
 
 
-def may_bring_database(state: CoreState, hello: Hello) -> bool:
+def may_have_db_copy(state: CoreState, hello: Hello) -> bool:
     """Return whether the store is empty and the node's disk witness may have a database copy.
 
     Such a node is not rejected until it has been asked for the copy.
@@ -47,13 +47,13 @@ def may_bring_database(state: CoreState, hello: Hello) -> bool:
         state.cache.cluster is None
         and hello.cluster is not None
         and hello.cluster not in state.cache.gone_clusters
-        and hello.incarnation not in state.given_up
+        and hello.incarnation not in state.without_db_copy
         and witness is not None
         and witness.kind is WitnessKind.DISK
     )
 
 
-def turned_away(state: CoreState, hello: Hello, reason: str) -> Evicted | TurnedAway:
+def rejection_message(state: CoreState, hello: Hello, reason: str) -> Evicted | HelloRejected:
     """Return the rejection message.
 
     A node that was evicted while offline, or whose cluster was removed, is told to forget the
@@ -69,14 +69,14 @@ def turned_away(state: CoreState, hello: Hello, reason: str) -> Evicted | Turned
         and hello.node not in state.cache.nodes
     ):
         return Evicted(cluster.id, state.term, hello.incarnation)
-    return TurnedAway(reason)
+    return HelloRejected(reason)
 
 
-def why_unreachable(hello: Hello) -> str:
+def endpoint_error(hello: Hello) -> str:
     """Return why the node's endpoint is invalid, or an empty string. Needs no rows."""
     endpoint = hello.endpoint
     for network, address in endpoint.addresses:
-        if not _is_address(address):
+        if not _is_unicast_address(address):
             return (
                 f"Node {hello.node} advertises {address!r} on {network}, which is not a unicast "
                 "IPv4 address: check its agent's networks."
@@ -90,7 +90,7 @@ def why_unreachable(hello: Hello) -> str:
     return ""
 
 
-def _is_address(text: str) -> bool:
+def _is_unicast_address(text: str) -> bool:
     try:
         address = ipaddress.IPv4Address(text)
     except ValueError:
@@ -103,7 +103,7 @@ def newest_index(state: CoreState) -> int:
     return max([state.highest_index, *(config.index for config in vote_configs(state))])
 
 
-def witness_can_be(state: CoreState, status: WitnessStatus | None) -> bool:
+def is_witness_plausible(state: CoreState, status: WitnessStatus | None) -> bool:
     """Return whether the numbers that a node read from the witness are within `LEAP_MAX`."""
     row = state.cache.view
     view = max(state.highest_view, 0 if row is None else row.view.number)
@@ -113,20 +113,20 @@ def witness_can_be(state: CoreState, status: WitnessStatus | None) -> bool:
     )
 
 
-def _why_unbelievable(state: CoreState, hello: Hello) -> str:
+def _implausible_reason(state: CoreState, hello: Hello) -> str:
     row = state.cache.view
     view = max(state.highest_view, 0 if row is None else row.view.number)
     attempt = max((report.attempt for report in hello.attempts), default=0)
     index = 0 if hello.votes is None else hello.votes.index
-    for word, told, known in (
+    for label, reported, known in (
         ("term", hello.highest_term, state.term),
         ("view", hello.view, view),
         ("attempt", attempt, state.cache.counter.attempts),
         ("vote configuration", index, newest_index(state)),
     ):
-        if told > known + LEAP_MAX:
+        if reported > known + LEAP_MAX:
             return (
-                f"Node {hello.node} reports {word} {told}, which is implausibly far above the "
+                f"Node {hello.node} reports {label} {reported}, which is implausibly far above the "
                 f"latest here, {known}: start its agent with an empty state folder."
             )
     return ""

@@ -17,17 +17,17 @@ from coordinator.eventlog import entries
 from coordinator.events import WorkId
 from coordinator.groups.ownership import RaiseEpoch
 from coordinator.leadership import hello_checks, staleness
-from coordinator.membership.views import ProposeAgain
+from coordinator.membership.views import RenumberView
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import (
-    could_decide,
     have_quorum,
+    have_quorum_with_witness,
     holders,
+    holds_witness,
     vote_configs,
-    with_witness,
 )
 from coordinator.quorum.force import Force
-from coordinator.quorum.witness_watch import WitnessWatch
+from coordinator.quorum.witness_monitor import WitnessMonitor
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.interface import Applied, Result, Row, StaleTerm, Txn
 from coordinator.txn.context import CoreContext
@@ -59,7 +59,7 @@ class Phase(enum.Enum):
     DEPOSED = "deposed by another coordinator"
 
 
-class Leading:
+class Leadership:
     """The state machine for acquiring leadership. The core does the work of a leader."""
 
     def __init__(self) -> None:
@@ -68,7 +68,7 @@ class Leading:
         self._at_least = 1
         self._works: dict[WorkId, str] = {}
         self._cache = StoreCache()
-        self.witness = WitnessWatch()
+        self.witness = WitnessMonitor()
         self.ask_at = float("inf")
         """While gathering: when to consider asking another node to arbitrate for the witness."""
 
@@ -82,28 +82,28 @@ class Leading:
         return self.phase is Phase.LEADING
 
     @property
-    def may_look(self) -> bool:
+    def is_gathering(self) -> bool:
         """Whether the rows have been read and the coordinator is waiting for agents."""
         return self.phase is Phase.GATHERING
 
     def take_term(self, context: CoreContext, at_least: int) -> None:
         self.phase = Phase.TAKING
         self._at_least = max(at_least, 1)
-        work = context.new_work()
+        work = context.next_work_id()
         self._works = {work: ""}
         self.retry_at = float("inf")
-        context.out.append(TakeTerm(work, self._at_least))
+        context.actions.append(TakeTerm(work, self._at_least))
 
     def check_term(self, context: CoreContext, at_least: int) -> None:
         """Resign, and send an empty transaction to check whether the term is still current."""
         self.phase = Phase.CHECKING
         self._at_least = at_least
-        work = context.new_work()
+        work = context.next_work_id()
         self._works = {work: ""}
         self.retry_at = float("inf")
-        context.out.append(Transact(work, Txn(int(context.state.term))))
+        context.actions.append(Transact(work, Txn(int(context.state.term))))
 
-    def term_checked(self, work: WorkId, result: Result, context: CoreContext) -> None:
+    def on_term_checked(self, work: WorkId, result: Result, context: CoreContext) -> None:
         if self.phase not in (Phase.CHECKING, Phase.GATHERING) or work not in self._works:
             return
         match result:
@@ -116,7 +116,7 @@ class Leading:
             case _:
                 self.retry_at = context.state.now + RETRY_S
 
-    def term_taken(self, work: WorkId, term: int, context: CoreContext) -> None:
+    def on_term_taken(self, work: WorkId, term: int, context: CoreContext) -> None:
         if self.phase is not Phase.TAKING or work not in self._works:
             return
         context.state.term = Term(term)
@@ -126,10 +126,10 @@ class Leading:
         self.phase = Phase.READING
         self.retry_at = float("inf")
         self._cache = StoreCache()
-        self._works = {context.new_work(): prefix for prefix in PREFIXES}
-        context.out.extend(ReadRows(work, prefix) for work, prefix in self._works.items())
+        self._works = {context.next_work_id(): prefix for prefix in PREFIXES}
+        context.actions.extend(ReadRows(work, prefix) for work, prefix in self._works.items())
 
-    def rows_read(self, work: WorkId, rows: tuple[Row, ...], context: CoreContext) -> None:
+    def on_rows_read(self, work: WorkId, rows: tuple[Row, ...], context: CoreContext) -> None:
         if self.phase is not Phase.READING or work not in self._works:
             return
         del self._works[work]
@@ -138,9 +138,9 @@ class Leading:
         if not self._works:
             context.state.cache = self._cache
             self.phase = Phase.GATHERING
-            self.retry_at = context.state.now + context.state.cache.timing.support_s
+            self.retry_at = context.state.now + context.state.cache.timing.grant_s
 
-    def store_failed(self, work: WorkId, context: CoreContext) -> None:
+    def on_store_failed(self, work: WorkId, context: CoreContext) -> None:
         """Schedule a retry of the whole step after a failed term acquisition or read."""
         if work in self._works:
             self._works.clear()
@@ -157,20 +157,20 @@ class Leading:
             case Phase.READING:
                 self._read(context)
             case Phase.GATHERING:
-                self._ask_whether_still_first(context)
+                self._recheck_term(context)
             case _:
                 self.retry_at = float("inf")
 
-    def _ask_whether_still_first(self, context: CoreContext) -> None:
+    def _recheck_term(self, context: CoreContext) -> None:
         """Check the term, because agents waiting here may be the quorum that a newer leader
         needs.
         """
-        work = context.new_work()
+        work = context.next_work_id()
         self._works = {work: ""}
-        self.retry_at = context.state.now + context.state.cache.timing.support_s
-        context.out.append(Transact(work, Txn(int(context.state.term))))
+        self.retry_at = context.state.now + context.state.cache.timing.grant_s
+        context.actions.append(Transact(work, Txn(int(context.state.term))))
 
-    def gathered(self, context: CoreContext) -> bool:
+    def try_to_lead(self, context: CoreContext) -> bool:
         """Become the leader if enough agents have reported, and return whether that happened.
 
         If an agent has seen this term or a later one, take a higher term first.
@@ -179,27 +179,29 @@ class Leading:
         if self.phase is not Phase.GATHERING:
             return False
         state = context.state
-        forming = may_form(state)
-        if self.force is None and not could_decide(state, forming):
+        voters = eligible_voters(state)
+        if self.force is None and not have_quorum_with_witness(state, voters):
             return False
-        heard = configured_heard(state)
-        terms = [agent.hello.highest_term for agent in state.agents if agent.node in heard]
+        connected = connected_nodes(state)
+        terms = [agent.hello.highest_term for agent in state.agents if agent.node in connected]
         if terms and max(terms) >= state.term:
             self.take_term(context, max(terms) + 1)
             return False
         if self.force is None and not (
-            self._witness_at_hand(context, forming) and not staleness.missing(state)
+            self._ensure_quorum(context, voters) and not staleness.awaited_nodes(state)
         ):
             return False
         self.phase = Phase.LEADING
         return True
 
-    def _witness_at_hand(self, context: CoreContext, forming: set[NodeName]) -> bool:
+    def _ensure_quorum(self, context: CoreContext, voters: set[NodeName]) -> bool:
         """Return whether the nodes have quorum. If not, ask one in turn to acquire the witness."""
         state = context.state
-        if have_quorum(state, forming):
+        if have_quorum(state, voters):
             return True
-        self.witness.ask(context, [agent for agent in state.agents if agent.node in forming])
+        self.witness.request_arbitration(
+            context, [agent for agent in state.agents if agent.node in voters]
+        )
         self.ask_at = state.now + state.cache.timing.delay_s
         return False
 
@@ -210,32 +212,32 @@ class Leading:
         self._works.clear()
 
 
-def configured_heard(state: CoreState) -> set[NodeName]:
+def connected_nodes(state: CoreState) -> set[NodeName]:
     """Return the configured nodes that are connected with an acceptable Hello."""
     return {
         agent.node
         for agent in state.agents
-        if hello_checks.belongs(state, agent.hello)
-        and not hello_checks.why_turned_away(state, agent.hello)
+        if hello_checks.is_configured(state, agent.hello)
+        and not hello_checks.rejection_reason(state, agent.hello)
     }
 
 
-def may_form(state: CoreState) -> set[NodeName]:
+def eligible_voters(state: CoreState) -> set[NodeName]:
     """Return the nodes whose votes count before there is a leader.
 
     A node started with PreventQuorum counts only if it is already a member.
     """
-    held = state.held
+    held = state.committed_view
     members = set() if held is None else {member.incarnation for member in held.members}
     return {
         node
-        for node in configured_heard(state)
-        if (agent := state.agents.at(node)) is not None
+        for node in connected_nodes(state)
+        if (agent := state.agents.by_node(node)) is not None
         and (not agent.hello.prevents_quorum or agent.incarnation in members)
     }
 
 
-def answering_since(state: CoreState) -> float:
+def last_quorum_contact(state: CoreState) -> float:
     """Return when a quorum last responded, or infinity if there is no cluster.
 
     Every active vote configuration needs a quorum. If the pending one has lost it, no view can be
@@ -246,29 +248,32 @@ def answering_since(state: CoreState) -> float:
         majority.quorum_since(config, heard_at, holders(state, config))
         for config in vote_configs(state)
     ]
-    return max(state.led_at, min(since)) if since else float("inf")
+    return max(state.leading_since, min(since)) if since else float("inf")
 
 
-def start_above_all(context: CoreContext) -> None:
+def advance_past_reported(context: CoreContext) -> None:
     """Queue plans that raise the view, vote index and epochs above all reported values."""
     state = context.state
-    staleness.learn_numbers(state)
-    heard = configured_heard(state)
+    staleness.record_highest_numbers(state)
+    connected = connected_nodes(state)
     for agent in state.agents:
-        if agent.node not in heard:
+        if agent.node not in connected:
             continue
         for report in agent.hello.vms:
             vm = state.cache.vms.get(report.vm)
             if vm is not None and report.epoch > vm.epoch:
                 context.writer.put(RaiseEpoch(report.vm, report.epoch))
-    context.writer.put(ProposeAgain())
+    context.writer.put(RenumberView())
 
 
 def quorum_lost(state: CoreState) -> entries.LogEntry:
-    heard = {agent.node for agent in state.agents if not state.silent(agent.node)}
+    connected = {agent.node for agent in state.agents if not state.is_silent(agent.node)}
     present, config = min(
         (
-            (majority.votes_of(config, heard, with_witness(state, config, heard)), config)
+            (
+                majority.count_votes(config, connected, holds_witness(state, config, connected)),
+                config,
+            )
             for config in vote_configs(state)
         ),
         key=lambda pair: pair[0] - pair[1].needed,
@@ -276,7 +281,7 @@ def quorum_lost(state: CoreState) -> entries.LogEntry:
     return entries.quorum_lost(present, config.needed, config.total)
 
 
-def waiting_for(phase: Phase, state: CoreState, copy_waits: str = "") -> str:
+def unavailable_message(phase: Phase, state: CoreState, restore_message: str = "") -> str:
     """Explain why requests are declined, and what would help.
 
     `restore_message` takes precedence.
@@ -285,21 +290,23 @@ def waiting_for(phase: Phase, state: CoreState, copy_waits: str = "") -> str:
         return "Another coordinator leads this cluster: send the request there."
     if phase is not Phase.GATHERING:
         return "The coordinator is starting and is not the leader yet: retry in a moment."
-    if copy_waits:
-        return copy_waits
-    heard = may_form(state)
-    if missing := staleness.missing(state):
+    if restore_message:
+        return restore_message
+    connected = eligible_voters(state)
+    if missing := staleness.awaited_nodes(state):
         return (
             "The store is older than the state on the nodes or the witness, probably because it "
             "was restored from a backup. All nodes must report before the cluster can continue: "
             f"start {', '.join(missing)}, or force quorum if they are permanently lost (1561)."
         )
-    short = []
+    shortfalls = []
     for config in vote_configs(state):
-        held = with_witness(state, config, heard)
-        votes = majority.votes_of(config, heard, held)
-        told = f"{plural(votes, 'vote')} present, {config.needed} needed"
+        held = holds_witness(state, config, connected)
+        votes = majority.count_votes(config, connected, held)
+        summary = f"{plural(votes, 'vote')} present, {config.needed} needed"
         if config.witness is not None and config.witness_votes and not held:
-            told += f", and none of these nodes holds the witness {config.witness.name}"
-        short.append(told)
-    return f"There is no quorum: {'; '.join(short)}. Start more nodes or repair their networks."
+            summary += f", and none of these nodes holds the witness {config.witness.name}"
+        shortfalls.append(summary)
+    return (
+        f"There is no quorum: {'; '.join(shortfalls)}. Start more nodes or repair their networks."
+    )

@@ -12,18 +12,18 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, ViewNumber
 
 
-def learn_numbers(state: CoreState) -> None:
+def record_highest_numbers(state: CoreState) -> None:
     """Record the highest numbers that configured nodes report, so that new ones exceed them."""
     for agent in state.agents:
-        if hello_checks.belongs(state, agent.hello) and not hello_checks.why_turned_away(
+        if hello_checks.is_configured(state, agent.hello) and not hello_checks.rejection_reason(
             state, agent.hello
         ):
-            view, index = told_by(agent)
+            view, index = reported_numbers(agent)
             state.highest_view = max(state.highest_view, view)
             state.highest_index = max(state.highest_index, index)
 
 
-def told_by(agent: Agent) -> tuple[ViewNumber, int]:
+def reported_numbers(agent: Agent) -> tuple[ViewNumber, int]:
     """Return the newest view and vote index that the node knows or has read from the witness."""
     votes, witness = agent.hello.votes, agent.witness
     view, index = agent.hello.view, 0 if votes is None else votes.index
@@ -32,27 +32,29 @@ def told_by(agent: Agent) -> tuple[ViewNumber, int]:
     return max(view, witness.newest_view), max(index, witness.newest_index)
 
 
-def knows_more(state: CoreState, agent: Agent) -> bool:
+def is_ahead_of_store(state: CoreState, agent: Agent) -> bool:
     """Return whether the agent reports a view or vote configuration newer than the store's."""
     row = state.cache.view
     if row is None:
         return False
-    view, index = told_by(agent)
+    view, index = reported_numbers(agent)
     newest = max(config.index for config in vote_configs(state))
     if view <= row.view.number and index <= newest:
         return False
     hello = agent.hello
-    return hello_checks.belongs(state, hello) and not hello_checks.why_turned_away(state, hello)
+    return hello_checks.is_configured(state, hello) and not hello_checks.rejection_reason(
+        state, hello
+    )
 
 
-def unheard(state: CoreState) -> tuple[NodeName, ...]:
+def disconnected_nodes(state: CoreState) -> tuple[NodeName, ...]:
     """Return the configured nodes that are not connected."""
-    told = {agent.node for agent in state.agents}
-    return tuple(sorted(node for node in state.cache.nodes if node not in told))
+    connected = {agent.node for agent in state.agents}
+    return tuple(sorted(node for node in state.cache.nodes if node not in connected))
 
 
-def missing(state: CoreState) -> tuple[NodeName, ...]:
+def awaited_nodes(state: CoreState) -> tuple[NodeName, ...]:
     """Return the nodes that must report before leading on a stale store. Empty if not stale."""
-    if any(knows_more(state, agent) for agent in state.agents):
-        return unheard(state)
+    if any(is_ahead_of_store(state, agent) for agent in state.agents):
+        return disconnected_nodes(state)
     return ()

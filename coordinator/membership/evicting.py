@@ -10,10 +10,10 @@ from coordinator.groups.placement import best_node
 from coordinator.membership.views import OPERATOR_EVICTED
 from coordinator.quorum import assignment
 from coordinator.requests import Declined
-from coordinator.store.rows import VIEW, Dropped, ViewRow, VmRow, node_key, vm_key
+from coordinator.store.rows import VIEW, DroppedMember, ViewRow, VmRow, node_key, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.view_history import left_by, next_number
+from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, NodeState, View
 
@@ -34,12 +34,12 @@ class Evict(RequestPlan):
         assert row is not None
         members = tuple(member for member in row.view.members if member.node != node)
         dropped = tuple(
-            Dropped(member.node, member.incarnation, OPERATOR_EVICTED)
+            DroppedMember(member.node, member.incarnation, OPERATOR_EVICTED)
             for member in row.view.members
             if member.node == node
         )
         view = View(
-            next_number(core_state), members, assignment.next_config(core_state, without=node)
+            next_view_number(core_state), members, assignment.next_config(core_state, without=node)
         )
         written = ViewRow(
             view,
@@ -47,11 +47,11 @@ class Evict(RequestPlan):
             core_state.term,
             changed=True,
             dropped=dropped,
-            left=left_by(row, members),
+            left=departed_incarnations(row, members),
         )
         evicted = EvictedRow(node, core_state.wall, core_state.term)
         puts = [(VIEW, written.data()), (evicted_key(node), evicted.data())]
-        puts += [(vm_key(vm.name), vm.data()) for vm in _inherited(core_state, node)]
+        puts += [(vm_key(vm.name), vm.data()) for vm in _reassign_vms(core_state, node)]
         return WriteSet(
             puts=tuple(puts), deletes=(node_key(node),), log_entries=(entries.node_evicted(node),)
         )
@@ -72,15 +72,15 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
     if running and state.node_state(node) is not NodeState.DOWN:
         message = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
         return Declined(409, "node-owns-groups", message)
-    if refusal := preconditions.check_idle(state, node):
+    if refusal := preconditions.check_node_idle(state, node):
         return refusal
-    if not row.holds or state.now < state.calm_until:
+    if not row.is_committed or state.now < state.quiet_until:
         message = "The membership is changing: retry in a few seconds."
         return Declined(409, "view-pending", message)
-    return assignment.would_lose_quorum(state, node, evict=True)
+    return assignment.check_quorum_without(state, node, evict=True)
 
 
-def _inherited(state: CoreState, node: NodeName) -> list[VmRow]:
+def _reassign_vms(state: CoreState, node: NodeName) -> list[VmRow]:
     """Return the node's VMs that are not live, each reassigned to another node."""
     others = sorted(state.cache.nodes.keys() - {node})
     return [
@@ -90,7 +90,7 @@ def _inherited(state: CoreState, node: NodeName) -> list[VmRow]:
     ]
 
 
-def check_delay(state: CoreState, node: NodeName) -> Declined | None:
+def check_evict_delay(state: CoreState, node: NodeName) -> Declined | None:
     """Decline to add a node that was evicted less than AddEvictDelay ago."""
     row = state.cache.evicted.get(node)
     if row is None:
@@ -100,7 +100,7 @@ def check_delay(state: CoreState, node: NodeName) -> Declined | None:
     if row.term != state.term:
         # The wall clock may lag that of the evicting coordinator, or may have been set back. The
         # time spent leading is a lower bound on any clock.
-        waited_s = max(waited_s, state.now - state.led_at)
+        waited_s = max(waited_s, state.now - state.leading_since)
     left_s = delay_s - waited_s
     if left_s <= 0:
         return None

@@ -5,23 +5,23 @@ from dataclasses import dataclass
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.membership import validation_check
-from coordinator.membership.evicting import check_delay
-from coordinator.membership.installations import why_unfit
+from coordinator.membership.evicting import check_evict_delay
+from coordinator.membership.installations import ineligible_reason
 from coordinator.networks.networks import as_member, is_reachable
 from coordinator.quorum.assignment import (
-    WITNESS_OF,
-    config_for,
+    WITNESS_KIND_BY_MODE,
+    assign_votes,
+    check_vote_change,
     default_mode,
     next_config,
-    present,
-    why_not,
+    responsive_members,
 )
-from coordinator.quorum.witnesses import why_mode_unfit, why_place_unfit
+from coordinator.quorum.witnesses import check_location, check_mode
 from coordinator.requests import Declined, FormCluster
 from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
 from coordinator.store.tombstones import evicted_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.view_history import next_number
+from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
 
@@ -34,11 +34,11 @@ class Form(RequestPlan):
     body: FormCluster
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        if refusal := self._refusal(core_state):
+        if refusal := self._check(core_state):
             return refusal
         body, names = self.body, tuple(sorted(self.body.nodes))
-        judged = validation_check.last_of(core_state, names)
-        report, result = validation_check.kept(judged)
+        validation = validation_check.latest_validation(core_state, names)
+        report, result = validation_check.report_and_result(validation)
         cluster = ClusterRow(
             core_state.config.cluster_id(body.name, core_state.term),
             body.name,
@@ -46,13 +46,13 @@ class Form(RequestPlan):
             body.personality,
         )
         agents = [agent for agent in core_state.agents if agent.node in names]
-        mode, witness = _mode_of(body)
+        mode, witness = _choose_mode(body)
         up = set(names) if body.personality.has(Personality.V2012) else None
         odd = body.personality.has(Personality.R2012)
         weights, last = dict.fromkeys(names, 1), body.nodes[-1]
-        votes = config_for(1, mode, witness, weights, up, last, keeps_odd=odd)
+        votes = assign_votes(1, mode, witness, weights, up, last, keeps_odd=odd)
         members = tuple(as_member(core_state, agent) for agent in agents)
-        view = ViewRow(View(next_number(core_state), members, votes), None, core_state.term)
+        view = ViewRow(View(next_view_number(core_state), members, votes), None, core_state.term)
         nodes = (
             NodeRow(
                 agent.node,
@@ -66,12 +66,14 @@ class Form(RequestPlan):
         )
         puts = [(CLUSTER, cluster.data()), (VIEW, view.data())]
         puts += [(node_key(node.name), node.data()) for node in nodes]
-        log_entries = [entries.cluster_formed(body.name, names, validation_check.told(judged))]
+        log_entries = [
+            entries.cluster_formed(body.name, names, validation_check.describe(validation))
+        ]
         if witness is None and len(names) % 2 == 0:
-            log_entries.append(entries.witness_wanting(len(names)))
+            log_entries.append(entries.witness_recommended(len(names)))
         return WriteSet(puts=tuple(puts), log_entries=tuple(log_entries))
 
-    def _refusal(self, state: CoreState) -> Declined | None:
+    def _check(self, state: CoreState) -> Declined | None:
         known = state.cache.cluster
         if known is not None:
             message = (
@@ -81,7 +83,7 @@ class Form(RequestPlan):
         if state.cache.importing is not None:
             message = "A cluster database is being restored into this store: wait for it to finish."
             return Declined(409, "database-returns", message)
-        if refusal := state.neighbours.why_named(self.body.name):
+        if refusal := state.neighbours.check_name(self.body.name):
             return refusal
         names = self.body.nodes
         if not self.body.name or not names or len(set(names)) != len(names):
@@ -97,22 +99,22 @@ class Form(RequestPlan):
         for name in names:
             if refusal := check_available(state, name):
                 return refusal
-        if refusal := validation_check.check_decided(
-            validation_check.last_of(state, names), self.body.force
+        if refusal := validation_check.check_passed(
+            validation_check.latest_validation(state, names), self.body.force
         ):
             return refusal
-        mode, witness = _mode_of(self.body)
-        if refusal := why_mode_unfit(mode, witness):
+        mode, witness = _choose_mode(self.body)
+        if refusal := check_mode(mode, witness):
             return refusal
-        return None if witness is None else why_place_unfit(state, witness, names)
+        return None if witness is None else check_location(state, witness, names)
 
 
-def _mode_of(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
+def _choose_mode(body: FormCluster) -> tuple[QuorumMode, Witness | None]:
     """Return the requested mode and witness, or the default mode and the witness if it uses one."""
     if body.mode is not None:
         return body.mode, body.witness
     mode = default_mode(len(body.nodes), None if body.witness is None else body.witness.kind)
-    return mode, body.witness if WITNESS_OF[mode] is not None else None
+    return mode, body.witness if WITNESS_KIND_BY_MODE[mode] is not None else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,22 +133,28 @@ class Join(RequestPlan):
         if self.node in core_state.cache.nodes:
             message = f"Node {self.node} already belongs to this cluster."
             return Declined(409, "node-exists", message)
-        if refusal := check_available(core_state, self.node) or check_delay(core_state, self.node):
+        if refusal := check_available(core_state, self.node) or check_evict_delay(
+            core_state, self.node
+        ):
             return refusal
-        judged = validation_check.last_of(core_state, {*core_state.cache.nodes, self.node})
-        if refusal := validation_check.check_decided(judged, self.force):
+        validation = validation_check.latest_validation(
+            core_state, {*core_state.cache.nodes, self.node}
+        )
+        if refusal := validation_check.check_passed(validation, self.force):
             return refusal
-        agent = core_state.agents.at(self.node)
+        agent = core_state.agents.by_node(self.node)
         assert agent is not None
         up = {member.node for member in row.view.members} | {self.node}
         votes = next_config(core_state, weights={self.node: 1}, up=up)
-        if refusal := why_not(core_state, votes, present(core_state) | {self.node}):
+        if refusal := check_vote_change(
+            core_state, votes, responsive_members(core_state) | {self.node}
+        ):
             return refusal
         members = tuple(
             sorted((*row.view.members, as_member(core_state, agent)), key=lambda m: m.node)
         )
         view = ViewRow(
-            View(next_number(core_state), members, votes),
+            View(next_view_number(core_state), members, votes),
             row.held,
             core_state.term,
             changed=True,
@@ -154,7 +162,7 @@ class Join(RequestPlan):
         )
         ids = {known.id for known in core_state.cache.nodes.values()}
         free = next(number for number in range(1, len(ids) + 2) if number not in ids)
-        report, result = validation_check.kept(judged)
+        report, result = validation_check.report_and_result(validation)
         node = NodeRow(
             self.node,
             agent.hello.memory_bytes,
@@ -167,7 +175,9 @@ class Join(RequestPlan):
             read_set=(CLUSTER,),
             puts=((VIEW, view.data()), (node_key(self.node), node.data())),
             deletes=(evicted_key(self.node),) if self.node in core_state.cache.evicted else (),
-            log_entries=(entries.node_configured(self.node, validation_check.told(judged)),),
+            log_entries=(
+                entries.node_configured(self.node, validation_check.describe(validation)),
+            ),
         )
 
 
@@ -176,7 +186,7 @@ def check_available(state: CoreState, node: NodeName) -> Declined | None:
     if (cluster := state.neighbours.nodes.get(node)) is not None:
         message = f"Node {node} belongs to cluster {cluster}: evict it from there first."
         return Declined(409, "node-taken", message)
-    agent = state.agents.at(node)
+    agent = state.agents.by_node(node)
     if agent is None:
         message = f"Node {node} is not connected: start its agent, or check its name."
         return Declined(409, "node-unreachable", message)
@@ -186,7 +196,7 @@ def check_available(state: CoreState, node: NodeName) -> Declined | None:
             "start its agent with an empty state folder first."
         )
         return Declined(409, "node-taken", message)
-    if reason := why_unfit(node, agent.installation):
+    if reason := ineligible_reason(node, agent.installation):
         return Declined(409, "feature-missing", reason)
     if not is_reachable(state, agent):
         message = (

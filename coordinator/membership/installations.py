@@ -13,26 +13,26 @@ from protocol.installation import Installation
 from protocol.messages import ChangeInstallation, InstallationChanged
 from protocol.names import ClusterId, Incarnation, NodeName
 
-CHANGE_MAX_S = 25.0
+CHANGE_TIMEOUT_S = 25.0
 """Time allowed for a node to persist a change and confirm it."""
 
 
-def why_unfit(node: NodeName, installation: Installation) -> str:
+def ineligible_reason(node: NodeName, installation: Installation) -> str:
     """Return why this installation cannot be in a cluster, or an empty string."""
     if installation.clustering:
         return ""
-    lacks = f"The Failover Clustering feature is not installed on node {node}"
+    problem = f"The Failover Clustering feature is not installed on node {node}"
     if not installation.edition.can_cluster:
         return (
-            f"{lacks}, and {installation.edition.full_name} does not offer it: use a node with "
+            f"{problem}, and {installation.edition.full_name} does not offer it: use a node with "
             "Hyper-V Server, Enterprise or Datacenter."
         )
-    return f"{lacks}: install it with hvlab sconfig {node}, entry 11."
+    return f"{problem}: install it with hvlab sconfig {node}, entry 11."
 
 
-def why_unchanged(state: CoreState, body: SetInstallation) -> Declined | None:
+def check_change(state: CoreState, body: SetInstallation) -> Declined | None:
     """Return why the requested change is not possible, or None."""
-    node, agent = body.node, state.agents.at(body.node)
+    node, agent = body.node, state.agents.by_node(body.node)
     if agent is None:
         message = f"Node {node} is not connected: start its agent, or check its name."
         return Declined(409, "node-unreachable", message)
@@ -61,14 +61,14 @@ class Install(RequestPlan):
     body: SetInstallation
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        return why_unchanged(core_state, self.body) or WriteSet()
+        return check_change(core_state, self.body) or WriteSet()
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
+class _PendingChange:
     request: RequestId
-    life: Incarnation
-    until: float
+    incarnation: Incarnation
+    deadline: float
 
 
 class Installations:
@@ -76,7 +76,7 @@ class Installations:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._asked: dict[int, _Asked] = {}
+        self._pending: dict[int, _PendingChange] = {}
         self._last = 0
 
     def begin(self, plan: Install) -> None:
@@ -85,50 +85,54 @@ class Installations:
         A node applies commands in order, so the change takes effect before any later Welcome.
         """
         state, body = self._context.state, plan.body
-        agent = state.agents.at(body.node)
+        agent = state.agents.by_node(body.node)
         if agent is None:
             self._context.answer(plan.request, Unknown(f"Node {body.node} disconnected: retry."))
             return
         self._last += 1
-        self._asked[self._last] = _Asked(plan.request, agent.incarnation, state.now + CHANGE_MAX_S)
+        self._pending[self._last] = _PendingChange(
+            plan.request, agent.incarnation, state.now + CHANGE_TIMEOUT_S
+        )
         cluster = self._context.cluster if agent.welcomed else ClusterId("")
         head = cluster, state.term, agent.incarnation, self._last
         self._context.send(agent, ChangeInstallation(*head, body.clustering, body.ways))
-        self._became(agent, agent.installation.changed(body.clustering, dict(body.ways)))
+        self._set_installation(
+            agent, agent.installation.with_changes(body.clustering, dict(body.ways))
+        )
 
-    def told(self, agent: Agent, message: InstallationChanged) -> None:
-        asked = self._asked.get(message.request)
-        if asked is None or asked.life != agent.incarnation:
+    def on_changed(self, agent: Agent, message: InstallationChanged) -> None:
+        pending = self._pending.get(message.request)
+        if pending is None or pending.incarnation != agent.incarnation:
             return
-        del self._asked[message.request]
-        self._became(agent, message.installation)
-        self._context.answer(asked.request, Accepted({"node": agent.node}))
+        del self._pending[message.request]
+        self._set_installation(agent, message.installation)
+        self._context.answer(pending.request, Accepted({"node": agent.node}))
 
-    def _became(self, agent: Agent, now: Installation) -> None:
-        before, agent.installation = agent.installation, now
-        if before.clustering is not now.clustering:
-            log_entry = entries.clustering_installed(agent.node, now.clustering)
+    def _set_installation(self, agent: Agent, installation: Installation) -> None:
+        before, agent.installation = agent.installation, installation
+        if before.clustering is not installation.clustering:
+            log_entry = entries.clustering_installed(agent.node, installation.clustering)
             self._context.writer.put(LogEvents((log_entry,)))
 
     def tick(self) -> None:
         """Time out requests whose node has disconnected or not responded."""
         state = self._context.state
-        lives = {agent.incarnation for agent in state.agents}
-        for number, asked in list(self._asked.items()):
-            if state.now >= asked.until or asked.life not in lives:
-                del self._asked[number]
+        incarnations = {agent.incarnation for agent in state.agents}
+        for number, pending in list(self._pending.items()):
+            if state.now >= pending.deadline or pending.incarnation not in incarnations:
+                del self._pending[number]
                 message = (
                     "The node did not respond, but may have applied the change: check its settings."
                 )
-                self._context.answer(asked.request, Unknown(message))
+                self._context.answer(pending.request, Unknown(message))
 
-    def give_up(self) -> None:
-        for asked in self._asked.values():
+    def abandon_requests(self) -> None:
+        for pending in self._pending.values():
             self._context.answer(
-                asked.request,
+                pending.request,
                 Unknown(
                     "The coordinator lost leadership, but the node may have applied the change: "
                     "check its settings."
                 ),
             )
-        self._asked.clear()
+        self._pending.clear()

@@ -66,11 +66,11 @@ class EndDrain(InternalPlan):
         if row is None or not row.draining:
             return None
         ended = replace(row, draining=False)
-        log_entry = entries.drain_ended(self.node, still_on(core_state, self.node))
+        log_entry = entries.drain_ended(self.node, remaining_vms(core_state, self.node))
         return WriteSet(puts=((node_key(self.node), ended.data()),), log_entries=(log_entry,))
 
 
-def still_on(state: CoreState, node: NodeName) -> tuple[VmName, ...]:
+def remaining_vms(state: CoreState, node: NodeName) -> tuple[VmName, ...]:
     """Return the VMs that are running or starting on `node`."""
     rows = state.cache.vms.values()
     return tuple(sorted(vm.name for vm in rows if vm.owner == node and vm.on and vm.live))

@@ -9,17 +9,17 @@ from dataclasses import dataclass
 
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.membership.evicting import check_delay
+from coordinator.membership.evicting import check_evict_delay
 from coordinator.requests import Declined
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.rows import CLUSTER, VIEW, node_key
-from coordinator.store.tombstones import GoneClusterRow, evicted_key, gone_cluster_key
+from coordinator.store.tombstones import ClusterTombstone, cluster_tombstone_key, evicted_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 
 
 @dataclass(frozen=True, slots=True)
-class RemoveAll(RequestPlan):
+class DestroyCluster(RequestPlan):
     """Delete the cluster, view, node and settings rows.
 
     The event log is kept. Recently evicted nodes may join the next cluster immediately.
@@ -33,15 +33,17 @@ class RemoveAll(RequestPlan):
             return Declined(409, "no-cluster", "There is no cluster to remove.")
         if refusal := check_removable(core_state):
             return refusal
-        gone = GoneClusterRow(cache.cluster.id, cache.cluster.name, core_state.wall)
-        waiting = [node for node in cache.evicted if check_delay(core_state, node) is not None]
+        tombstone = ClusterTombstone(cache.cluster.id, cache.cluster.name, core_state.wall)
+        waiting = [
+            node for node in cache.evicted if check_evict_delay(core_state, node) is not None
+        ]
         deletes = [CLUSTER, VIEW, *map(node_key, cache.nodes), *map(network_key, cache.networks)]
         deletes += map(evicted_key, waiting)
         deletes += [] if cache.migration is None else [MIGRATION_NETWORKS]
         return WriteSet(
-            puts=((gone_cluster_key(gone.id), gone.data()),),
+            puts=((cluster_tombstone_key(tombstone.id), tombstone.data()),),
             deletes=tuple(deletes),
-            log_entries=(entries.cluster_removed(gone.name, tuple(sorted(cache.nodes))),),
+            log_entries=(entries.cluster_removed(tombstone.name, tuple(sorted(cache.nodes))),),
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -67,7 +69,7 @@ def check_removable(state: CoreState) -> Declined | None:
         message = f"The cluster still has disks: remove {names} first."
         return Declined(409, "disks-remain", message)
     # Until then, the holder of a former witness may not have released it.
-    if state.now < state.calm_until + cache.timing.delay_s:
+    if state.now < state.quiet_until + cache.timing.delay_s:
         message = "The votes have just changed: retry in a few seconds."
         return Declined(409, "view-pending", message)
     if cache.unclosed or state.validating is not None:
@@ -76,7 +78,7 @@ def check_removable(state: CoreState) -> Declined | None:
     return None
 
 
-def last_removed(state: CoreState) -> GoneClusterRow:
+def last_removed(state: CoreState) -> ClusterTombstone:
     """Return the tombstone of the most recently removed cluster."""
-    gone = state.cache.gone_clusters.values()
-    return max(gone, key=lambda row: state.cache.revision(gone_cluster_key(row.id)))
+    tombstone = state.cache.gone_clusters.values()
+    return max(tombstone, key=lambda row: state.cache.revision(cluster_tombstone_key(row.id)))

@@ -21,15 +21,15 @@ from protocol.names import Member, NodeName
 OPERATOR_STOPPED = "an operator has stopped it"
 
 
-def must_give_away(state: CoreState, node: NodeName) -> bool:
+def must_evacuate(state: CoreState, node: NodeName) -> bool:
     """Return whether an operator stopped the node, so that its groups must move."""
     row = state.cache.nodes.get(node)
     return row is not None and row.stopped
 
 
-def why_leaving(state: CoreState, member: Member) -> str:
+def leave_reason(state: CoreState, member: Member) -> str:
     """Return the removal reason for a stopped member with nothing left, or an empty string."""
-    if not must_give_away(state, member.node) or has_groups(state, member):
+    if not must_evacuate(state, member.node) or has_groups(state, member):
         return ""
     if queries.holds_back(state, member.incarnation):
         return ""
@@ -59,7 +59,7 @@ class Stop(RequestPlan):
         if row.stopped:
             message = f"Node {self.node} is already stopped: start it first."
             return Declined(409, "node-stopped", message)
-        refusal = check_votes(core_state, self.node) or preconditions.check_idle(
+        refusal = check_votes(core_state, self.node) or preconditions.check_node_idle(
             core_state, self.node
         )
         if refusal is not None:
@@ -74,9 +74,9 @@ class Stop(RequestPlan):
 
 def check_votes(state: CoreState, node: NodeName) -> Declined | None:
     """Decline to stop a member that the quorum depends on. That is what Stop-Cluster is for."""
-    if state.held is None or state.held.incarnation_of(node) is None:
+    if state.committed_view is None or state.committed_view.incarnation_of(node) is None:
         return None
-    refusal = assignment.would_lose_quorum(state, node)
+    refusal = assignment.check_quorum_without(state, node)
     if refusal is None:
         return None
     message = f"{refusal.message} To stop all nodes, stop the cluster (Stop-Cluster)."

@@ -6,14 +6,14 @@ from dataclasses import dataclass, replace
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.membership import links
-from coordinator.membership.stopping import OPERATOR_STOPPED, why_leaving
+from coordinator.membership.stopping import OPERATOR_STOPPED, leave_reason
 from coordinator.networks.networks import as_member, is_reachable
 from coordinator.quorum import arbitration, majority
 from coordinator.quorum.arbitration import vote_configs
 from coordinator.quorum.assignment import next_index
-from coordinator.store.rows import VIEW, Dropped, ViewRow
+from coordinator.store.rows import VIEW, DroppedMember, ViewRow
 from coordinator.txn.state import CoreState
-from coordinator.txn.view_history import left_by, next_number
+from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import Member, NodeName, View, ViewNumber, VoteConfig
 
@@ -22,18 +22,18 @@ OPERATOR_EVICTED = "an operator has evicted it"
 
 
 @dataclass(frozen=True, slots=True)
-class Changes:
+class ViewChanges:
     """The members of the next view, and those that it drops.
 
     `backed_off` is the subset of `dropped` that is still alive and subject to rejoin backoff.
     """
 
     members: tuple[Member, ...]
-    dropped: tuple[Dropped, ...]
-    sent_away: tuple[Dropped, ...] = ()
+    dropped: tuple[DroppedMember, ...]
+    backed_off: tuple[DroppedMember, ...] = ()
 
 
-def wanted(state: CoreState) -> Changes | None:
+def next_changes(state: CoreState) -> ViewChanges | None:
     """Return the next view's changes, or None if there are none or they would lack quorum.
 
     A pending view is replaced only to drop a member or because it lacks the votes; otherwise
@@ -43,57 +43,66 @@ def wanted(state: CoreState) -> Changes | None:
     row = state.cache.view
     if row is None:
         return None
-    over = _dropped(row, lambda member: why_gone(state, member) or why_leaving(state, member))
-    links.note_lives(state, {out.node for out in over})
-    if state.now < state.calm_until:
+    ended = _members_to_drop(
+        row, lambda member: failure_reason(state, member) or leave_reason(state, member)
+    )
+    links.track_members(state, {out.node for out in ended})
+    if state.now < state.quiet_until:
         return None
-    cut = links.regrouped(state, {out.node for out in over})
-    apart = _dropped(row, lambda member: LINKS_BROKEN if member.node in cut else "")
-    helpless = _dropped(row, lambda member: why_helpless(state, member))
-    known = {out.node for out in (*over, *apart)}
-    away = (*apart, *(out for out in helpless if out.node not in known))
-    for outside in dict.fromkeys((away, apart, ())):  # usually identical
-        if changes := _without(state, row, over, outside):
+    cut = links.run_regroup(state, {out.node for out in ended})
+    partitioned = _members_to_drop(row, lambda member: LINKS_BROKEN if member.node in cut else "")
+    leaseless = _members_to_drop(row, lambda member: no_lease_reason(state, member))
+    known = {out.node for out in (*ended, *partitioned)}
+    removed_alive = (*partitioned, *(out for out in leaseless if out.node not in known))
+    for excluded in dict.fromkeys((removed_alive, partitioned, ())):  # usually identical
+        if changes := _changes_without(state, row, ended, excluded):
             return changes
     return None
 
 
-def _dropped(row: ViewRow, why: Callable[[Member], str]) -> tuple[Dropped, ...]:
-    reasons = ((member, why(member)) for member in row.view.members)
-    return tuple(Dropped(m.node, m.incarnation, reason) for m, reason in reasons if reason)
+def _members_to_drop(
+    row: ViewRow, get_reason: Callable[[Member], str]
+) -> tuple[DroppedMember, ...]:
+    reasons = ((member, get_reason(member)) for member in row.view.members)
+    return tuple(DroppedMember(m.node, m.incarnation, reason) for m, reason in reasons if reason)
 
 
-def _without(
-    state: CoreState, row: ViewRow, over: tuple[Dropped, ...], away: tuple[Dropped, ...]
-) -> Changes | None:
+def _changes_without(
+    state: CoreState,
+    row: ViewRow,
+    ended: tuple[DroppedMember, ...],
+    removed_alive: tuple[DroppedMember, ...],
+) -> ViewChanges | None:
     """Drop the given members and add all eligible joiners, if the result has quorum.
 
     Nodes in rejoin backoff are added only if quorum requires them.
     """
-    dropped = (*over, *away)
+    dropped = (*ended, *removed_alive)
     out = {drop.node for drop in dropped}
-    stopped = {drop.node for drop in over if drop.reason == OPERATOR_STOPPED}
+    stopped = {drop.node for drop in ended if drop.reason == OPERATOR_STOPPED}
     members = {member.node: member for member in row.view.members if member.node not in out}
     joining = [agent for agent in state.agents if _may_join(state, row, agent, members, dropped)]
-    welcome = [agent for agent in joining if state.returns.may_return(agent.node, state.now)]
-    waits = not row.holds and _can_hold(state, row.view)
-    for joined in (welcome, joining):
+    eligible = [
+        agent for agent in joining if state.rejoin_backoff.may_rejoin(agent.node, state.now)
+    ]
+    is_pending = not row.is_committed and _has_live_quorum(state, row.view)
+    for joined in (eligible, joining):
         nodes = {**members, **{agent.node: as_member(state, agent) for agent in joined}}
-        if nodes and arbitration.have_quorum(state, set(nodes), letting_go=stopped):
-            if not dropped and (not joined or waits):
+        if nodes and arbitration.have_quorum(state, set(nodes), releasing=stopped):
+            if not dropped and (not joined or is_pending):
                 return None
-            return Changes(tuple(nodes[node] for node in sorted(nodes)), dropped, away)
+            return ViewChanges(tuple(nodes[node] for node in sorted(nodes)), dropped, removed_alive)
     return None
 
 
-def _can_hold(state: CoreState, view: View) -> bool:
+def _has_live_quorum(state: CoreState, view: View) -> bool:
     """Return whether the view's responsive members have quorum.
 
     Voters may be lost while a vote change is pending. Other nodes must then be admitted, or the
     view would never be committed.
     """
-    heard = {member.node for member in view.members if not state.silent(member.node)}
-    return arbitration.have_quorum(state, heard)
+    responsive = {member.node for member in view.members if not state.is_silent(member.node)}
+    return arbitration.have_quorum(state, responsive)
 
 
 def _may_join(
@@ -101,7 +110,7 @@ def _may_join(
     row: ViewRow,
     agent: Agent,
     members: Mapping[NodeName, Member],
-    dropped: tuple[Dropped, ...],
+    dropped: tuple[DroppedMember, ...],
 ) -> bool:
     return (
         agent.welcomed
@@ -109,15 +118,15 @@ def _may_join(
         and agent.node in state.cache.nodes
         and not state.cache.nodes[agent.node].stopped
         and agent.incarnation not in row.left
-        and not state.silent(agent.node)
+        and not state.is_silent(agent.node)
         and agent.incarnation not in {drop.incarnation for drop in dropped}
         and is_reachable(state, agent)
     )
 
 
-def why_gone(state: CoreState, member: Member) -> str:
+def failure_reason(state: CoreState, member: Member) -> str:
     """Return why the member's incarnation has ended, or an empty string."""
-    agent = state.agents.at(member.node)
+    agent = state.agents.by_node(member.node)
     row = state.cache.view
     if (
         agent is not None
@@ -127,44 +136,44 @@ def why_gone(state: CoreState, member: Member) -> str:
         and agent.incarnation not in row.left
     ):
         return "it restarted with a new incarnation"
-    if state.silent(member.node) and _unheard(state, member.node):
+    if state.is_silent(member.node) and _is_unreachable(state, member.node):
         return "it missed heartbeats on all networks"
     return ""
 
 
-def why_helpless(state: CoreState, member: Member) -> str:
+def no_lease_reason(state: CoreState, member: Member) -> str:
     """Return a removal reason if a connected member has had no lease for a lease period.
 
     A new incarnation that still waits for its predecessor's grants to expire has no view yet, and
     is exempt during its grace period.
     """
-    agent = state.agents.living(member.node, member.incarnation)
-    lease_s = state.cache.timing.support_s
+    agent = state.agents.by_incarnation(member.node, member.incarnation)
+    lease_s = state.cache.timing.grant_s
     if (
         agent is not None
         and agent.no_lease_since is not None
-        and not state.silent(member.node)
-        and state.in_held_view(member.node, member.incarnation)
-        and (agent.view > 0 or not links.is_young(state, member))
+        and not state.is_silent(member.node)
+        and state.in_committed_view(member.node, member.incarnation)
+        and (agent.view > 0 or not links.in_grace_period(state, member))
         and state.now - agent.no_lease_since > lease_s
     ):
         return f"it has had no lease for {lease_s:g} s because too few members support it"
     return ""
 
 
-def _unheard(state: CoreState, node: NodeName) -> bool:
+def _is_unreachable(state: CoreState, node: NodeName) -> bool:
     """Return whether every responsive member, and at least one, reports `node` as unreachable."""
     row = state.cache.view
     assert row is not None
-    said = False
+    any_report = False
     for member in row.view.members:
-        agent = state.agents.living(member.node, member.incarnation)
-        if agent is None or member.node == node or state.silent(member.node):
+        agent = state.agents.by_incarnation(member.node, member.incarnation)
+        if agent is None or member.node == node or state.is_silent(member.node):
             continue
-        if not agent.ponged or node in agent.hears:
+        if not agent.has_reported or node in agent.reachable_peers:
             return False
-        said = True
-    return said
+        any_report = True
+    return any_report
 
 
 def acked_by(state: CoreState, view: View) -> set[NodeName]:
@@ -172,7 +181,7 @@ def acked_by(state: CoreState, view: View) -> set[NodeName]:
     return {
         member.node
         for member in view.members
-        if (agent := state.agents.living(member.node, member.incarnation)) is not None
+        if (agent := state.agents.by_incarnation(member.node, member.incarnation)) is not None
         and agent.acked == view.number
     }
 
@@ -186,20 +195,20 @@ def witness_acked(state: CoreState, view: View, config: VoteConfig) -> bool:
     return config.witness == view.votes.witness and any(
         agent.acked_with_witness == view.number
         for member in view.members
-        if (agent := state.agents.living(member.node, member.incarnation)) is not None
+        if (agent := state.agents.by_incarnation(member.node, member.incarnation)) is not None
     )
 
 
-def comes_to_hold(state: CoreState) -> bool:
+def can_commit(state: CoreState) -> bool:
     """Return whether quorums of the old and new vote configurations acked the pending view.
 
     A forced view needs only its own quorum, but must wait until all earlier lease grants to other
     nodes have expired.
     """
     row = state.cache.view
-    if row is None or row.holds:
+    if row is None or row.is_committed:
         return False
-    if row.view.votes.forced and state.now < state.calm_until:
+    if row.view.votes.forced and state.now < state.quiet_until:
         return False
     acked = acked_by(state, row.view)
     return all(
@@ -213,28 +222,33 @@ class ProposeNext(InternalPlan):
     """Write the view that `next_changes` returns. It is sent to the agents after the write."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        row, changes = core_state.cache.view, wanted(core_state)
+        row, changes = core_state.cache.view, next_changes(core_state)
         if row is None or changes is None:
             return None
         # The backoff starts when the removed nodes' lease grants have expired.
-        timing, out_at = core_state.cache.timing, core_state.now + core_state.cache.timing.outlast_s
-        for out in changes.sent_away:
-            core_state.returns.sent_away(out.node, out.incarnation, timing.support_s, out_at)
-        pending = () if row.holds else row.dropped
-        number = next_number(core_state)
+        timing, out_at = (
+            core_state.cache.timing,
+            core_state.now + core_state.cache.timing.grant_expiry_s,
+        )
+        for out in changes.backed_off:
+            core_state.rejoin_backoff.record_removal(
+                out.node, out.incarnation, timing.grant_s, out_at
+            )
+        pending = () if row.is_committed else row.dropped
+        number = next_view_number(core_state)
         written = ViewRow(
             View(number, changes.members, row.view.votes),
             row.held,
             core_state.term,
-            row.changed and not row.holds,
+            row.changed and not row.is_committed,
             (*pending, *changes.dropped),
-            left_by(row, changes.members),
+            departed_incarnations(row, changes.members),
         )
         return WriteSet(puts=((VIEW, written.data()),))
 
 
 @dataclass(frozen=True, slots=True)
-class ProposeAgain(InternalPlan):
+class RenumberView(InternalPlan):
     """Rewrite the same membership with numbers above those that a stale store has missed."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
@@ -247,13 +261,13 @@ class ProposeAgain(InternalPlan):
             return None
         if outnumbered:
             votes = replace(votes, index=next_index(core_state))
-        view = replace(row.view, number=next_number(core_state), votes=votes)
-        changed = outnumbered or (row.changed and not row.holds)
+        view = replace(row.view, number=next_view_number(core_state), votes=votes)
+        changed = outnumbered or (row.changed and not row.is_committed)
         again = replace(row, view=view, term=core_state.term, changed=changed)
         return WriteSet(puts=((VIEW, again.data()),))
 
 
-def _gone_note(state: CoreState, out: Dropped, number: ViewNumber) -> entries.LogEntry:
+def _removal_entry(state: CoreState, out: DroppedMember, number: ViewNumber) -> entries.LogEntry:
     if out.reason in (OPERATOR_STOPPED, OPERATOR_EVICTED):
         return entries.node_left(out.node, out.incarnation, number, out.reason)
     heard_at = state.last_heard(out.node, out.incarnation)
@@ -261,27 +275,27 @@ def _gone_note(state: CoreState, out: Dropped, number: ViewNumber) -> entries.Lo
 
 
 @dataclass(frozen=True, slots=True)
-class MarkHeld(InternalPlan):
+class CommitView(InternalPlan):
     """Mark view `number` as committed. From then on it determines who may own VMs."""
 
     number: ViewNumber
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.view
-        if row is None or row.view.number != self.number or not comes_to_hold(core_state):
+        if row is None or row.view.number != self.number or not can_commit(core_state):
             return None
         before = set() if row.held is None else {m.incarnation for m in row.held.members}
         gone = [out for out in row.dropped if out.incarnation in before]
-        log_entries = [_gone_note(core_state, out, self.number) for out in gone]
+        log_entries = [_removal_entry(core_state, out, self.number) for out in gone]
         log_entries += [
             entries.node_joined(member.node, member.incarnation, self.number)
             for member in row.view.members
             if member.incarnation not in before
         ]
         written = replace(row, held=row.view, dropped=())
-        living = acked_by(core_state, row.view)
+        acked = acked_by(core_state, row.view)
         if before and not any(
-            member.incarnation in before for member in row.view.members if member.node in living
+            member.incarnation in before for member in row.view.members if member.node in acked
         ):
             written = replace(written, cold_at=core_state.wall)
         return WriteSet(puts=((VIEW, written.data()),), log_entries=tuple(log_entries))

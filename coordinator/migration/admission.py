@@ -7,10 +7,10 @@ from coordinator.groups.placement import (
     best_node,
     free_bytes,
 )
-from coordinator.groups.vm_checks import check_receiving, no_room, too_little
+from coordinator.groups.vm_checks import check_accepts_vms, insufficient_memory, no_node_with_memory
 from coordinator.migration import options
 from coordinator.networks import switches
-from coordinator.preconditions import taking_part, unknown_node, unknown_vm
+from coordinator.preconditions import attempts_involving, unknown_node, unknown_vm
 from coordinator.requests import Declined
 from coordinator.storage.vm import files, requirements
 from coordinator.storage.vm.requirements import check_source
@@ -20,17 +20,17 @@ from protocol.errors import Refused
 from protocol.migration_options import MigrationOptions
 from protocol.names import POLICIES, NodeName, VmName
 
-NOTHING_KEPT: Mapping[NodeName, int] = {}
+NO_RESERVED_SLOTS: Mapping[NodeName, int] = {}
 
 
-def busy_with(state: CoreState, node: NodeName) -> AttemptRow | None:
+def blocking_attempt(state: CoreState, node: NodeName) -> AttemptRow | None:
     """Return an attempt that must end before `node` can join another, or None if it has a free
     slot.
 
     Windows Server 2008 R2 allows one migration per node at a time.
     """
-    attempts = taking_part(state, node)
-    return attempts[0] if len(attempts) >= options.places(state.cache) else None
+    attempts = attempts_involving(state, node)
+    return attempts[0] if len(attempts) >= options.slots_per_node(state.cache) else None
 
 
 def check_policy(policy: str) -> Declined | None:
@@ -49,37 +49,37 @@ def check_policy(policy: str) -> Declined | None:
     return Declined(422, "unknown-policy", message)
 
 
-def there_already(vm: VmRow) -> Declined:
+def same_node_error(vm: VmRow) -> Declined:
     message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
     return Declined(409, "same-node", message)
 
 
-def check_travel(travel: MigrationOptions) -> Declined | None:
+def check_options(migration_options: MigrationOptions) -> Declined | None:
     """Check that the migration options are valid."""
     try:
-        travel.refuse()
+        migration_options.validate()
     except Refused as exc:
         return Declined(422, "bad-travel", str(exc))
     return None
 
 
-def check_place(
-    state: CoreState, node: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
+def check_slot(
+    state: CoreState, node: NodeName, kept: Mapping[NodeName, int] = NO_RESERVED_SLOTS
 ) -> Declined | None:
     """Check that `node` has a free migration slot.
 
     `reserved` counts slots held for queued migrations.
     """
-    places = options.places(state.cache)
-    attempt = busy_with(state, node)
+    slots = options.slots_per_node(state.cache)
+    attempt = blocking_attempt(state, node)
     if attempt is not None:
-        many = "one" if places == 1 else str(places)
+        limit = "one" if slots == 1 else str(slots)
         message = (
             f"Node {node} is busy with migration attempt {attempt.id} of VM {attempt.vm}, and its "
-            f"limit is {many} at a time: wait for that migration to end."
+            f"limit is {limit} at a time: wait for that migration to end."
         )
         return Declined(409, "node-busy", message)
-    if kept.get(node) and len(taking_part(state, node)) + kept[node] >= places:
+    if kept.get(node) and len(attempts_involving(state, node)) + kept[node] >= slots:
         message = (
             f"Node {node} is reserved for a migration that is ahead in the queue: wait for it."
         )
@@ -88,16 +88,16 @@ def check_place(
 
 
 def check_target(
-    state: CoreState, vm: VmRow, target: NodeName, kept: Mapping[NodeName, int] = NOTHING_KEPT
+    state: CoreState, vm: VmRow, target: NodeName, kept: Mapping[NodeName, int] = NO_RESERVED_SLOTS
 ) -> Declined | None:
     """Check that `vm` can migrate to `target` now."""
     if target == vm.owner:
-        return there_already(vm)
+        return same_node_error(vm)
     if refusal := requirements.check_may_leave(state, vm):
         return refusal
-    if refusal := check_receiving(state, target) or check_place(state, target, kept):
+    if refusal := check_accepts_vms(state, target) or check_slot(state, target, kept):
         return refusal
-    if not state.cache.group(vm.name).may_be_on(target):
+    if not state.cache.group(vm.name).is_possible_owner(target):
         message = f"Node {target} is not a possible owner of {vm.name}: choose one that is."
         return Declined(409, "not-possible-owner", message)
     if refusal := switches.check(state, target, vm.name, vm.spec):
@@ -107,7 +107,7 @@ def check_target(
     if refusal := files.check_reached(state, target, vm.spec):
         return refusal
     if free_bytes(state, target) < vm.spec.memory_bytes:
-        return too_little(state, target, vm.spec.memory_bytes)
+        return insufficient_memory(state, target, vm.spec.memory_bytes)
     return None
 
 
@@ -115,7 +115,7 @@ def migration_target(
     state: CoreState,
     vm: VmName,
     target: NodeName | None,
-    kept: Mapping[NodeName, int] = NOTHING_KEPT,
+    kept: Mapping[NodeName, int] = NO_RESERVED_SLOTS,
 ) -> tuple[VmRow, NodeName] | Declined:
     """Run all admission checks, and return the VM and its target or the most relevant refusal.
 
@@ -128,20 +128,22 @@ def migration_target(
         return unknown_node(state, target)
     if target is not None and target == row.owner and row.live:
         return check_source(state, row) or check_target(state, row, target) or (row, target)
-    if refusal := check_source(state, row) or check_place(state, row.owner, kept):
+    if refusal := check_source(state, row) or check_slot(state, row.owner, kept):
         return refusal
     if refusal := requirements.check_may_leave(state, row):
         return refusal
     if target is not None:
         return check_target(state, row, target, kept) or (row, target)
-    busy = {node for node in state.cache.nodes if check_place(state, node, kept) is not None}
-    away = files.without_volumes(state, row.spec) | processors.without(state, row.spec)
-    away |= {row.owner}
+    busy = {node for node in state.cache.nodes if check_slot(state, node, kept) is not None}
+    excluded = files.without_volumes(state, row.spec) | processors.incompatible_nodes(
+        state, row.spec
+    )
+    excluded |= {row.owner}
     group, size = state.cache.group(vm), row.spec.memory_bytes
-    chosen = best_node(state, size, busy | away, None, group)
+    chosen = best_node(state, size, busy | excluded, None, group)
     if chosen is not None:
         return row, chosen
-    later = best_node(state, size, away, None, group)
-    refusal = None if later is None else check_place(state, later, kept)
+    later = best_node(state, size, excluded, None, group)
+    refusal = None if later is None else check_slot(state, later, kept)
     refusal = refusal or switches.check_anywhere(state, vm, row.spec, row.owner)
-    return refusal or processors.check_anywhere(state, row) or no_room(state, size)
+    return refusal or processors.check_anywhere(state, row) or no_node_with_memory(state, size)

@@ -5,9 +5,9 @@ from typing import Any
 
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups.ownership import aborted, group_puts, seated
+from coordinator.groups.ownership import abort_attempt, group_puts, mark_placed
 from coordinator.migration import admission, options, queue
-from coordinator.migration.records import merged, unbegun, with_rounds
+from coordinator.migration.records import merge_parts, merge_rounds, new_attempt_row
 from coordinator.requests import Declined
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import disk_key
@@ -16,7 +16,7 @@ from coordinator.store.queue_rows import QueuedRow, queued_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
-from protocol.messages import Part, RoundRecord
+from protocol.messages import BlackoutPart, RoundRecord
 from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
@@ -35,15 +35,17 @@ def next_id(state: CoreState) -> AttemptId:
     """Return an id above all issued ones, including those that only agents know after a store
     restore.
     """
-    heard = [told for agent in state.agents if agent.welcomed for told in agent.attempts]
-    return AttemptId(max(state.cache.counter.attempts, *heard, 0) + 1)
+    reported = [
+        attempt_id for agent in state.agents if agent.welcomed for attempt_id in agent.attempts
+    ]
+    return AttemptId(max(state.cache.counter.attempts, *reported, 0) + 1)
 
 
-def begun(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) -> WriteSet:
+def open_writes(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) -> WriteSet:
     """Return the writes that open an admitted attempt, fixing both incarnations and the rate
     limits.
     """
-    target = state.agents.at(node)
+    target = state.agents.by_node(node)
     assert target is not None
     row = replace(
         row,
@@ -53,7 +55,7 @@ def begun(state: CoreState, row: AttemptRow, vm: VmRow, node: NodeName) -> Write
         target_incarnation=target.incarnation,
         epoch=vm.epoch,
         asked_at=state.wall,
-        travel=options.limited(state, row.travel, vm.owner, node),
+        travel=options.apply_node_limits(state, row.travel, vm.owner, node),
         rates=options.network_rates(state),
     )
     return WriteSet(
@@ -89,36 +91,44 @@ class Open(RequestPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
-        travel = options.chosen(core_state.cache, self.travel)
-        off = admission.check_policy(self.policy) or admission.check_travel(travel)
-        if off is not None:
-            travel = options.usual(core_state.cache)  # never store invalid options
-        checked = off or self._checked(core_state)
+        migration_options = options.with_overrides(core_state.cache, self.travel)
+        invalid = admission.check_policy(self.policy) or admission.check_options(migration_options)
+        if invalid is not None:
+            migration_options = options.defaults(core_state.cache)  # never store invalid options
+        checked = invalid or self._admit(core_state)
         if not isinstance(checked, Declined):
-            new = self._row(core_state, travel)
-            return replace(begun(core_state, new, *checked), attempt=new.id)
-        if self.priority is not None and checked.code in queue.WAITS:
-            return self._queued(core_state, travel, self.priority, checked)
-        return checked if self.request is None else self._refused(core_state, travel, checked)
+            new = self._row(core_state, migration_options)
+            return replace(open_writes(core_state, new, *checked), attempt=new.id)
+        if self.priority is not None and checked.code in queue.TEMPORARY_REFUSALS:
+            return self._enqueue(core_state, migration_options, self.priority, checked)
+        return (
+            checked
+            if self.request is None
+            else self._record_refusal(core_state, migration_options, checked)
+        )
 
-    def _checked(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
-        kept = admission.NOTHING_KEPT
+    def _admit(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
+        reserved = admission.NO_RESERVED_SLOTS
         if self.priority is not None:
-            if (waits := queue.waiting_for(state.cache, self.vm)) is not None:
+            if (queued := queue.find_queued(state.cache, self.vm)) is not None:
                 message = (
-                    f"VM {self.vm} already has a queued migration, attempt {waits.id}: cancel it "
+                    f"VM {self.vm} already has a queued migration, attempt {queued.id}: cancel it "
                     "or wait for it to end."
                 )
                 return Declined(409, "vm-queued", message)
-            kept = queue.kept_by(state, queue.ahead_of(state.cache, self.priority))
-        return admission.migration_target(state, self.vm, self.target, kept)
+            reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, self.priority))
+        return admission.migration_target(state, self.vm, self.target, reserved)
 
-    def _row(self, state: CoreState, travel: MigrationOptions) -> AttemptRow:
-        row = unbegun(state, next_id(state), self.vm, self.target, self.policy, self.verify)
-        return replace(row, travel=travel, priority=self.priority, because=self.because)
+    def _row(self, state: CoreState, migration_options: MigrationOptions) -> AttemptRow:
+        row = new_attempt_row(state, next_id(state), self.vm, self.target, self.policy, self.verify)
+        return replace(row, travel=migration_options, priority=self.priority, because=self.because)
 
-    def _queued(
-        self, state: CoreState, travel: MigrationOptions, priority: Priority, why: Declined
+    def _enqueue(
+        self,
+        state: CoreState,
+        migration_options: MigrationOptions,
+        priority: Priority,
+        refusal: Declined,
     ) -> WriteSet:
         new = next_id(state)
         row = QueuedRow(
@@ -127,39 +137,41 @@ class Open(RequestPlan):
             self.target,
             self.policy,
             self.verify,
-            travel,
+            migration_options,
             priority,
             state.wall,
         )
         return WriteSet(
             puts=((queued_key(new), row.data()),),
-            log_entries=(entries.migration_queued(self.vm, new, priority.value, why.message),),
+            log_entries=(entries.migration_queued(self.vm, new, priority.value, refusal.message),),
             attempt=new,
         )
 
-    def _refused(self, state: CoreState, travel: MigrationOptions, why: Declined) -> WriteSet:
-        row = refused(state, self._row(state, travel), why)
+    def _record_refusal(
+        self, state: CoreState, migration_options: MigrationOptions, refusal: Declined
+    ) -> WriteSet:
+        row = refused_row(state, self._row(state, migration_options), refusal)
         return WriteSet(
             puts=((attempt_key(row.id), row.data()),),
-            log_entries=(entries.migration_refused(self.vm, row.id, why.message),),
+            log_entries=(entries.migration_refused(self.vm, row.id, refusal.message),),
             attempt=row.id,
-            answer=why,
+            answer=refusal,
         )
 
 
-def refused(state: CoreState, row: AttemptRow, why: Declined) -> AttemptRow:
+def refused_row(state: CoreState, row: AttemptRow, refusal: Declined) -> AttemptRow:
     """Return the record of a refused attempt."""
     return replace(
         row,
         decision=Decision.ABORTED,
         outcome=Outcome.REFUSED,
-        reason=why.message,
+        reason=refusal.message,
         ended_at=state.wall,
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class Measurements:
     """Measurements of an active attempt that are to be merged into its row.
 
     If a blackout part is reported twice, the later value wins.
@@ -167,20 +179,20 @@ class Seen:
 
     network: NetworkName | None = None
     rounds: tuple[RoundRecord, ...] = ()
-    parts: tuple[Part, ...] = ()
+    parts: tuple[BlackoutPart, ...] = ()
     verified: bool | None = None
     reason: str = ""
     waited_s: float = 0.0
     predicted: Prediction | None = None
     steps: tuple[tuple[str, float], ...] = ()
 
-    def into(self, row: AttemptRow) -> AttemptRow:
-        rounds = with_rounds(row.rounds, self.rounds)
+    def merge_into(self, row: AttemptRow) -> AttemptRow:
+        rounds = merge_rounds(row.rounds, self.rounds)
         return replace(
             row,
             network=self.network or row.network,
             rounds=rounds,
-            parts=merged(row.parts, self.parts),
+            parts=merge_parts(row.parts, self.parts),
             verified=row.verified if self.verified is None else self.verified,
             reason=row.reason or self.reason,
             waited_s=max(row.waited_s, self.waited_s),
@@ -228,7 +240,7 @@ class Commit(InternalPlan):
             puts=(
                 (attempt_key(row.id), decided.data()),
                 (vm_key(vm.name), moved.data()),
-                *group_puts(core_state, seated(core_state, core_state.cache.group(vm.name))),
+                *group_puts(core_state, mark_placed(core_state, core_state.cache.group(vm.name))),
             ),
             log_entries=(entries.migration_committed(vm.name, row.id, target, epoch),),
         )
@@ -244,32 +256,32 @@ class Abort(RequestPlan):
     attempt: AttemptId
     reason: str
     cancelled: bool = False
-    seen: Seen = Seen()
+    measurements: Measurements = Measurements()
     request: RequestId | None = None
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
         row = core_state.cache.attempts.get(self.attempt)
-        if row is None and (waits := core_state.cache.queued.get(self.attempt)) is not None:
-            return self._not_begun(core_state, waits)
+        if row is None and (queued := core_state.cache.queued.get(self.attempt)) is not None:
+            return self._dequeue(core_state, queued)
         if row is None or row.decision is not Decision.OPEN:
-            return self._too_late(row)
+            return self._cannot_cancel(row)
         outcome = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
         reason = self.reason + group_disks.way_back(core_state, row)
-        decided = aborted(self.seen.into(row), outcome, reason)
+        decided = abort_attempt(self.measurements.merge_into(row), outcome, reason)
         puts = [(attempt_key(row.id), decided.data())]
         vm = core_state.cache.vms.get(row.vm)
         epoch = row.epoch
         if vm is not None and vm.attempt == row.id and vm.epoch == row.epoch:
             epoch = Epoch(vm.epoch + 1)
             puts.append((vm_key(vm.name), replace(vm, epoch=epoch).data()))
-        word = entries.migration_cancelled if self.cancelled else entries.migration_failed
-        log_entry = word(row.vm, row.id, row.source, epoch, reason)
+        make_entry = entries.migration_cancelled if self.cancelled else entries.migration_failed
+        log_entry = make_entry(row.vm, row.id, row.source, epoch, reason)
         return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
 
-    def _not_begun(self, state: CoreState, waits: QueuedRow) -> WriteSet:
+    def _dequeue(self, state: CoreState, queued: QueuedRow) -> WriteSet:
         """Remove the attempt from the queue. No node needs to be notified."""
         row = replace(
-            queue.as_attempt(state, waits, self.reason),
+            queue.as_attempt(state, queued, self.reason),
             decision=Decision.ABORTED,
             outcome=Outcome.CANCELLED,
             ended_at=state.wall,
@@ -281,7 +293,7 @@ class Abort(RequestPlan):
             log_entries=(log_entry,),
         )
 
-    def _too_late(self, row: AttemptRow | None) -> Declined | None:
+    def _cannot_cancel(self, row: AttemptRow | None) -> Declined | None:
         if self.request is None:
             return None
         if row is None:
@@ -293,19 +305,19 @@ class Abort(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class Keep(InternalPlan):
+class SaveMeasurements(InternalPlan):
     """Store the measurements of an attempt that continues after its commit, for a new leader to
     find.
     """
 
     attempt: AttemptId
-    seen: Seen
+    measurements: Measurements
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.closed:
             return None
-        return WriteSet(puts=((attempt_key(row.id), self.seen.into(row).data()),))
+        return WriteSet(puts=((attempt_key(row.id), self.measurements.merge_into(row).data()),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -313,13 +325,13 @@ class Close(InternalPlan):
     """Complete the record and free both nodes' slots, once both have cleaned up or left."""
 
     attempt: AttemptId
-    seen: Seen
+    measurements: Measurements
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.closed or row.decision is Decision.OPEN:
             return None
-        closed = replace(self.seen.into(row), ended_at=core_state.wall)
+        closed = replace(self.measurements.merge_into(row), ended_at=core_state.wall)
         puts = [(attempt_key(row.id), closed.data())]
         vm = core_state.cache.vms.get(row.vm)
         if vm is not None and vm.attempt == row.id:

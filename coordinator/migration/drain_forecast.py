@@ -24,23 +24,25 @@ FIELDS = ("likely", "least", "most", "limit")
 class DrainForecast:
     """The VMs in drain order, each with its forecast or the reason why it cannot move."""
 
-    def __init__(self, node: NodeName, places: int) -> None:
+    def __init__(self, node: NodeName, slots: int) -> None:
         self.node = node
-        self.places = places
-        self.waits: set[VmName] = set()
+        self.slots = slots
+        self.pending: set[VmName] = set()
         self._order: list[VmName] = []
         self._targets: dict[VmName, NodeName] = {}
         self._setup_s: dict[VmName, float] = {}
         self._limited: set[VmName] = set()
-        self._told: dict[VmName, Forecast] = {}
-        self._stays: dict[VmName, str] = {}
+        self._forecasts: dict[VmName, Forecast] = {}
+        self._unmovable: dict[VmName, str] = {}
 
     def place(self, state: CoreState, vm: VmRow) -> NodeName | None:
         """Choose and record a target for `vm`. Return None if it cannot move."""
         if refusal := requirements.check_may_leave(state, vm):
-            self.stays(vm.name, refusal.message)
+            self.mark_unmovable(vm.name, refusal.message)
             return None
-        avoid = files.without_volumes(state, vm.spec) | processors.without(state, vm.spec)
+        avoid = files.without_volumes(state, vm.spec) | processors.incompatible_nodes(
+            state, vm.spec
+        )
         avoid |= {self.node}
         group = state.cache.group(vm.name)
         target = best_node(state, vm.spec.memory_bytes, avoid, None, group)
@@ -48,7 +50,7 @@ class DrainForecast:
             why = switches.check_anywhere(state, vm.name, vm.spec, self.node)
             why = why or processors.check_anywhere(state, vm)
             message = f"No node that is Up has {format_size(vm.spec.memory_bytes)} of free memory."
-            self.stays(vm.name, why.message if why else message)
+            self.mark_unmovable(vm.name, why.message if why else message)
             return None
         self._order.append(vm.name)
         self._targets[vm.name] = target
@@ -59,51 +61,51 @@ class DrainForecast:
 
         `is_limited`: its rate does not depend on other migrations.
         """
-        self.waits.add(vm)
+        self.pending.add(vm)
         self._setup_s[vm] = setup_s
         if is_limited:
             self._limited.add(vm)
 
-    def stays(self, vm: VmName, reason: str) -> None:
-        self.waits.discard(vm)
-        self._stays[vm] = reason
+    def mark_unmovable(self, vm: VmName, reason: str) -> None:
+        self.pending.discard(vm)
+        self._unmovable[vm] = reason
 
-    def told(self, vm: VmName, message: WritesForecast) -> None:
-        self.waits.discard(vm)
+    def on_forecast(self, vm: VmName, message: WritesForecast) -> None:
+        self.pending.discard(vm)
         if message.forecasts:
-            self._told[vm] = message.forecasts[0]
+            self._forecasts[vm] = message.forecasts[0]
         else:
-            self._stays[vm] = message.reason or f"No prediction is available for {vm}."
+            self._unmovable[vm] = message.reason or f"No prediction is available for {vm}."
 
     def data(self) -> dict[str, object]:
         rows = [
-            {"vm": vm, "target": self._targets[vm], **forecast_data(self._told[vm])}
+            {"vm": vm, "target": self._targets[vm], **forecast_data(self._forecasts[vm])}
             for vm in self._order
-            if vm in self._told
+            if vm in self._forecasts
         ]
         return {
             "node": self.node,
-            "at_once": self.places,
+            "at_once": self.slots,
             "order": [row["vm"] for row in rows],
             "vms": rows,
-            "stay": [{"vm": vm, "reason": why} for vm, why in sorted(self._stays.items())],
+            "stay": [{"vm": vm, "reason": why} for vm, why in sorted(self._unmovable.items())],
             "total_s": {name: self._total_s(name) for name in FIELDS},
         }
 
     def _total_s(self, name: str) -> float:
-        if self._limited >= self._told.keys():
-            return self._side_by_side_s(name)
+        if self._limited >= self._forecasts.keys():
+            return self._parallel_total_s(name)
         total_s = 0.0
-        for vm, told in self._told.items():
-            figure: Figure = told.total_s
-            around_s = min(self._setup_s[vm], figure.least)
-            total_s += getattr(figure, name) - around_s * (1 - 1 / self.places)
+        for vm, forecast in self._forecasts.items():
+            figure: Figure = forecast.total_s
+            overhead_s = min(self._setup_s[vm], figure.least)
+            total_s += getattr(figure, name) - overhead_s * (1 - 1 / self.slots)
         return total_s
 
-    def _side_by_side_s(self, name: str) -> float:
+    def _parallel_total_s(self, name: str) -> float:
         """Return the total time if each VM, in order, starts as soon as a slot is free."""
-        free_at = [0.0] * self.places
+        free_at = [0.0] * self.slots
         for vm in self._order:
-            if vm in self._told:
-                heapq.heapreplace(free_at, free_at[0] + getattr(self._told[vm].total_s, name))
+            if vm in self._forecasts:
+                heapq.heapreplace(free_at, free_at[0] + getattr(self._forecasts[vm].total_s, name))
         return max(free_at)

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from coordinator import preconditions
-from coordinator.membership.pauses import EndDrain, still_on
+from coordinator.membership.pauses import EndDrain, remaining_vms
 from coordinator.migration import admission
 from coordinator.migration.admission import migration_target
 from coordinator.migration.attempts import Open
@@ -15,32 +15,32 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, Verify, VmName
 
-WITHOUT_PLACE = frozenset({"no-memory", "no-switch", "other-processor"})
+PERMANENT_REFUSALS = frozenset({"no-memory", "no-switch", "other-processor"})
 """Refusals that waiting cannot resolve. They count as failed tries, so the drain can end."""
 
 
-class Draining:
+class DrainController:
     """Advances all drains. Retry counts are not stored, so a new leader starts again from zero."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
         self._tries: dict[VmName, int] = {}
 
-    def forget(self, node: NodeName) -> None:
+    def reset_tries(self, node: NodeName) -> None:
         """Reset the retry counts of a node's VMs, when it is resumed or paused again."""
         for vm in self._context.state.cache.vms.values():
             if vm.owner == node:
                 self._tries.pop(vm.name, None)
 
-    def opened(self, vm: VmName) -> None:
+    def count_try(self, vm: VmName) -> None:
         self._tries[vm] = self._tries.get(vm, 0) + 1
 
     def tick(self) -> None:
         for row in sorted(self._context.state.cache.nodes.values(), key=lambda row: row.name):
             if row.draining:
-                self._carry_on(row)
+                self._advance(row)
 
-    def _carry_on(self, row: NodeRow) -> None:
+    def _advance(self, row: NodeRow) -> None:
         state, writer = self._context.state, self._context.writer
         move = next_to_move(state, row, self._tries)
         if isinstance(move, EndDrain):
@@ -56,10 +56,10 @@ class Draining:
 
         No migration is active, so waiting will not free one.
         """
-        for vm in still_on(self._context.state, node):
+        for vm in remaining_vms(self._context.state, node):
             checked = migration_target(self._context.state, vm, None)
-            if isinstance(checked, Declined) and checked.code in WITHOUT_PLACE:
-                self.opened(vm)
+            if isinstance(checked, Declined) and checked.code in PERMANENT_REFUSALS:
+                self.count_try(vm)
 
 
 def next_to_move(
@@ -70,18 +70,18 @@ def next_to_move(
     VMs that are not highly available stay, and are reported when the drain ends. Disks move first,
     because a change of volume owner would stall a VM that is migrating.
     """
-    held = state.held
+    held = state.committed_view
     incarnation = None if held is None else held.incarnation_of(row.name)
     if incarnation is not None and queries.holds_back(state, incarnation):
         return None
     candidates = [
         vm
-        for vm in still_on(state, row.name)
+        for vm in remaining_vms(state, row.name)
         if tries.get(vm, 0) < state.config.drain_tries
         and requirements.only_node(state, state.cache.vms[vm]) is None
     ]
     if not candidates:
-        return None if preconditions.taking_part(state, row.name) else EndDrain(row.name)
+        return None if preconditions.attempts_involving(state, row.name) else EndDrain(row.name)
     for vm in candidates:
         if not isinstance(admission.migration_target(state, vm, None), Declined):
             return vm

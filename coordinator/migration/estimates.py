@@ -10,17 +10,17 @@ from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
 from coordinator.groups import processors, vm_checks
 from coordinator.groups.placement import best_node
-from coordinator.membership.pauses import still_on
+from coordinator.membership.pauses import remaining_vms
 from coordinator.migration import admission, options
 from coordinator.migration.drain_forecast import DrainForecast
-from coordinator.migration.history import rate_limit, way_ahead, written_before
+from coordinator.migration.history import estimate_path, previous_write_samples, rate_limit
 from coordinator.migration.predictions import (
     curve_data,
     forecast_data,
     savings_data,
     spread_data,
 )
-from coordinator.migration.savings import savings
+from coordinator.migration.savings import estimate_savings
 from coordinator.requests import Accepted, Declined, EstimateDrain, EstimateVm, Unknown
 from coordinator.storage.vm import requirements
 from coordinator.store.prediction_row import Prediction
@@ -28,17 +28,17 @@ from coordinator.store.rows import AttemptRow, VmRow, attempt_key
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
-from protocol.messages import SampleWrites, WayAhead, Window, WritesForecast
+from protocol.messages import PathEstimate, SampleWrites, Window, WritesForecast
 from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName, VmName
 
-PATIENCE_S = 10.0
+RESPONSE_TIMEOUT_S = 10.0
 """The time that a node may take in addition to the sampling windows."""
 
-PASSES = 4
+WINDOWS_ALLOWED = 4
 ATTEMPT_WINDOW_S = 1.0
 DRAIN_WINDOW_S = 0.3
-WINDOW_S_LEAST, WINDOW_S_MOST = 1.0, 5.0
+DEFAULT_WINDOW_MIN_S, DEFAULT_WINDOW_MAX_S = 1.0, 5.0
 """Bounds of the default sampling window. Only an explicit request samples for longer."""
 
 
@@ -62,7 +62,7 @@ class Estimate(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class Foretell(InternalPlan):
+class SavePrediction(InternalPlan):
     """Store a prediction that arrived after its attempt ended."""
 
     attempt: AttemptId
@@ -72,8 +72,8 @@ class Foretell(InternalPlan):
         row = core_state.cache.attempts.get(self.attempt)
         if row is None or row.predicted is not None:
             return None
-        told = replace(row, predicted=self.predicted)
-        return WriteSet(puts=((attempt_key(row.id), told.data()),))
+        result = replace(row, predicted=self.predicted)
+        return WriteSet(puts=((attempt_key(row.id), result.data()),))
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,18 +93,18 @@ class ForDrain:
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class PendingSample:
     """A sampling request that the node has not answered yet."""
 
-    why: ForAttempt | ForOperator | ForDrain
+    consumer: ForAttempt | ForOperator | ForDrain
     vm: VmName
     node: NodeName
-    way: WayAhead
-    until: float
+    path: PathEstimate
+    deadline: float
 
 
 @dataclass(frozen=True, slots=True)
-class Watched:
+class Samples:
     """A VM's latest samples, and the id of the first attempt after them."""
 
     windows: tuple[Window, ...]
@@ -112,25 +112,25 @@ class Watched:
 
 
 @dataclass(slots=True)
-class Estimates:
+class Estimator:
     """The pending sampling requests and the latest samples of each VM."""
 
     context: CoreContext
-    asked: dict[int, Asked] = field(default_factory=dict)
+    pending: dict[int, PendingSample] = field(default_factory=dict)
     drains: dict[RequestId, DrainForecast] = field(default_factory=dict)
-    watched: dict[VmName, Watched] = field(default_factory=dict)
-    number: int = 0
+    samples: dict[VmName, Samples] = field(default_factory=dict)
+    last_request_id: int = 0
 
     # ---- Requests
 
-    def attempt_opened(self, row: AttemptRow) -> None:
+    def on_attempt_opened(self, row: AttemptRow) -> None:
         """Sample the guest while the target reserves memory, so that sampling adds no delay."""
         vm = self.context.state.cache.vms.get(row.vm)
         if not self.context.state.config.forecasts or vm is None:
             return
-        way = self._way(vm, row.target, row.travel)
+        path = self._estimate_path(vm, row.target, row.travel)
         policies = (row.policy or self.context.state.config.policy,)
-        self._ask(ForAttempt(row.id), vm, way, policies, row.travel, ATTEMPT_WINDOW_S)
+        self._request_sample(ForAttempt(row.id), vm, path, policies, row.travel, ATTEMPT_WINDOW_S)
 
     def begin(self, plan: Estimate) -> None:
         """Start an estimate that has passed its checks."""
@@ -139,141 +139,171 @@ class Estimates:
             self._begin_drain(plan.request, body)
             return
         vm = state.cache.vms[body.vm]
-        target = body.target or placed(state, vm)
-        travel = options.limited(
-            state, options.chosen(state.cache, body.travel), *_some(vm, target)
+        target = body.target or default_target(state, vm)
+        migration_options = options.apply_node_limits(
+            state, options.with_overrides(state.cache, body.travel), *_involved_nodes(vm, target)
         )
         policies = (body.policy,) if body.policy else ()
-        way, why = self._way(vm, target, travel), ForOperator(plan.request, target)
-        longest_s = body.window_s or _first_pass_s(vm, way, travel)
-        if not self._ask(why, vm, way, policies, travel, longest_s):
-            self.context.answer(plan.request, preconditions.source_away(vm))
+        path, consumer = (
+            self._estimate_path(vm, target, migration_options),
+            ForOperator(plan.request, target),
+        )
+        longest_s = body.window_s or _default_window_s(vm, path, migration_options)
+        if not self._request_sample(consumer, vm, path, policies, migration_options, longest_s):
+            self.context.answer(plan.request, preconditions.source_unreachable(vm))
 
     def _begin_drain(self, request: RequestId, body: EstimateDrain) -> None:
         state = self.context.state
-        forecast = self.drains[request] = DrainForecast(body.node, options.places(state.cache))
-        for name in still_on(state, body.node):
+        forecast = self.drains[request] = DrainForecast(
+            body.node, options.slots_per_node(state.cache)
+        )
+        for name in remaining_vms(state, body.node):
             vm = state.cache.vms[name]
             target = forecast.place(state, vm)
             if target is None:
                 continue
-            travel = options.limited(state, options.usual(state.cache), *_some(vm, target))
-            way, policies = self._way(vm, target, travel), (state.config.policy,)
-            if self._ask(ForDrain(request), vm, way, policies, travel, DRAIN_WINDOW_S):
-                limit = rate_limit(state, vm.owner, target, travel)
-                forecast.wait_for(vm.name, way.setup_s.likely, is_limited=limit > 0)
+            migration_options = options.apply_node_limits(
+                state, options.defaults(state.cache), *_involved_nodes(vm, target)
+            )
+            path, policies = (
+                self._estimate_path(vm, target, migration_options),
+                (state.config.policy,),
+            )
+            if self._request_sample(
+                ForDrain(request), vm, path, policies, migration_options, DRAIN_WINDOW_S
+            ):
+                limit = rate_limit(state, vm.owner, target, migration_options)
+                forecast.wait_for(vm.name, path.setup_s.likely, is_limited=limit > 0)
             else:
-                forecast.stays(vm.name, preconditions.source_away(vm).message)
-        self._drain_told(request)
+                forecast.mark_unmovable(vm.name, preconditions.source_unreachable(vm).message)
+        self._answer_drain_if_complete(request)
 
-    def _way(self, vm: VmRow, target: NodeName | None, travel: MigrationOptions) -> WayAhead:
+    def _estimate_path(
+        self, vm: VmRow, target: NodeName | None, migration_options: MigrationOptions
+    ) -> PathEstimate:
         state = self.context.state
-        way = way_ahead(state, vm.owner, target, vm.spec.memory_bytes, travel)
-        return replace(way, savings=savings(state, vm, target, travel))
+        path = estimate_path(state, vm.owner, target, vm.spec.memory_bytes, migration_options)
+        return replace(path, savings=estimate_savings(state, vm, target, migration_options))
 
-    def _ask(
+    def _request_sample(
         self,
-        why: ForAttempt | ForOperator | ForDrain,
+        consumer: ForAttempt | ForOperator | ForDrain,
         vm: VmRow,
-        way: WayAhead,
+        path: PathEstimate,
         policies: tuple[str, ...],
-        travel: MigrationOptions,
+        migration_options: MigrationOptions,
         longest_s: float,
     ) -> bool:
         """Send a sampling request. Return False if the VM's node is not connected."""
         state = self.context.state
-        agent = state.agents.living(vm.owner, vm.owner_incarnation)
+        agent = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
         if agent is None:
             return False
-        self.number += 1
-        until = state.now + PATIENCE_S + PASSES * longest_s
-        self.asked[self.number] = Asked(why, vm.name, vm.owner, way, until)
-        known = self._known(vm.name)
-        to = (self.context.cluster, state.term, agent.incarnation, self.number, vm.name, vm.epoch)
-        self.context.send(agent, SampleWrites(*to, policies, way, longest_s, travel, known))
+        self.last_request_id += 1
+        deadline = state.now + RESPONSE_TIMEOUT_S + WINDOWS_ALLOWED * longest_s
+        self.pending[self.last_request_id] = PendingSample(
+            consumer, vm.name, vm.owner, path, deadline
+        )
+        known = self._earlier_samples(vm.name)
+        to = (
+            self.context.cluster,
+            state.term,
+            agent.incarnation,
+            self.last_request_id,
+            vm.name,
+            vm.epoch,
+        )
+        self.context.send(
+            agent, SampleWrites(*to, policies, path, longest_s, migration_options, known)
+        )
         return True
 
-    def _known(self, vm: VmName) -> tuple[Window, ...]:
+    def _earlier_samples(self, vm: VmName) -> tuple[Window, ...]:
         """Return the VM's samples from its last migration or its last estimate, whichever is
         newer.
         """
-        if (watched := self.watched.get(vm)) is None:
-            return written_before(self.context.state, vm)
-        return written_before(self.context.state, vm, watched.since) or watched.windows
+        if (samples := self.samples.get(vm)) is None:
+            return previous_write_samples(self.context.state, vm)
+        return previous_write_samples(self.context.state, vm, samples.since) or samples.windows
 
     # ---- Results
 
-    def told(self, agent: Agent, message: WritesForecast) -> tuple[AttemptId, Prediction] | None:
+    def on_forecast(
+        self, agent: Agent, message: WritesForecast
+    ) -> tuple[AttemptId, Prediction] | None:
         """Deliver a node's forecast.
 
         If it is for an attempt, return it for the caller to record.
         """
-        asked = self.asked.get(message.request)
-        if asked is None or asked.vm != message.vm or asked.node != agent.node:
+        pending = self.pending.get(message.request)
+        if pending is None or pending.vm != message.vm or pending.node != agent.node:
             return None  # sent by another leader, or timed out
-        del self.asked[message.request]
-        if message.windows and not isinstance(asked.why, ForAttempt):
+        del self.pending[message.request]
+        if message.windows and not isinstance(pending.consumer, ForAttempt):
             since = max(self.context.state.cache.attempts, default=0) + 1
-            self.watched[message.vm] = Watched(message.windows, since)
-        match asked.why:
+            self.samples[message.vm] = Samples(message.windows, since)
+        match pending.consumer:
             case ForAttempt(attempt):
-                prediction = Prediction.of(message, asked.way)
+                prediction = Prediction.from_report(message, pending.path)
                 return None if prediction is None else (attempt, prediction)
             case ForOperator(request, target) if message.reason:
                 self.context.answer(request, Declined(409, "not-sampled", message.reason))
             case ForOperator(request, target):
-                self.context.answer(request, Accepted(estimate_data(asked, target, message)))
+                self.context.answer(request, Accepted(estimate_data(pending, target, message)))
             case ForDrain(request):
-                self.drains[request].told(asked.vm, message)
-                self._drain_told(request)
+                self.drains[request].on_forecast(pending.vm, message)
+                self._answer_drain_if_complete(request)
         return None
 
-    def _drain_told(self, request: RequestId) -> None:
+    def _answer_drain_if_complete(self, request: RequestId) -> None:
         forecast = self.drains[request]
-        if not forecast.waits:
+        if not forecast.pending:
             del self.drains[request]
             self.context.answer(request, Accepted(forecast.data()))
 
     def tick(self) -> None:
         """Time out unanswered requests."""
         now = self.context.state.now
-        for number, asked in list(self.asked.items()):
-            if now < asked.until:
+        for number, pending in list(self.pending.items()):
+            if now < pending.deadline:
                 continue
-            del self.asked[number]
+            del self.pending[number]
             message = (
-                f"Node {asked.node} timed out while sampling the writes of {asked.vm}: try again."
+                f"Node {pending.node} timed out while sampling the writes of {pending.vm}: try "
+                "again."
             )
-            match asked.why:
+            match pending.consumer:
                 case ForOperator(request):
                     self.context.answer(request, Declined(503, "not-sampled", message))
                 case ForDrain(request):
-                    self.drains[request].stays(asked.vm, message)
-                    self._drain_told(request)
+                    self.drains[request].mark_unmovable(pending.vm, message)
+                    self._answer_drain_if_complete(request)
                 case ForAttempt():
                     pass
 
-    def give_up(self) -> None:
+    def on_leadership_lost(self) -> None:
         """Fail all pending requests, because this coordinator lost leadership."""
         message = "The coordinator lost leadership during the estimate: try again."
-        waiting = {a.why.request for a in self.asked.values() if isinstance(a.why, ForOperator)}
+        waiting = {
+            a.consumer.request for a in self.pending.values() if isinstance(a.consumer, ForOperator)
+        }
         for request in sorted({*waiting, *self.drains}):
             self.context.answer(request, Unknown(message))
-        self.asked.clear()
+        self.pending.clear()
         self.drains.clear()
-        self.watched.clear()
+        self.samples.clear()
 
 
-def _first_pass_s(vm: VmRow, way: WayAhead, travel: MigrationOptions) -> float:
+def _default_window_s(vm: VmRow, path: PathEstimate, migration_options: MigrationOptions) -> float:
     """Return the default sampling window: the expected length of the first round, within bounds.
 
     The guest writes for that long before any page is re-sent. A shorter sample must be
     extrapolated.
     """
-    speed = way.wire_bytes_per_s.likely
-    if travel.rate_bytes_per_s:
-        speed = min(speed, travel.rate_bytes_per_s)
-    return min(max(vm.spec.memory_bytes / speed, WINDOW_S_LEAST), WINDOW_S_MOST)
+    speed = path.wire_bytes_per_s.likely
+    if migration_options.rate_bytes_per_s:
+        speed = min(speed, migration_options.rate_bytes_per_s)
+    return min(max(vm.spec.memory_bytes / speed, DEFAULT_WINDOW_MIN_S), DEFAULT_WINDOW_MAX_S)
 
 
 # ---- Checks
@@ -284,10 +314,10 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
     vm = state.cache.vms.get(body.vm)
     if vm is None:
         return preconditions.unknown_vm(state, body.vm)
-    travel = options.chosen(state.cache, body.travel)
-    off = admission.check_policy(body.policy) or admission.check_travel(travel)
-    if off is not None:
-        return off
+    migration_options = options.with_overrides(state.cache, body.travel)
+    invalid = admission.check_policy(body.policy) or admission.check_options(migration_options)
+    if invalid is not None:
+        return invalid
     if not (vm.on and vm.live) or vm.failed:
         message = f"VM {vm.name} is Offline, so it has no writes to sample: start it first."
         return Declined(409, "vm-off", message)
@@ -300,41 +330,43 @@ def check_target(state: CoreState, vm: VmRow, target: NodeName) -> Declined | No
     if target not in state.cache.nodes:
         return preconditions.unknown_node(state, target)
     if target == vm.owner:
-        return admission.there_already(vm)
-    return vm_checks.check_receiving(state, target) or processors.check(state, target, vm)
+        return admission.same_node_error(vm)
+    return vm_checks.check_accepts_vms(state, target) or processors.check(state, target, vm)
 
 
 def check_drain(state: CoreState, node: NodeName) -> Declined | None:
     if node not in state.cache.nodes:
         return preconditions.unknown_node(state, node)
-    if state.agents.at(node) is None:
+    if state.agents.by_node(node) is None:
         message = f"Node {node} is not connected to the coordinator: wait until it is."
         return Declined(409, "node-unreachable", message)
     return None
 
 
-def placed(state: CoreState, vm: VmRow) -> NodeName | None:
+def default_target(state: CoreState, vm: VmRow) -> NodeName | None:
     """Return the target that placement would choose, or None if no node has room."""
     group = state.cache.group(vm.name)
-    avoid = processors.without(state, vm.spec) | {vm.owner}
+    avoid = processors.incompatible_nodes(state, vm.spec) | {vm.owner}
     return best_node(state, vm.spec.memory_bytes, avoid, None, group)
 
 
-def _some(vm: VmRow, target: NodeName | None) -> tuple[NodeName, ...]:
+def _involved_nodes(vm: VmRow, target: NodeName | None) -> tuple[NodeName, ...]:
     return (vm.owner,) if target is None else (vm.owner, target)
 
 
-def estimate_data(asked: Asked, target: NodeName | None, told: WritesForecast) -> dict[str, object]:
+def estimate_data(
+    pending: PendingSample, target: NodeName | None, result: WritesForecast
+) -> dict[str, object]:
     return {
-        "vm": asked.vm,
-        "source": asked.node,
+        "vm": pending.vm,
+        "source": pending.node,
         "target": target,
-        "basis": asked.way.basis,
-        "wire_bytes_per_s": spread_data(asked.way.wire_bytes_per_s),
-        "zero_share": told.zero_share,
-        "packed_share": told.packed_share,
-        "savings": savings_data(asked.way.savings),
-        "curve": curve_data(told.windows),
-        "cost_s": told.cost_s,
-        "policies": [forecast_data(one) for one in told.forecasts],
+        "basis": pending.path.basis,
+        "wire_bytes_per_s": spread_data(pending.path.wire_bytes_per_s),
+        "zero_share": result.zero_share,
+        "packed_share": result.packed_share,
+        "savings": savings_data(pending.path.savings),
+        "curve": curve_data(result.windows),
+        "cost_s": result.cost_s,
+        "policies": [forecast_data(one) for one in result.forecasts],
     }

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.groups import processors
-from coordinator.groups.ownership import group_puts, seated
-from coordinator.groups.placement import fitting
+from coordinator.groups.ownership import group_puts, mark_placed
+from coordinator.groups.placement import eligible_nodes
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
@@ -19,7 +19,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Verify, VmName
 
-AGAIN_S = 300.0
+RETRY_DELAY_S = 300.0
 """The minimum time between failback migrations of a VM, which delays the retry after a failure."""
 
 
@@ -42,7 +42,7 @@ def in_window(start: int, end: int, hour: int) -> bool:
     return hour >= start or hour < end
 
 
-def called_back_to(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> NodeName | None:
+def failback_target(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> NodeName | None:
     """Return the best preferred owner that outranks the current one and joined after the group was
     placed.
     """
@@ -53,18 +53,18 @@ def called_back_to(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> N
         return None
     preferred = group.preferred
     rank = preferred.index(vm.owner) if vm.owner in preferred else len(preferred)
-    found = set(fitting(state, vm.spec.memory_bytes, group))
+    found = set(eligible_nodes(state, vm.spec.memory_bytes, group))
     if vm.live:
-        found -= processors.without(state, vm.spec)
+        found -= processors.incompatible_nodes(state, vm.spec)
     for node in preferred[:rank]:
-        agent = state.agents.at(node)
+        agent = state.agents.by_node(node)
         if node in found and agent is not None and agent.incarnation not in group.passed:
             return node
     return None
 
 
 @dataclass(frozen=True, slots=True)
-class BringBack(InternalPlan):
+class FailBackOffline(InternalPlan):
     """Change the owner of a group that is not running."""
 
     vm: VmName
@@ -75,7 +75,7 @@ class BringBack(InternalPlan):
         if vm is None or vm.live or vm.attempt is not None or vm.owner == self.node:
             return None
         row = replace(vm, owner=self.node)
-        group = seated(core_state, core_state.cache.group(vm.name))
+        group = mark_placed(core_state, core_state.cache.group(vm.name))
         log_entry = entries.group_moved(vm.name, vm.owner, self.node, "a preferred owner came back")
         return WriteSet(
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
@@ -86,7 +86,7 @@ class BringBack(InternalPlan):
 class Failback:
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._tried: dict[VmName, float] = {}
+        self._retry_at: dict[VmName, float] = {}
 
     def tick(self) -> None:
         """Start the failbacks that are due.
@@ -97,20 +97,20 @@ class Failback:
         hour = local_hour(state)
         for name, group in sorted(state.cache.groups.items()):
             vm = state.cache.vms.get(name)
-            if vm is None or state.now < self._tried.get(name, 0.0):
+            if vm is None or state.now < self._retry_at.get(name, 0.0):
                 continue
-            node = called_back_to(state, vm, group, hour)
+            node = failback_target(state, vm, group, hour)
             if node is not None:
-                self._go(vm, node)
+                self._fail_back(vm, node)
 
-    def _go(self, vm: VmRow, node: NodeName) -> None:
+    def _fail_back(self, vm: VmRow, node: NodeName) -> None:
         state, writer = self._context.state, self._context.writer
         if not vm.live:
             if not vm.on or vm.failed:
-                writer.put(BringBack(vm.name, node))
+                writer.put(FailBackOffline(vm.name, node))
             return
         if isinstance(admission.migration_target(state, vm.name, node), Declined):
             return
-        self._tried[vm.name] = state.now + AGAIN_S
+        self._retry_at[vm.name] = state.now + RETRY_DELAY_S
         because = f"its preferred owner {node} came back"
         writer.put(Open(None, vm.name, node, state.config.policy, Verify.OFF, because=because))

@@ -29,7 +29,7 @@ class SetLimit(RequestPlan):
         if refusal := check_rate(self.rate_bytes_per_s):
             return refusal
         limited = replace(row, migration_rate_bytes_per_s=self.rate_bytes_per_s)
-        log_entry = entries.node_limited(self.node, self.rate_bytes_per_s)
+        log_entry = entries.node_rate_limit_set(self.node, self.rate_bytes_per_s)
         return WriteSet(puts=((node_key(self.node), limited.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:

@@ -21,10 +21,10 @@ class Reserving:
 
 
 @dataclass(frozen=True, slots=True)
-class Travelling:
+class Transferring:
     """The source is transferring the VM (S4 to S10). `has_progress` is set by its first report."""
 
-    heard: bool = False
+    has_progress: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,10 +44,10 @@ class Settled:
 
 
 @dataclass(frozen=True, slots=True)
-class Word:
+class PeerReport:
     """One node's report to the current leader. `report` is None if it does not know the attempt."""
 
-    heard: bool = False
+    has_reported: bool = False
     report: AttemptReport | None = None
 
 
@@ -56,9 +56,9 @@ class Reconciling:
     """A new leader found the attempt open and is waiting for both nodes to report."""
 
     until: float
-    source: Word = Word()
-    target: Word = Word()
-    consented: bool = False
+    source: PeerReport = PeerReport()
+    target: PeerReport = PeerReport()
+    commit_requested: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class Closed:
     """The final state."""
 
 
-State = Reserving | Travelling | Deciding | Settled | Reconciling | Closed
+State = Reserving | Transferring | Deciding | Settled | Reconciling | Closed
 
 # ---- Events
 
@@ -82,18 +82,18 @@ class SourceProgressed:
 
 
 @dataclass(frozen=True, slots=True)
-class SourceConsented:
+class CommitRequested:
     pass
 
 
 @dataclass(frozen=True, slots=True)
-class EndGaveUp:
+class PeerGaveUp:
     is_source: bool
     reason: str
 
 
 @dataclass(frozen=True, slots=True)
-class EndLeft:
+class PeerLeft:
     """The node's incarnation is no longer in the committed view."""
 
     is_source: bool
@@ -101,7 +101,7 @@ class EndLeft:
 
 
 @dataclass(frozen=True, slots=True)
-class EndReturned:
+class PeerReconnected:
     """The node reconnected, with its report of the attempt if it has one."""
 
     is_source: bool
@@ -128,7 +128,7 @@ class CommitRefused:
 
 
 @dataclass(frozen=True, slots=True)
-class EndEnded:
+class PeerFinished:
     """The node has applied the decision and cleaned up."""
 
     is_source: bool
@@ -137,26 +137,26 @@ class EndEnded:
 Event = (
     TargetReserved
     | SourceProgressed
-    | SourceConsented
-    | EndGaveUp
-    | EndLeft
-    | EndReturned
+    | CommitRequested
+    | PeerGaveUp
+    | PeerLeft
+    | PeerReconnected
     | TimePassed
     | DecisionWritten
     | CommitRefused
-    | EndEnded
+    | PeerFinished
 )
 
 # ---- Actions
 
 
 @dataclass(frozen=True, slots=True)
-class TellReserve:
+class SendReserve:
     pass
 
 
 @dataclass(frozen=True, slots=True)
-class TellMigrate:
+class SendMigrate:
     pass
 
 
@@ -171,7 +171,7 @@ class WriteAbort:
 
 
 @dataclass(frozen=True, slots=True)
-class TellDecided:
+class SendDecision:
     is_source: bool
     decision: Decision
 
@@ -181,16 +181,16 @@ class WriteClosed:
     pass
 
 
-Order = TellReserve | TellMigrate | WriteCommit | WriteAbort | TellDecided | WriteClosed
+Action = SendReserve | SendMigrate | WriteCommit | WriteAbort | SendDecision | WriteClosed
 
 
-def step(state: State, event: Event) -> tuple[State, tuple[Order, ...]]:
+def step(state: State, event: Event) -> tuple[State, tuple[Action, ...]]:
     """Return the next state and the actions to execute."""
     match state:
         case Reserving():
             return _reserving(state, event)
-        case Travelling():
-            return _travelling(state, event)
+        case Transferring():
+            return _transferring(state, event)
         case Reconciling():
             return _reconciling(state, event)
         case Deciding():
@@ -201,46 +201,46 @@ def step(state: State, event: Event) -> tuple[State, tuple[Order, ...]]:
             return state, ()
 
 
-def _abort(reason: str) -> tuple[State, tuple[Order, ...]]:
+def _abort(reason: str) -> tuple[State, tuple[Action, ...]]:
     return Deciding(commit=False), (WriteAbort(reason),)
 
 
-def _reserving(state: Reserving, event: Event) -> tuple[State, tuple[Order, ...]]:
+def _reserving(state: Reserving, event: Event) -> tuple[State, tuple[Action, ...]]:
     match event:
         case TargetReserved():
-            return Travelling(), (TellMigrate(),)
+            return Transferring(), (SendMigrate(),)
         case TimePassed(now) if now >= state.until:
             return _abort("the target timed out while reserving memory")
-        case EndReturned(is_source=False):
-            return state, (TellReserve(),)  # the request may have been lost with the old link
+        case PeerReconnected(is_source=False):
+            return state, (SendReserve(),)  # the request may have been lost with the old link
         case _:
             return _undecided(state, event)
 
 
-def _travelling(state: Travelling, event: Event) -> tuple[State, tuple[Order, ...]]:
+def _transferring(state: Transferring, event: Event) -> tuple[State, tuple[Action, ...]]:
     match event:
         case SourceProgressed():
-            return Travelling(heard=True), ()
-        case SourceConsented():
+            return Transferring(has_progress=True), ()
+        case CommitRequested():
             return Deciding(commit=True), (WriteCommit(),)
-        case EndReturned(is_source=True, report=None):
-            if state.heard:
+        case PeerReconnected(is_source=True, report=None):
+            if state.has_progress:
                 return _abort("the source no longer has a record of the migration")
-            return state, (TellMigrate(),)
-        case EndReturned(is_source=True):
-            return Travelling(heard=True), ()
-        case EndReturned(is_source=False, report=None):
+            return state, (SendMigrate(),)
+        case PeerReconnected(is_source=True):
+            return Transferring(has_progress=True), ()
+        case PeerReconnected(is_source=False, report=None):
             return _abort("the target no longer has a record of the migration")
         case _:
             return _undecided(state, event)
 
 
 def _undecided(
-    state: Reserving | Travelling | Reconciling, event: Event
-) -> tuple[State, tuple[Order, ...]]:
+    state: Reserving | Transferring | Reconciling, event: Event
+) -> tuple[State, tuple[Action, ...]]:
     """Handle the events common to all undecided states, and ignore the rest."""
     match event:
-        case EndGaveUp(_, reason) | EndLeft(_, reason):
+        case PeerGaveUp(_, reason) | PeerLeft(_, reason):
             return _abort(reason)
         case DecisionWritten(decision):
             return _settle(decision)
@@ -250,7 +250,7 @@ def _undecided(
             return state, ()
 
 
-def _deciding(state: Deciding, event: Event) -> tuple[State, tuple[Order, ...]]:
+def _deciding(state: Deciding, event: Event) -> tuple[State, tuple[Action, ...]]:
     match event:
         case DecisionWritten(decision):
             return _settle(decision)
@@ -260,15 +260,15 @@ def _deciding(state: Deciding, event: Event) -> tuple[State, tuple[Order, ...]]:
             return state, ()  # the compare-and-swap decides
 
 
-def _settle(decision: Decision) -> tuple[State, tuple[Order, ...]]:
+def _settle(decision: Decision) -> tuple[State, tuple[Action, ...]]:
     # Notify the node that resumes the guest first.
     first = decision is Decision.ABORTED
-    return Settled(decision), (TellDecided(first, decision), TellDecided(not first, decision))
+    return Settled(decision), (SendDecision(first, decision), SendDecision(not first, decision))
 
 
-def _settled(state: Settled, event: Event) -> tuple[State, tuple[Order, ...]]:
+def _settled(state: Settled, event: Event) -> tuple[State, tuple[Action, ...]]:
     match event:
-        case EndEnded(is_source) | EndLeft(is_source, _):
+        case PeerFinished(is_source) | PeerLeft(is_source, _):
             if is_source:
                 after = replace(state, source_ended=True)
             else:
@@ -276,52 +276,56 @@ def _settled(state: Settled, event: Event) -> tuple[State, tuple[Order, ...]]:
             done = after.source_ended and after.target_ended and after != state
             return after, (WriteClosed(),) if done else ()
         case TimePassed():
-            return state, _tell_again(state)
-        case EndReturned(is_source) | EndGaveUp(is_source):
-            told = state.source_ended if is_source else state.target_ended
-            return state, () if told else (TellDecided(is_source, state.decision),)
+            return state, _resend_decision(state)
+        case PeerReconnected(is_source) | PeerGaveUp(is_source):
+            has_ended = state.source_ended if is_source else state.target_ended
+            return state, () if has_ended else (SendDecision(is_source, state.decision),)
         case _:
             return state, ()
 
 
-def _tell_again(state: Settled) -> tuple[Order, ...]:
+def _resend_decision(state: Settled) -> tuple[Action, ...]:
     if state.source_ended and state.target_ended:
         return (WriteClosed(),)
     ends = ((True, state.source_ended), (False, state.target_ended))
-    return tuple(TellDecided(is_source, state.decision) for is_source, ended in ends if not ended)
+    return tuple(SendDecision(is_source, state.decision) for is_source, ended in ends if not ended)
 
 
-def _reconciling(state: Reconciling, event: Event) -> tuple[State, tuple[Order, ...]]:
+def _reconciling(state: Reconciling, event: Event) -> tuple[State, tuple[Action, ...]]:
     match event:
-        case EndReturned(is_source, report):
-            word = Word(heard=True, report=report)
-            after = replace(state, source=word) if is_source else replace(state, target=word)
-            return _judge(after, waited=False)
-        case SourceConsented():
-            return _judge(replace(state, consented=True), waited=False)
+        case PeerReconnected(is_source, report):
+            peer_report = PeerReport(has_reported=True, report=report)
+            after = (
+                replace(state, source=peer_report)
+                if is_source
+                else replace(state, target=peer_report)
+            )
+            return _reconcile(after, timed_out=False)
+        case CommitRequested():
+            return _reconcile(replace(state, commit_requested=True), timed_out=False)
         case TimePassed(now) if now >= state.until:
-            return _judge(state, waited=True)
+            return _reconcile(state, timed_out=True)
         case _:
             return _undecided(state, event)
 
 
-def _judge(state: Reconciling, waited: bool) -> tuple[State, tuple[Order, ...]]:
+def _reconcile(state: Reconciling, timed_out: bool) -> tuple[State, tuple[Action, ...]]:
     """Continue, commit or abort an attempt that was found open, based on both nodes' reports."""
-    source_heard = state.source.heard or state.consented
-    if not waited and not (source_heard and state.target.heard):
+    source_reported = state.source.has_reported or state.commit_requested
+    if not timed_out and not (source_reported and state.target.has_reported):
         return state, ()
     source, target = state.source.report, state.target.report
-    if source is None and not state.consented:
+    if source is None and not state.commit_requested:
         return _abort("the coordinator restarted and the source has no record of the migration")
     if target is None:
         return _abort("the coordinator restarted and the target has no record of the migration")
-    if state.consented or (source is not None and source.consented):
-        if reached(target.step, Step.STORAGE):
+    if state.commit_requested or (source is not None and source.consented):
+        if has_reached(target.step, Step.STORAGE):
             return Deciding(commit=True), (WriteCommit(),)
         return _abort("the coordinator restarted and the target has not received the whole VM")
-    return Travelling(heard=True), ()
+    return Transferring(has_progress=True), ()
 
 
-def reached(at: Step, least: Step) -> bool:
+def has_reached(at: Step, least: Step) -> bool:
     """Return whether step `at` is `least` or later."""
     return int(at.value[1:]) >= int(least.value[1:])

@@ -16,7 +16,7 @@ from protocol.migration_options import RATE_BYTES_PER_S_MIN, Compress, Migration
 from protocol.names import NetworkName, NodeName
 
 
-def usual(cache: StoreCache) -> MigrationOptions:
+def defaults(cache: StoreCache) -> MigrationOptions:
     """Return the default options, from the cluster properties."""
     return MigrationOptions(
         streams=properties.number(cache, "MigrationStreams"),
@@ -30,12 +30,12 @@ def usual(cache: StoreCache) -> MigrationOptions:
     )
 
 
-def chosen(cache: StoreCache, choices: Iterable[tuple[str, Any]]) -> MigrationOptions:
+def with_overrides(cache: StoreCache, overrides: Iterable[tuple[str, Any]]) -> MigrationOptions:
     """Return the defaults with `overrides` applied. The result is not validated."""
-    return replace(usual(cache), **dict(choices))
+    return replace(defaults(cache), **dict(overrides))
 
 
-def places(cache: StoreCache) -> int:
+def slots_per_node(cache: StoreCache) -> int:
     """Return how many concurrent migrations a node may take part in (one in Windows Server 2008
     R2).
     """
@@ -44,27 +44,31 @@ def places(cache: StoreCache) -> int:
     return properties.number(cache, "MigrationsPerNode")
 
 
-def limited(state: CoreState, travel: MigrationOptions, *nodes: NodeName) -> MigrationOptions:
+def apply_node_limits(
+    state: CoreState, options: MigrationOptions, *nodes: NodeName
+) -> MigrationOptions:
     """Return the options with the rate capped at one slot's share of each node's limit."""
     rows = (state.cache.nodes.get(node) for node in nodes)
-    limits = (0 if row is None else share(state, row.migration_rate_bytes_per_s) for row in rows)
-    return replace(travel, rate_bytes_per_s=least(travel.rate_bytes_per_s, *limits))
+    limits = (
+        0 if row is None else slot_share(state, row.migration_rate_bytes_per_s) for row in rows
+    )
+    return replace(options, rate_bytes_per_s=lowest_limit(options.rate_bytes_per_s, *limits))
 
 
 def network_rates(state: CoreState) -> tuple[tuple[NetworkName, int], ...]:
     """Return one slot's share of the limit of each rate-limited network."""
     rows = sorted(state.cache.networks.items())
-    shares = ((name, share(state, row.migration_rate_bytes_per_s)) for name, row in rows)
+    shares = ((name, slot_share(state, row.migration_rate_bytes_per_s)) for name, row in rows)
     return tuple((name, rate) for name, rate in shares if rate)
 
 
-def share(state: CoreState, limit_bytes_per_s: int) -> int:
+def slot_share(state: CoreState, limit_bytes_per_s: int) -> int:
     """Return one slot's share of a limit; 0 for no limit."""
     if not limit_bytes_per_s:
         return 0
-    return max(RATE_BYTES_PER_S_MIN, limit_bytes_per_s // places(state.cache))
+    return max(RATE_BYTES_PER_S_MIN, limit_bytes_per_s // slots_per_node(state.cache))
 
 
-def least(*limits_bytes_per_s: int) -> int:
+def lowest_limit(*limits_bytes_per_s: int) -> int:
     """Return the lowest limit, where 0 means no limit."""
     return min((limit for limit in limits_bytes_per_s if limit), default=0)

@@ -12,7 +12,7 @@ from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import ClusterId, Decision, Epoch, Step
 
 AFTER_DECISION = (Step.RESUME, Step.ANNOUNCE, Step.PULL)
-FORGOTTEN = "the coordinator no longer has a record of this attempt"
+ORPHAN_REASON = "the coordinator no longer has a record of this attempt"
 
 
 def is_orphan(state: CoreState, agent: Agent, report: AttemptReport) -> bool:
@@ -24,7 +24,7 @@ def is_orphan(state: CoreState, agent: Agent, report: AttemptReport) -> bool:
     return incarnation != agent.incarnation
 
 
-def orders_for(
+def cleanup_messages(
     state: CoreState, cluster: ClusterId, agent: Agent, report: AttemptReport
 ) -> tuple[Decided | StopVm, ...]:
     """Return the messages that end an orphaned attempt; none if VM reconciliation handles it."""
@@ -37,7 +37,7 @@ def orders_for(
         return ()
     # The source keeps its epoch, because no decision of this row has issued a higher one.
     epoch = report.epoch if report.is_source else Epoch(report.epoch + 1)
-    ended = Decided(*head, report.attempt, report.vm, epoch, Decision.ABORTED, FORGOTTEN)
+    ended = Decided(*head, report.attempt, report.vm, epoch, Decision.ABORTED, ORPHAN_REASON)
     if report.is_source and report.consented:
         return StopVm(*head, report.vm, report.epoch), ended
     return (ended,)

@@ -7,13 +7,13 @@ from coordinator.store.rows import AttemptRow
 from protocol.messages import Figure, Forecast, RoundRecord, Savings, Spread, Window
 from protocol.names import PAGE_BYTES, Outcome
 
-NEAR = 0.1
+TOLERANCE = 0.1
 """A relative error up to this needs no explanation."""
 
-BUSY_CPU = 0.9
+CPU_BOUND_SHARE = 0.9
 """A stream that uses more than this fraction of a processor is CPU-bound."""
 
-LEAST_SHARE = 0.01
+MIN_SENT_SHARE = 0.01
 """The floor for the predicted fraction of bytes sent.
 
 Headers alone take a few thousandths, so a ratio against less is meaningless.
@@ -27,21 +27,23 @@ def predicted_data(row: AttemptRow) -> Data | None:
     """Return the attempt's prediction. `bounds` are least, most and the policy's limit."""
     if (prediction := row.predicted) is None:
         return None
-    told, way = prediction.forecast, prediction.way
+    predicted, path = prediction.forecast, prediction.way
     return {
-        "policy": told.policy,
-        **{name: getattr(told, name).likely for name in FIGURES},
-        "bounds": {name: _bounds(getattr(told, name)) for name in FIGURES},
-        "wire_bytes_per_s": way.wire_bytes_per_s.likely,
-        "basis": way.basis,
-        "savings": savings_data(way.savings),
-        "curve": [[window.seconds, window.pages.likely * PAGE_BYTES] for window in _seen(row)],
-        "reason": told.reason,
-        "ends_by_itself": told.ends_by_itself,
+        "policy": predicted.policy,
+        **{name: getattr(predicted, name).likely for name in FIGURES},
+        "bounds": {name: _bounds(getattr(predicted, name)) for name in FIGURES},
+        "wire_bytes_per_s": path.wire_bytes_per_s.likely,
+        "basis": path.basis,
+        "savings": savings_data(path.savings),
+        "curve": [
+            [window.seconds, window.pages.likely * PAGE_BYTES] for window in _sample_windows(row)
+        ],
+        "reason": predicted.reason,
+        "ends_by_itself": predicted.ends_by_itself,
     }
 
 
-def _seen(row: AttemptRow) -> tuple[Window, ...]:
+def _sample_windows(row: AttemptRow) -> tuple[Window, ...]:
     return () if row.predicted is None else row.predicted.windows
 
 
@@ -56,24 +58,32 @@ def explained_data(row: AttemptRow) -> Data | None:
         return None
     if row.outcome is not Outcome.COMPLETED or not row.closed:
         return None
-    told, was = prediction.forecast, measured(row)
-    errors = {name: _off(was[name], getattr(told, name).likely) for name in FIGURES}
-    outside = [name for name in FIGURES if not _inside(was[name], getattr(told, name))]
-    goodput, dirtying, cpu = _speed(row, prediction), _writing(row, prediction), _cpu_share(row)
-    travelled = _travelled(row, prediction)
+    predicted, actual = prediction.forecast, measured_figures(row)
+    errors = {
+        name: _relative_error(actual[name], getattr(predicted, name).likely) for name in FIGURES
+    }
+    outside = [
+        name for name in FIGURES if not _is_within_bounds(actual[name], getattr(predicted, name))
+    ]
+    goodput, dirtying, cpu = (
+        _throughput_ratio(row, prediction),
+        _dirtying_ratio(row, prediction),
+        _cpu_share(row),
+    )
+    sent = _sent_ratio(row, prediction)
     return {
         "within_bounds": not outside,
         "outside": outside,
         "errors": errors,
         "goodput_ratio": goodput,
         "dirtying_ratio": dirtying,
-        "travelled_ratio": travelled,
+        "travelled_ratio": sent,
         "cpu_share": cpu,
-        "sentence": sentence(errors, goodput, dirtying, travelled, cpu),
+        "sentence": explain_error(errors, goodput, dirtying, sent, cpu),
     }
 
 
-def measured(row: AttemptRow) -> dict[str, float]:
+def measured_figures(row: AttemptRow) -> dict[str, float]:
     """Return the measured figures, excluding queueing, waiting for a coordinator and
     verification.
     """
@@ -88,18 +98,20 @@ def measured(row: AttemptRow) -> dict[str, float]:
     }
 
 
-def _off(was: float, likely: float) -> float:
+def _relative_error(actual: float, likely: float) -> float:
     """Return (measured - predicted) / measured."""
-    return (was - likely) / max(was, 1e-9)
+    return (actual - likely) / max(actual, 1e-9)
 
 
-def _inside(was: float, figure: Figure) -> bool:
-    return figure.least <= was <= figure.most
+def _is_within_bounds(actual: float, figure: Figure) -> bool:
+    return figure.least <= actual <= figure.most
 
 
-def _speed(row: AttemptRow, prediction: Prediction) -> float:
+def _throughput_ratio(row: AttemptRow, prediction: Prediction) -> float:
     """Return measured / predicted throughput."""
-    copied = [record for record in row.rounds if record.seconds > 0 and _tells_speed(record)]
+    copied = [
+        record for record in row.rounds if record.seconds > 0 and _measures_throughput(record)
+    ]
     if not copied:
         return 1.0
     largest = max(copied, key=lambda record: record.wire_bytes)
@@ -107,25 +119,27 @@ def _speed(row: AttemptRow, prediction: Prediction) -> float:
     return speed / max(prediction.way.wire_bytes_per_s.likely, 1.0)
 
 
-def _tells_speed(record: RoundRecord) -> bool:
+def _measures_throughput(record: RoundRecord) -> bool:
     """Return whether the round measures throughput, which it does not if most pages were
     skipped.
     """
     return 2 * (record.kept_pages + record.delta_pages) < record.pages
 
 
-def _travelled(row: AttemptRow, prediction: Prediction) -> float:
+def _sent_ratio(row: AttemptRow, prediction: Prediction) -> float:
     """Return measured / predicted bytes sent for the first round's non-zero pages."""
     first = row.rounds[0]
     page_bytes = (first.pages - first.zero_pages) * PAGE_BYTES
-    savings, told = prediction.way.savings, prediction.packed_share
+    savings, predicted = prediction.way.savings, prediction.packed_share
     if savings is not None:
         packed = savings.packed_share
-        told = (told if packed is None else packed.likely) * (1 - savings.kept_share.likely)
-    return first.wire_bytes / page_bytes / max(told, LEAST_SHARE) if page_bytes else 1.0
+        predicted = (predicted if packed is None else packed.likely) * (
+            1 - savings.kept_share.likely
+        )
+    return first.wire_bytes / page_bytes / max(predicted, MIN_SENT_SHARE) if page_bytes else 1.0
 
 
-def _writing(row: AttemptRow, prediction: Prediction) -> float:
+def _dirtying_ratio(row: AttemptRow, prediction: Prediction) -> float:
     """Return measured / predicted pages dirtied in the first round."""
     wrote, expected = row.rounds[0].dirty_pages_at_end, prediction.forecast.first_dirty_pages
     return 1.0 if max(wrote, expected) < 1 else wrote / max(expected, 1.0)
@@ -137,35 +151,37 @@ def _cpu_share(row: AttemptRow) -> float:
     return sum(record.cpu_s for record in row.rounds) / seconds if seconds > 0 else 0.0
 
 
-def sentence(
-    errors: dict[str, float], goodput: float, dirtying: float, travelled: float, cpu: float
+def explain_error(
+    errors: dict[str, float], goodput: float, dirtying: float, sent: float, cpu: float
 ) -> str:
     """Explain the prediction error in one sentence."""
-    if max(abs(errors[name]) for name in ("total_s", "wire_bytes")) <= NEAR:
+    if max(abs(errors[name]) for name in ("total_s", "wire_bytes")) <= TOLERANCE:
         return "As predicted."
-    why = []
-    if abs(goodput - 1) > NEAR:
-        why.append(f"throughput was {goodput:.0%} of the estimate")
-    if abs(dirtying - 1) > NEAR:
-        why.append(f"the guest dirtied {dirtying:.0%} of the predicted memory in the first round")
-    if abs(travelled - 1) > NEAR:
-        why.append(f"the first round sent {travelled:.0%} of the predicted bytes")
-    if cpu > BUSY_CPU:
-        why.append(f"the streams were CPU-bound ({cpu:.0%} busy)")
-    if not why:
-        why.append(
+    causes = []
+    if abs(goodput - 1) > TOLERANCE:
+        causes.append(f"throughput was {goodput:.0%} of the estimate")
+    if abs(dirtying - 1) > TOLERANCE:
+        causes.append(
+            f"the guest dirtied {dirtying:.0%} of the predicted memory in the first round"
+        )
+    if abs(sent - 1) > TOLERANCE:
+        causes.append(f"the first round sent {sent:.0%} of the predicted bytes")
+    if cpu > CPU_BOUND_SHARE:
+        causes.append(f"the streams were CPU-bound ({cpu:.0%} busy)")
+    if not causes:
+        causes.append(
             "throughput and dirty rate were as predicted, so the difference is in the overhead"
         )
-    return f"Total time {errors['total_s']:+.0%} against the prediction: {', and '.join(why)}."
+    return f"Total time {errors['total_s']:+.0%} against the prediction: {', and '.join(causes)}."
 
 
 # ---- Responses to estimate requests
 
 
-def forecast_data(told: Forecast) -> Data:
-    figures = {name: _figure(getattr(told, name)) for name in FIGURES}
-    more = {"reason": told.reason, "ends_by_itself": told.ends_by_itself}
-    return {"policy": told.policy, **figures, **more}
+def forecast_data(predicted: Forecast) -> Data:
+    figures = {name: _figure(getattr(predicted, name)) for name in FIGURES}
+    more = {"reason": predicted.reason, "ends_by_itself": predicted.ends_by_itself}
+    return {"policy": predicted.policy, **figures, **more}
 
 
 def _figure(figure: Figure) -> Data:
@@ -180,8 +196,10 @@ def savings_data(savings: Savings | None) -> Data | None:
     """Return the savings as API data, or None if every page is sent in full."""
     if savings is None:
         return None
-    told = {name: getattr(savings, name) for name in SAVINGS}
-    return {name: None if spread is None else spread_data(spread) for name, spread in told.items()}
+    predicted = {name: getattr(savings, name) for name in SAVINGS}
+    return {
+        name: None if spread is None else spread_data(spread) for name, spread in predicted.items()
+    }
 
 
 def curve_data(windows: tuple[Window, ...]) -> list[Data]:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from coordinator.migration import admission
-from coordinator.migration.records import unbegun
+from coordinator.migration.records import new_attempt_row
 from coordinator.requests import Declined
 from coordinator.store.cache import StoreCache
 from coordinator.store.queue_rows import QueuedRow
@@ -15,19 +15,19 @@ from protocol.names import NodeName, Priority, VmName
 
 Start = tuple[VmRow, NodeName]
 
-FOR_A_PLACE = frozenset({"node-busy", "vm-busy"})
+BUSY_REFUSALS = frozenset({"node-busy", "vm-busy"})
 """Refusals that clear when a migration ends.
 
 An attempt queued for one reserves its nodes' slots.
 """
 
-WAITS = FOR_A_PLACE | {
+TEMPORARY_REFUSALS = BUSY_REFUSALS | {
     *("vm-pending", "disk-pending", "vm-storage-moving"),
     *("source-unreachable", "node-unreachable", "node-joining"),
 }
 """Refusals that clear without operator action."""
 
-AFTER_OTHERS = "Other migrations are ahead of it in the queue."
+BEHIND_OTHERS = "Other migrations are ahead of it in the queue."
 
 
 def in_order(cache: StoreCache) -> list[QueuedRow]:
@@ -40,8 +40,8 @@ def ahead_of(cache: StoreCache, priority: Priority) -> list[QueuedRow]:
     return [row for row in in_order(cache) if row.priority.rank <= priority.rank]
 
 
-def looked_at(
-    state: CoreState, rows: Iterable[QueuedRow], kept: Counter[NodeName]
+def evaluate(
+    state: CoreState, rows: Iterable[QueuedRow], reserved: Counter[NodeName]
 ) -> Iterator[tuple[QueuedRow, Start | Declined]]:
     """Yield each queued attempt with its VM and target, or the reason why it cannot start.
 
@@ -49,31 +49,31 @@ def looked_at(
     ones.
     """
     for row in rows:
-        checked = admission.migration_target(state, row.vm, row.target, kept)
+        checked = admission.migration_target(state, row.vm, row.target, reserved)
         if not isinstance(checked, Declined):
             vm, node = checked
-            kept.update((vm.owner, node))
-        elif checked.code in FOR_A_PLACE:
+            reserved.update((vm.owner, node))
+        elif checked.code in BUSY_REFUSALS:
             owner = state.cache.vms[row.vm].owner
-            kept.update({owner} if row.target is None else {owner, row.target})
+            reserved.update({owner} if row.target is None else {owner, row.target})
         yield row, checked
 
 
-def kept_by(state: CoreState, rows: Iterable[QueuedRow]) -> Counter[NodeName]:
+def reserved_slots(state: CoreState, rows: Iterable[QueuedRow]) -> Counter[NodeName]:
     """Count the slots that these queued attempts reserve on each node."""
-    kept: Counter[NodeName] = Counter()
-    for _ in looked_at(state, rows, kept):
+    reserved: Counter[NodeName] = Counter()
+    for _ in evaluate(state, rows, reserved):
         pass
-    return kept
+    return reserved
 
 
-def waiting_for(cache: StoreCache, vm: VmName) -> QueuedRow | None:
+def find_queued(cache: StoreCache, vm: VmName) -> QueuedRow | None:
     return next((row for row in cache.queued.values() if row.vm == vm), None)
 
 
 def as_attempt(state: CoreState, row: QueuedRow, reason: str) -> AttemptRow:
     """Return the record of an attempt that has not started."""
-    attempt = unbegun(state, row.id, row.vm, row.target, row.policy, row.verify)
+    attempt = new_attempt_row(state, row.id, row.vm, row.target, row.policy, row.verify)
     return replace(
         attempt,
         asked_at=row.asked_at,

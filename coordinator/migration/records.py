@@ -6,16 +6,16 @@ from typing import Any
 from coordinator.migration import options
 from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
-from coordinator.store.serialization import round_data, travel_data
+from coordinator.store.serialization import migration_options_data, round_data
 from coordinator.txn.state import CoreState
-from protocol.messages import Part, RoundRecord
+from protocol.messages import BlackoutPart, RoundRecord
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Verify, VmName
 
 PART_ORDER = ("pause", "last pages", "verify", "storage", "commit", "resume", "announce")
 
 
-def merged(
-    known: tuple[tuple[str, float], ...], more: Iterable[Part]
+def merge_parts(
+    known: tuple[tuple[str, float], ...], more: Iterable[BlackoutPart]
 ) -> tuple[tuple[str, float], ...]:
     """Merge blackout parts into their standard order. A repeated part replaces the earlier one."""
     parts = {**dict(known), **{part.name: part.seconds for part in more}}
@@ -23,18 +23,18 @@ def merged(
     return tuple(sorted(parts.items(), key=lambda part: rank.get(part[0], len(rank))))
 
 
-def with_rounds(
+def merge_rounds(
     rounds: tuple[RoundRecord, ...], more: Iterable[RoundRecord]
 ) -> tuple[RoundRecord, ...]:
     """Merge `more` into `rounds`. A repeated round number replaces the earlier record.
 
     Done in one pass, because there may be hundreds of rounds and a paused guest may be waiting.
     """
-    kept = {record.round: record for record in (*rounds, *more)}
-    return tuple(kept[number] for number in sorted(kept))
+    by_number = {record.round: record for record in (*rounds, *more)}
+    return tuple(by_number[number] for number in sorted(by_number))
 
 
-def unbegun(
+def new_attempt_row(
     state: CoreState,
     attempt: AttemptId,
     vm: VmName,
@@ -43,15 +43,15 @@ def unbegun(
     verify: Verify,
 ) -> AttemptRow:
     """Return the row of a newly requested attempt, not yet bound to any node incarnation."""
-    here = state.cache.vms.get(vm)
+    vm_row = state.cache.vms.get(vm)
     return AttemptRow(
         id=attempt,
         vm=vm,
-        source=NodeName("") if here is None else here.owner,
+        source=NodeName("") if vm_row is None else vm_row.owner,
         source_incarnation=None,
         target=target,
         target_incarnation=None,
-        epoch=Epoch(0) if here is None else here.epoch,
+        epoch=Epoch(0) if vm_row is None else vm_row.epoch,
         policy=policy,
         verify=verify,
         asked_at=state.wall,
@@ -70,10 +70,10 @@ def goodput_bytes_per_s(rounds: tuple[RoundRecord, ...]) -> float:
 def rate_bytes_per_s(row: AttemptRow) -> int:
     """Return the lowest limit that applies to the attempt, including its network's; 0 for none."""
     on_network = 0 if row.network is None else dict(row.rates).get(row.network, 0)
-    return options.least(row.travel.rate_bytes_per_s, on_network)
+    return options.lowest_limit(row.travel.rate_bytes_per_s, on_network)
 
 
-def record_of(row: AttemptRow) -> dict[str, Any]:
+def attempt_record(row: AttemptRow) -> dict[str, Any]:
     """Return the attempt's record.
 
     None means unknown so far; `blackout_s` is the sum of the parts.
@@ -99,7 +99,7 @@ def record_of(row: AttemptRow) -> dict[str, Any]:
         "waited_s": row.waited_s,
         "policy": row.policy,
         "verify": row.verify.value,
-        "travel": {**travel_data(row.travel), "rate_bytes_per_s": rate_bytes_per_s(row)},
+        "travel": {**migration_options_data(row.travel), "rate_bytes_per_s": rate_bytes_per_s(row)},
         "priority": None if row.priority is None else row.priority.value,
         "queued_s": row.queued_s,
         "decision": row.decision.value,

@@ -17,7 +17,7 @@ from coordinator.requests import (
     ValidateNodes,
 )
 from coordinator.store.cache import StoreCache
-from coordinator.store.validation_row import Judged
+from coordinator.store.validation_row import ValidationSummary
 from protocol.disks import DiskId, witness_disk
 from protocol.names import NodeName
 
@@ -30,10 +30,10 @@ class Neighbours:
     nodes: dict[NodeName, str] = field(default_factory=dict)
     disks: dict[DiskId, str] = field(default_factory=dict)
     addresses: frozenset[str] = frozenset()
-    judged: tuple[Judged, ...] = ()
+    validations: tuple[ValidationSummary, ...] = ()
     """Their validations, which may cover nodes that have since become free."""
 
-    def why_named(self, name: str) -> Declined | None:
+    def check_name(self, name: str) -> Declined | None:
         """Decline a name that another cluster has, compared case-insensitively."""
         if name.lower() not in map(str.lower, self.names):
             return None
@@ -41,13 +41,15 @@ class Neighbours:
         return Declined(409, "cluster-exists", message)
 
 
-def neighbours(books: Iterable[StoreCache], judged: Iterable[Judged] = ()) -> Neighbours:
+def collect_neighbours(
+    caches: Iterable[StoreCache], validations: Iterable[ValidationSummary] = ()
+) -> Neighbours:
     """Collect the resources held by the clusters in the given caches."""
     names: list[str] = []
     nodes: dict[NodeName, str] = {}
     disks: dict[DiskId, str] = {}
     addresses: set[str] = set()
-    for cache in books:
+    for cache in caches:
         if cache.cluster is None:
             continue
         name = cache.cluster.name
@@ -58,10 +60,10 @@ def neighbours(books: Iterable[StoreCache], judged: Iterable[Judged] = ()) -> Ne
         if witness is not None and (disk := witness_disk(witness.path)) is not None:
             disks[disk] = name
         addresses |= {vm.spec.address for vm in cache.vms.values() if vm.spec.address}
-    return Neighbours(tuple(names), nodes, disks, frozenset(addresses), tuple(judged))
+    return Neighbours(tuple(names), nodes, disks, frozenset(addresses), tuple(validations))
 
 
-def nodes_wanted(request: Request) -> tuple[NodeName, ...]:
+def requested_nodes(request: Request) -> tuple[NodeName, ...]:
     """Return the nodes that the request names and that may still be unclustered."""
     match request:
         case FormCluster(nodes=nodes) | ValidateNodes(nodes=nodes):
@@ -71,7 +73,7 @@ def nodes_wanted(request: Request) -> tuple[NodeName, ...]:
     return ()
 
 
-def reaches_out(request: Request) -> bool:
+def claims_shared_resources(request: Request) -> bool:
     """Return whether the request may race with another cluster for a node, disk, address or
     name.
     """
@@ -82,4 +84,4 @@ def reaches_out(request: Request) -> bool:
             return any(name.lower() == "name" for name, _ in settings)
         case AddClusterDisk() | CreateVm() | ImportVm() | SetQuorum() | ValidateNodes():
             return True
-    return bool(nodes_wanted(request))
+    return bool(requested_nodes(request))

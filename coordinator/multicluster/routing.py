@@ -10,11 +10,11 @@ from coordinator.requests import Declined
 from protocol.messages import Hello
 from protocol.names import NodeName
 
-ROOMS_MAX = 16
+SLOTS_MAX = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class SlotMatch:
     """What a slot's store knows about a connecting node."""
 
     node: bool
@@ -24,18 +24,20 @@ class Known:
     """The node's cluster id is that of the slot's current cluster or of a removed one."""
 
 
-def room_of(hello: Hello, known: Sequence[Known], wanted_by: int = 0) -> int:
+def route_connection(hello: Hello, matches: Sequence[SlotMatch], wanted_by: int = 0) -> int:
     """Return the slot for a connection. A store that knows the node overrides `wanted_by`.
 
     A node from an unknown cluster goes to the first slot, which rejects it.
     """
-    for place, one in enumerate(known):
-        if one.node if hello.cluster is None else one.cluster:
-            return place
+    for index, slot_match in enumerate(matches):
+        if slot_match.node if hello.cluster is None else slot_match.cluster:
+            return index
     return wanted_by if hello.cluster is None else 0
 
 
-def called(nodes: Collection[NodeName], free: Mapping[NodeName, int], to: int) -> set[NodeName]:
+def nodes_to_reconnect(
+    nodes: Collection[NodeName], free: Mapping[NodeName, int], to: int
+) -> set[NodeName]:
     """Return which of `nodes` must reconnect to reach slot `to`.
 
     `free` maps each unclustered node to its current slot.
@@ -43,7 +45,7 @@ def called(nodes: Collection[NodeName], free: Mapping[NodeName, int], to: int) -
     return {node for node in nodes if free.get(node, to) != to}
 
 
-def place_for_new(vacant: Sequence[bool], grows: bool) -> int | Declined:
+def slot_for_new_cluster(vacant: Sequence[bool], grows: bool) -> int | Declined:
     """Return the slot for a new cluster: the first vacant one, or a new one at the end.
 
     Coordinators that share a store have exactly one slot.
@@ -55,7 +57,7 @@ def place_for_new(vacant: Sequence[bool], grows: bool) -> int | Declined:
             "Coordinators that share a store support only one cluster: join nodes to that one."
         )
         return Declined(409, "cluster-exists", message)
-    if len(vacant) >= ROOMS_MAX:
-        message = f"A coordinator supports at most {ROOMS_MAX} clusters: remove one first."
+    if len(vacant) >= SLOTS_MAX:
+        message = f"A coordinator supports at most {SLOTS_MAX} clusters: remove one first."
         return Declined(409, "too-many-clusters", message)
     return len(vacant)

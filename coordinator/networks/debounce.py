@@ -18,37 +18,37 @@ class Change(Generic[Key, State]):
     since: float
 
 
-class Steady(Generic[Key, State]):
+class Debouncer(Generic[Key, State]):
     """Tracks the last reported state of each key. A new key starts in the default state."""
 
-    def __init__(self, usual: State) -> None:
-        self._usual = usual
-        self._told: dict[Key, State] = {}
-        self._coming: dict[Key, tuple[State, float]] = {}
+    def __init__(self, default: State) -> None:
+        self._default = default
+        self._reported: dict[Key, State] = {}
+        self._pending: dict[Key, tuple[State, float]] = {}
 
-    def begin(self) -> None:
+    def restart_timers(self) -> None:
         """Restart all timers, after a gap in observations."""
-        self._coming.clear()
+        self._pending.clear()
 
-    def look(
-        self, states: Mapping[Key, State], lasting_s: float, now: float
+    def update(
+        self, states: Mapping[Key, State], debounce_s: float, now: float
     ) -> list[Change[Key, State]]:
         """Return the changes that have persisted for `debounce_s`. Absent keys are forgotten."""
-        for gone in (self._told.keys() | self._coming.keys()) - states.keys():
-            self._told.pop(gone, None)
-            self._coming.pop(gone, None)
+        for gone in (self._reported.keys() | self._pending.keys()) - states.keys():
+            self._reported.pop(gone, None)
+            self._pending.pop(gone, None)
         changes = []
         for key, state in states.items():
-            before = self._told.get(key, self._usual)
+            before = self._reported.get(key, self._default)
             if state == before:
-                self._coming.pop(key, None)
+                self._pending.pop(key, None)
                 continue
-            coming, since = self._coming.get(key, (state, now))
-            if coming != state:
+            pending, since = self._pending.get(key, (state, now))
+            if pending != state:
                 since = now
-            self._coming[key] = (state, since)
-            if now - since >= lasting_s:
-                del self._coming[key]
-                self._told[key] = state
+            self._pending[key] = (state, since)
+            if now - since >= debounce_s:
+                del self._pending[key]
+                self._reported[key] = state
                 changes.append(Change(key, before, state, since))
         return changes

@@ -30,7 +30,7 @@ class InterfaceState(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class PathReport:
     """A report by `node` of whether its route to `peer` on the network is up."""
 
     node: NodeName
@@ -39,43 +39,48 @@ class Reach:
 
 
 @dataclass(frozen=True, slots=True)
-class Condition:
+class NetworkHealth:
     """The state of a network and of each interface on it."""
 
     network: NetworkState
     interfaces: Mapping[NodeName, InterfaceState]
 
 
-def condition(nodes: Mapping[NodeName, bool], reports: Iterable[Reach]) -> Condition:
+def network_health(nodes: Mapping[NodeName, bool], reports: Iterable[PathReport]) -> NetworkHealth:
     """Compute the states. `nodes` maps each node with an interface to whether it is up.
 
     If two reports on a path disagree, the path is down. Paths without reports are ignored.
     """
-    here = {node for node, up in nodes.items() if up}
-    said = [r for r in reports if r.node != r.peer and r.node in here and r.peer in here]
-    broken = {frozenset((r.node, r.peer)) for r in said if not r.up}
-    whole = {frozenset((r.node, r.peer)) for r in said if r.up} - broken
-    reached = {node for path in whole for node in path}
+    up_nodes = {node for node, up in nodes.items() if up}
+    relevant = [
+        r for r in reports if r.node != r.peer and r.node in up_nodes and r.peer in up_nodes
+    ]
+    broken = {frozenset((r.node, r.peer)) for r in relevant if not r.up}
+    working = {frozenset((r.node, r.peer)) for r in relevant if r.up} - broken
+    reached = {node for path in working for node in path}
     missed = {node for path in broken for node in path}
-    located = (missed - reached) if whole else set()
-    astray = {node for path in broken if path.isdisjoint(located) for node in path}
+    located = (missed - reached) if working else set()
+    unreachable = {node for path in broken if path.isdisjoint(located) for node in path}
     interfaces = {
-        node: _interface(node in here, node in located, node in astray) for node in sorted(nodes)
+        node: _interface_state(node in up_nodes, node in located, node in unreachable)
+        for node in sorted(nodes)
     }
-    return Condition(_network(here, any(r.up for r in said), bool(astray)), interfaces)
+    return NetworkHealth(
+        _network_state(up_nodes, any(r.up for r in relevant), bool(unreachable)), interfaces
+    )
 
 
-def _interface(is_here: bool, is_located: bool, is_astray: bool) -> InterfaceState:
-    if not is_here:
+def _interface_state(is_up: bool, is_located: bool, is_unreachable: bool) -> InterfaceState:
+    if not is_up:
         return InterfaceState.UNAVAILABLE
     if is_located:
         return InterfaceState.FAILED
-    return InterfaceState.UNREACHABLE if is_astray else InterfaceState.UP
+    return InterfaceState.UNREACHABLE if is_unreachable else InterfaceState.UP
 
 
-def _network(here: set[NodeName], anybody_hears: bool, is_broken: bool) -> NetworkState:
-    if not here:
+def _network_state(up_nodes: set[NodeName], any_route_up: bool, is_broken: bool) -> NetworkState:
+    if not up_nodes:
         return NetworkState.UNAVAILABLE
     if not is_broken:
         return NetworkState.UP
-    return NetworkState.PARTITIONED if anybody_hears else NetworkState.DOWN
+    return NetworkState.PARTITIONED if any_route_up else NetworkState.DOWN

@@ -9,12 +9,12 @@ from coordinator.config import Network
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.networks.networks import (
-    HERE,
-    for_cluster,
+    UP_STATES,
+    cluster_endpoint,
+    current_networks,
     migration_networks_data,
     migration_order,
     networks_data,
-    networks_of,
 )
 from coordinator.preconditions import check_rate
 from coordinator.requests import Declined, SetMigrationNetworks, SetNetwork
@@ -24,15 +24,15 @@ from coordinator.store.network_rows import (
     ROLES,
     MigrationNetworksRow,
     NetworkRow,
-    effective,
+    effective_networks,
     network_key,
 )
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.state import CoreState
-from coordinator.txn.view_history import next_number
+from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Member, NetworkName, NodeName, View
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
 NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
 
@@ -48,18 +48,20 @@ class ChangeNetwork(RequestPlan):
         if core_state.cache.cluster is None:
             return NO_CLUSTER
         body = self.body
-        if refusal := unknown_network(core_state, (body.network,)) or _bad_setting(body):
+        if refusal := unknown_network(core_state, (body.network,)) or _check_setting(body):
             return refusal
         row = _changed_row(core_state, body)
-        before = networks_of(core_state)
-        after = effective(core_state.config.networks, {**core_state.cache.networks, row.name: row})
-        if refusal := _cut_off(core_state, body.network, before, after):
+        before = current_networks(core_state)
+        after = effective_networks(
+            core_state.config.networks, {**core_state.cache.networks, row.name: row}
+        )
+        if refusal := _check_connectivity(core_state, body.network, before, after):
             return refusal
-        changes = _differences(before, after)
-        log_entries = tuple(entries.network_set(name, words) for name, words in changes)
+        changes = _describe_changes(before, after)
+        log_entries = tuple(entries.network_set(name, text) for name, text in changes)
         if body.migration_rate_bytes_per_s is not None:
             limit = row.migration_rate_bytes_per_s
-            log_entries = (*log_entries, entries.network_limited(row.name, limit))
+            log_entries = (*log_entries, entries.network_rate_limit_set(row.name, limit))
         return WriteSet(
             read_set=(CLUSTER,),
             puts=((network_key(row.name), row.data()),),
@@ -71,7 +73,7 @@ class ChangeNetwork(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class OrderMigration(RequestPlan):
+class SetMigrationOrder(RequestPlan):
     """Set MigrationNetworkOrder and MigrationExcludeNetworks for all future migrations."""
 
     request: RequestId
@@ -83,11 +85,11 @@ class OrderMigration(RequestPlan):
         order, exclude = self.body.order, self.body.exclude
         if refusal := unknown_network(core_state, (*order, *exclude)):
             return refusal
-        for words, names in (("order", order), ("exclusions", exclude)):
-            if twice := sorted({name for name in names if names.count(name) > 1}):
+        for text, names in (("order", order), ("exclusions", exclude)):
+            if duplicates := sorted({name for name in names if names.count(name) > 1}):
                 message = (
-                    f"{', '.join(twice)} cannot appear more than once in the {words}: list each "
-                    "network once."
+                    f"{', '.join(duplicates)} cannot appear more than once in the {text}: list "
+                    "each network once."
                 )
                 return Declined(422, "bad-order", message)
         if both := sorted(set(order) & set(exclude)):
@@ -118,28 +120,30 @@ class Readdress(InternalPlan):
     """Write a view with the same members and new addresses, after a role changed to or from 0."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        row, members = core_state.cache.view, readdressed(core_state)
+        row, members = core_state.cache.view, updated_members(core_state)
         if row is None or members is None:
             return None
-        view = View(next_number(core_state), members, row.view.votes)
+        view = View(next_view_number(core_state), members, row.view.votes)
         written = replace(row, view=view, term=core_state.term, changed=False)
         return WriteSet(puts=((VIEW, written.data()),))
 
 
-def readdressed(state: CoreState) -> tuple[Member, ...] | None:
+def updated_members(state: CoreState) -> tuple[Member, ...] | None:
     """Return the members with updated addresses, or None if no update is due or possible now."""
     row = state.cache.view
-    if row is None or not row.holds or state.now < state.calm_until:
+    if row is None or not row.is_committed or state.now < state.quiet_until:
         return None
-    networks = networks_of(state)
-    members = tuple(_readdressed(state, networks, member) for member in row.view.members)
+    networks = current_networks(state)
+    members = tuple(_with_current_addresses(state, networks, member) for member in row.view.members)
     return None if members == row.view.members else members
 
 
-def _readdressed(state: CoreState, networks: Sequence[Network], member: Member) -> Member:
-    agent = state.agents.living(member.node, member.incarnation)
+def _with_current_addresses(
+    state: CoreState, networks: Sequence[Network], member: Member
+) -> Member:
+    agent = state.agents.by_incarnation(member.node, member.incarnation)
     source = member.endpoint if agent is None else agent.hello.endpoint
-    addresses = for_cluster(networks, source).addresses
+    addresses = cluster_endpoint(networks, source).addresses
     if addresses == member.endpoint.addresses:
         return member
     return replace(member, endpoint=replace(member.endpoint, addresses=addresses))
@@ -154,14 +158,14 @@ def unknown_network(state: CoreState, names: Iterable[NetworkName]) -> Declined 
     for name in names:
         if name in known:
             continue
-        message = unknown(
+        message = unknown_name_message(
             "network", name, known, f"the networks are {', '.join(known) or 'not configured'}"
         )
         return Declined(404, "unknown-network", message)
     return None
 
 
-def _bad_setting(body: SetNetwork) -> Declined | None:
+def _check_setting(body: SetNetwork) -> Declined | None:
     rate_bytes_per_s = body.migration_rate_bytes_per_s
     if {body.role, body.metric, body.auto_metric, rate_bytes_per_s} == {None}:
         message = (
@@ -172,8 +176,8 @@ def _bad_setting(body: SetNetwork) -> Declined | None:
     if rate_bytes_per_s is not None and (refusal := check_rate(rate_bytes_per_s)):
         return refusal
     if body.role is not None and (isinstance(body.role, bool) or body.role not in ROLES):
-        right = ", ".join(f"{role} ({meaning})" for role, meaning in ROLES.items())
-        message = f"Invalid network role {body.role}: expected one of {right}."
+        choices = ", ".join(f"{role} ({meaning})" for role, meaning in ROLES.items())
+        message = f"Invalid network role {body.role}: expected one of {choices}."
         return Declined(422, "bad-role", message)
     if body.metric is not None and (
         isinstance(body.metric, bool) or not 1 <= body.metric <= METRIC_MAX
@@ -189,7 +193,7 @@ def _bad_setting(body: SetNetwork) -> Declined | None:
 def _changed_row(state: CoreState, body: SetNetwork) -> NetworkRow:
     """Apply the request. A metric turns AutoMetric off; turning it off keeps the current metric."""
     row = state.cache.networks.get(body.network) or NetworkRow(body.network)
-    now = next(network for network in networks_of(state) if network.name == body.network)
+    current = next(network for network in current_networks(state) if network.name == body.network)
     if body.role is not None:
         row = replace(row, role=body.role)
     if body.migration_rate_bytes_per_s is not None:
@@ -197,13 +201,13 @@ def _changed_row(state: CoreState, body: SetNetwork) -> NetworkRow:
     if body.metric is not None:
         row = replace(row, metric=body.metric, auto_metric=False)
     elif body.auto_metric is False:
-        row = replace(row, metric=now.metric, auto_metric=False)
+        row = replace(row, metric=current.metric, auto_metric=False)
     elif body.auto_metric is True:
         row = replace(row, metric=None, auto_metric=True)
     return row
 
 
-def _cut_off(
+def _check_connectivity(
     state: CoreState, network: NetworkName, before: Sequence[Network], after: Sequence[Network]
 ) -> Declined | None:
     """Decline to disable the last cluster network, overall or between two nodes (code 5066)."""
@@ -213,10 +217,10 @@ def _cut_off(
             "role 1 or 3 first."
         )
         return Declined(409, "last-cluster-network", message)
-    here = [node for node in sorted(state.cache.nodes) if state.node_state(node) in HERE]
-    for one, other in combinations(here, 2):
+    up_nodes = [node for node in sorted(state.cache.nodes) if state.node_state(node) in UP_STATES]
+    for one, other in combinations(up_nodes, 2):
         paths = _paths(state, one, other)
-        if _open(before) & paths and not _open(after) & paths:
+        if _cluster_networks(before) & paths and not _cluster_networks(after) & paths:
             message = (
                 f"Network {network} is the last cluster network that connects nodes {one} and "
                 f"{other} (code 5066): give another network role 1 or 3 first."
@@ -225,13 +229,13 @@ def _cut_off(
     return None
 
 
-def _open(networks: Iterable[Network]) -> set[NetworkName]:
+def _cluster_networks(networks: Iterable[Network]) -> set[NetworkName]:
     return {network.name for network in networks if network.role > 0}
 
 
 def _paths(state: CoreState, one: NodeName, other: NodeName) -> set[NetworkName]:
     """Return the networks that both nodes are on and on which neither reports the route down."""
-    ends = [agent for node in (one, other) if (agent := state.agents.at(node)) is not None]
+    ends = [agent for node in (one, other) if (agent := state.agents.by_node(node)) is not None]
     if len(ends) < 2:
         return set()
     shared = set.intersection(*({name for name, _ in e.hello.endpoint.addresses} for e in ends))
@@ -244,17 +248,17 @@ def _paths(state: CoreState, one: NodeName, other: NodeName) -> set[NetworkName]
     return shared - broken
 
 
-def _differences(
+def _describe_changes(
     before: Sequence[Network], after: Sequence[Network]
 ) -> list[tuple[NetworkName, tuple[str, ...]]]:
     """Describe the changes to each network, including automatic metrics that shift."""
     found = []
     for old, new in zip(before, after, strict=True):
-        words = []
+        text = []
         if old.role != new.role:
-            words.append(f"its role is {new.role} ({ROLES[new.role]})")
+            text.append(f"its role is {new.role} ({ROLES[new.role]})")
         if (old.metric, old.auto_metric) != (new.metric, new.auto_metric):
-            words.append(f"its metric is {new.metric}{', automatic' if new.auto_metric else ''}")
-        if words:
-            found.append((new.name, tuple(words)))
+            text.append(f"its metric is {new.metric}{', automatic' if new.auto_metric else ''}")
+        if text:
+            found.append((new.name, tuple(text)))
     return found

@@ -6,26 +6,26 @@ from typing import Any
 
 from coordinator.config import Network
 from coordinator.connectivity.agents import Agent
-from coordinator.networks.interfaces import Condition, NetworkState, Reach, condition
-from coordinator.store.network_rows import MigrationNetworksRow, effective
+from coordinator.networks.interfaces import NetworkHealth, NetworkState, PathReport, network_health
+from coordinator.store.network_rows import MigrationNetworksRow, effective_networks
 from coordinator.txn.state import CoreState
 from protocol.names import Endpoint, Member, NetworkName, NodeName, NodeState
 
 Data = dict[str, Any]
 
-HERE = (NodeState.UP, NodeState.PAUSED)
+UP_STATES = (NodeState.UP, NodeState.PAUSED)
 
 
-def networks_of(state: CoreState) -> tuple[Network, ...]:
+def current_networks(state: CoreState) -> tuple[Network, ...]:
     """Return the configured networks with operator overrides applied."""
-    return effective(state.config.networks, state.cache.networks)
+    return effective_networks(state.config.networks, state.cache.networks)
 
 
 # ---- Network selection
 
 
 def csv_network(
-    networks: Sequence[Network], now: Mapping[NetworkName, Condition] | None = None
+    networks: Sequence[Network], health: Mapping[NetworkName, NetworkHealth] | None = None
 ) -> NetworkName | None:
     """Return the network for CSV and cluster traffic: the lowest metric among roles 1 and 3.
 
@@ -33,40 +33,40 @@ def csv_network(
     """
     best = min(
         (network for network in networks if network.role > 0),
-        key=lambda n: (_is_troubled(now, n.name), n.metric, n.name),
+        key=lambda n: (_is_degraded(health, n.name), n.metric, n.name),
         default=None,
     )
     return None if best is None else best.name
 
 
 def csv_order(
-    networks: Sequence[Network], now: Mapping[NetworkName, Condition]
+    networks: Sequence[Network], health: Mapping[NetworkName, NetworkHealth]
 ) -> tuple[NetworkName, ...]:
     """Return the CSV network followed by its fallbacks, in order."""
     usable = (network for network in networks if network.role > 0)
-    order = sorted(usable, key=lambda n: (_is_troubled(now, n.name), n.metric, n.name))
+    order = sorted(usable, key=lambda n: (_is_degraded(health, n.name), n.metric, n.name))
     return tuple(network.name for network in order)
 
 
-def _is_down(now: Mapping[NetworkName, Condition] | None, network: NetworkName) -> bool:
-    return now is not None and now[network].network is NetworkState.DOWN
+def _is_down(health: Mapping[NetworkName, NetworkHealth] | None, network: NetworkName) -> bool:
+    return health is not None and health[network].network is NetworkState.DOWN
 
 
-def _is_troubled(now: Mapping[NetworkName, Condition] | None, network: NetworkName) -> bool:
-    return now is not None and now[network].network is not NetworkState.UP
+def _is_degraded(health: Mapping[NetworkName, NetworkHealth] | None, network: NetworkName) -> bool:
+    return health is not None and health[network].network is not NetworkState.UP
 
 
 def default_order(
-    networks: Sequence[Network], now: Mapping[NetworkName, Condition] | None = None
+    networks: Sequence[Network], health: Mapping[NetworkName, NetworkHealth] | None = None
 ) -> tuple[NetworkName, ...]:
     """Return the default migration order: networks without a gateway first, then by metric.
 
     The CSV network comes after all others except those that are down.
     """
-    csv = csv_network(networks, now)
+    csv = csv_network(networks, health)
     usable = sorted(
         (n for n in networks if n.role > 0),
-        key=lambda n: (_is_down(now, n.name), n.name == csv, n.gateway, n.metric, n.name),
+        key=lambda n: (_is_down(health, n.name), n.name == csv, n.gateway, n.metric, n.name),
     )
     return tuple(network.name for network in usable)
 
@@ -82,16 +82,18 @@ def migration_setting(state: CoreState) -> MigrationNetworksRow:
 def migration_order(
     state: CoreState,
     setting: MigrationNetworksRow,
-    now: Mapping[NetworkName, Condition] | None = None,
+    health: Mapping[NetworkName, NetworkHealth] | None = None,
 ) -> tuple[NetworkName, ...]:
     """Return the networks that live migration may use under `setting`, in order of preference."""
-    order = setting.order or default_order(networks_of(state), now or conditions(state))
+    order = setting.order or default_order(
+        current_networks(state), health or health_by_network(state)
+    )
     return tuple(name for name in order if name not in setting.exclude)
 
 
 def migration_networks(state: CoreState, source: Member, target: Member) -> tuple[NetworkName, ...]:
     """Return the networks to try between two members, with those reported down last."""
-    both = _joined(source.endpoint) & _joined(target.endpoint)
+    both = _attached_networks(source.endpoint) & _attached_networks(target.endpoint)
     setting = migration_setting(state)
     order = migration_order(state, setting)
     if not state.config.networks:
@@ -100,7 +102,7 @@ def migration_networks(state: CoreState, source: Member, target: Member) -> tupl
     down = {
         route.network
         for node, peer in ((source.node, target.node), (target.node, source.node))
-        if (agent := state.agents.at(node)) is not None
+        if (agent := state.agents.by_node(node)) is not None
         for route in agent.routes
         if route.node == peer and not route.up
     }
@@ -116,29 +118,31 @@ def as_member(state: CoreState, agent: Agent) -> Member:
     Networks with role 0 are omitted, so they carry no heartbeats or lease grants.
     """
     member = agent.as_member()
-    return replace(member, endpoint=for_cluster(networks_of(state), member.endpoint))
+    return replace(member, endpoint=cluster_endpoint(current_networks(state), member.endpoint))
 
 
 def is_reachable(state: CoreState, agent: Agent) -> bool:
     """Return whether the agent is on a cluster network, which heartbeats need (code 1569)."""
     endpoint = agent.hello.endpoint
-    return not endpoint.addresses or bool(for_cluster(networks_of(state), endpoint).addresses)
+    return not endpoint.addresses or bool(
+        cluster_endpoint(current_networks(state), endpoint).addresses
+    )
 
 
 def with_all_addresses(state: CoreState, member: Member) -> Member:
     """Return the member with all its addresses, since a migration may use a role 0 network."""
-    agent = state.agents.living(member.node, member.incarnation)
+    agent = state.agents.by_incarnation(member.node, member.incarnation)
     return member if agent is None else agent.as_member()
 
 
-def for_cluster(networks: Iterable[Network], endpoint: Endpoint) -> Endpoint:
+def cluster_endpoint(networks: Iterable[Network], endpoint: Endpoint) -> Endpoint:
     """Return the endpoint without its addresses on role 0 networks."""
-    closed = {network.name for network in networks if network.role == 0}
-    kept = tuple(pair for pair in endpoint.addresses if pair[0] not in closed)
+    excluded = {network.name for network in networks if network.role == 0}
+    kept = tuple(pair for pair in endpoint.addresses if pair[0] not in excluded)
     return endpoint if kept == endpoint.addresses else replace(endpoint, addresses=kept)
 
 
-def _joined(endpoint: Endpoint) -> set[NetworkName]:
+def _attached_networks(endpoint: Endpoint) -> set[NetworkName]:
     return {network for network, _ in endpoint.addresses}
 
 
@@ -153,29 +157,33 @@ def _endpoints(state: CoreState) -> dict[NodeName, Endpoint]:
 # ---- Health
 
 
-def conditions(state: CoreState) -> dict[NetworkName, Condition]:
+def health_by_network(state: CoreState) -> dict[NetworkName, NetworkHealth]:
     """Return the health of every configured network, from the members' route reports."""
     endpoints = _endpoints(state)
-    here = {node: state.node_state(node) in HERE for node in endpoints}
+    is_up = {node: state.node_state(node) in UP_STATES for node in endpoints}
     reports = _reports(state)
     return {
-        network.name: condition(
-            {node: here[node] for node, at in endpoints.items() if network.name in _joined(at)},
+        network.name: network_health(
+            {
+                node: is_up[node]
+                for node, endpoint in endpoints.items()
+                if network.name in _attached_networks(endpoint)
+            },
             reports.get(network.name, ()) if network.role > 0 else (),
         )
-        for network in networks_of(state)
+        for network in current_networks(state)
     }
 
 
-def _reports(state: CoreState) -> dict[NetworkName, list[Reach]]:
+def _reports(state: CoreState) -> dict[NetworkName, list[PathReport]]:
     """Return the route reports for networks with a route down. All others are healthy."""
-    members = [a for a in state.agents if state.in_held_view(a.node, a.incarnation)]
+    members = [a for a in state.agents if state.in_committed_view(a.node, a.incarnation)]
     down = {route.network for agent in members for route in agent.routes if not route.up}
-    found: dict[NetworkName, list[Reach]] = {network: [] for network in down}
+    found: dict[NetworkName, list[PathReport]] = {network: [] for network in down}
     for agent in members if down else ():
         for route in agent.routes:
             if route.network in down:
-                found[route.network].append(Reach(agent.node, route.node, route.up))
+                found[route.network].append(PathReport(agent.node, route.node, route.up))
     return found
 
 
@@ -183,12 +191,16 @@ def _reports(state: CoreState) -> dict[NetworkName, list[Reach]]:
 
 
 def networks_data(state: CoreState) -> tuple[Data, ...]:
-    networks, now, endpoints = networks_of(state), conditions(state), _endpoints(state)
-    csv = csv_network(networks, now)
+    networks, health, endpoints = (
+        current_networks(state),
+        health_by_network(state),
+        _endpoints(state),
+    )
+    csv = csv_network(networks, health)
     return tuple(
         {
             "name": network.name,
-            "state": now[network.name].network.value,
+            "state": health[network.name].network.value,
             "role": network.role,
             "metric": network.metric,
             "subnet": network.subnet,
@@ -202,7 +214,7 @@ def networks_data(state: CoreState) -> tuple[Data, ...]:
                     "address": dict(endpoints[node].addresses)[network.name],
                     "state": state.value,
                 }
-                for node, state in now[network.name].interfaces.items()
+                for node, state in health[network.name].interfaces.items()
             ],
         }
         for network in networks
@@ -216,28 +228,28 @@ def _rate_bytes_per_s(state: CoreState, network: NetworkName) -> int:
 
 def migration_networks_data(state: CoreState) -> Data:
     setting = migration_setting(state)
-    now = conditions(state)
-    warnings = _warnings(state, setting, now)
+    health = health_by_network(state)
+    warnings = _warnings(state, setting, health)
     return {
         "order": list(setting.order),
         "exclude": list(setting.exclude),
-        "effective": list(migration_order(state, setting, now)),
+        "effective": list(migration_order(state, setting, health)),
         "warnings": list(warnings),
         "warning": " ".join(warnings),
     }
 
 
 def _warnings(
-    state: CoreState, setting: MigrationNetworksRow, now: Mapping[NetworkName, Condition]
+    state: CoreState, setting: MigrationNetworksRow, health: Mapping[NetworkName, NetworkHealth]
 ) -> tuple[str, ...]:
     """Return warnings about the migration order that results from `setting`."""
-    networks = {n.name: n for n in networks_of(state)}
-    order = [networks[n] for n in migration_order(state, setting, now) if n in networks]
+    networks = {n.name: n for n in current_networks(state)}
+    order = [networks[n] for n in migration_order(state, setting, health) if n in networks]
     if not order:
         return ()
-    first = next((n for n in order if now[n.name].network is NetworkState.UP), order[0])
+    first = next((n for n in order if health[n.name].network is NetworkState.UP), order[0])
     found = []
-    if first.name == csv_network(tuple(networks.values()), now):
+    if first.name == csv_network(tuple(networks.values()), health):
         found.append(
             f"Live migration and Cluster Shared Volumes share network {first.name}:"
             " put another network before it."

@@ -5,27 +5,27 @@ from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmName, VmSpec
 
 
-def has(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
+def has_switch(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """Return whether `node` reports the VM's switch. A disconnected node has no switches."""
     if not spec.switch:
         return True
-    agent = state.agents.at(node)
+    agent = state.agents.by_node(node)
     return agent is not None and spec.switch in agent.hello.switches
 
 
-def without(state: CoreState, spec: VmSpec) -> set[NodeName]:
+def nodes_without_switch(state: CoreState, spec: VmSpec) -> set[NodeName]:
     """Return the nodes that lack the VM's switch."""
-    return {node for node in state.cache.nodes if not has(state, node, spec)}
+    return {node for node in state.cache.nodes if not has_switch(state, node, spec)}
 
 
 def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Declined | None:
     """Decline if `node` lacks the VM's switch."""
-    if has(state, node, spec):
+    if has_switch(state, node, spec):
         return None
-    there = sorted(set(state.cache.nodes) - without(state, spec))
+    alternatives = sorted(set(state.cache.nodes) - nodes_without_switch(state, spec))
     choose = (
-        f"choose {' or '.join(there)}"
-        if there
+        f"choose {' or '.join(alternatives)}"
+        if alternatives
         else "use another switch, since no other node has this one either"
     )
     message = (
@@ -35,21 +35,22 @@ def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Decline
     return Declined(409, "no-switch", message)
 
 
-def why_nowhere(state: CoreState, spec: VmSpec, but: NodeName | None = None) -> str:
+def missing_switch_reason(state: CoreState, spec: VmSpec, exclude: NodeName | None = None) -> str:
     """Return a reason if no node except `exclude` has the VM's switch, or an empty string."""
-    if not set(state.cache.nodes) - without(state, spec) - {but}:
-        other = "other " if but else ""
+    if not set(state.cache.nodes) - nodes_without_switch(state, spec) - {exclude}:
+        other = "other " if exclude else ""
         return f"no {other}node has a virtual switch {spec.switch!r}, which it uses"
     return ""
 
 
 def check_anywhere(
-    state: CoreState, vm: VmName, spec: VmSpec, but: NodeName | None = None
+    state: CoreState, vm: VmName, spec: VmSpec, exclude: NodeName | None = None
 ) -> Declined | None:
     """Decline if no node except `exclude` has the VM's switch."""
-    if not spec.switch or not (why := why_nowhere(state, spec, but)):
+    if not spec.switch or not (reason := missing_switch_reason(state, spec, exclude)):
         return None
     message = (
-        f"VM {vm} cannot be placed: {why} (21502). Create a switch with that name on another node."
+        f"VM {vm} cannot be placed: {reason} (21502). Create a switch with that name on another "
+        "node."
     )
     return Declined(409, "no-switch", message)

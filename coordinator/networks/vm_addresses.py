@@ -4,20 +4,20 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 
 from coordinator.config import Network
-from coordinator.networks.networks import networks_of
+from coordinator.networks.networks import current_networks
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
 from protocol.names import VmSpec
 from protocol.units import exact_size
 from protocol.workload import SERVICE_BYTES_MIN
 
-FOR_CLIENTS = 3
-ANSWERS = "The service workload needs its own address for clients"
+CLIENT_ROLE = 3
+NEEDS_ADDRESS = "The service workload needs its own address for clients"
 
 
-def network_of_clients(state: CoreState) -> Network | None:
+def client_network(state: CoreState) -> Network | None:
     """Return the network for VM addresses: the first with the client role."""
-    return next((one for one in networks_of(state) if one.role == FOR_CLIENTS), None)
+    return next((one for one in current_networks(state) if one.role == CLIENT_ROLE), None)
 
 
 def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
@@ -28,19 +28,21 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     if spec.workload.name != "service":
         return spec
     if not spec.switch:
-        message = f"{ANSWERS}, on a virtual switch: specify one with --switch."
+        message = f"{NEEDS_ADDRESS}, on a virtual switch: specify one with --switch."
         return Declined(422, "no-address", message)
     if spec.memory_bytes < SERVICE_BYTES_MIN:
         message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
         return Declined(422, "bad-memory", message)
-    network = network_of_clients(state)
+    network = client_network(state)
     if network is None:
-        message = f"{ANSWERS}, but no network allows clients: give one the role ClusterAndClient."
+        message = (
+            f"{NEEDS_ADDRESS}, but no network allows clients: give one the role ClusterAndClient."
+        )
         return Declined(409, "no-address", message)
-    subnet, taken = IPv4Network(network.vms or network.subnet), _taken(state, network)
+    subnet, taken = IPv4Network(network.vms or network.subnet), _node_addresses(state, network)
     if not network.vms and any(address not in subnet for address in taken):
         message = (
-            f"{ANSWERS}, but this lab has no relay to forward their traffic: give its nodes "
+            f"{NEEDS_ADDRESS}, but this lab has no relay to forward their traffic: give its nodes "
             "`switches` in the topology so that hvlab up starts one, or start the lab with "
             "--fabric netns."
         )
@@ -56,12 +58,12 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     return replace(spec, address=str(free))
 
 
-def _taken(state: CoreState, network: Network) -> set[IPv4Address]:
+def _node_addresses(state: CoreState, network: Network) -> set[IPv4Address]:
     """Return the nodes' addresses on the network."""
     return {
         IPv4Address(address)
         for node in state.cache.nodes
-        if (agent := state.agents.at(node)) is not None
+        if (agent := state.agents.by_node(node)) is not None
         for name, address in agent.hello.endpoint.addresses
         if name == network.name
     }

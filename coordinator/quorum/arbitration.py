@@ -15,7 +15,7 @@ from coordinator.quorum import majority
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VoteConfig, WitnessState
 
-HOLDING = (WitnessState.HELD, WitnessState.NEWER)
+HOLDING_STATES = (WitnessState.HELD, WitnessState.NEWER)
 """States in which a node holds the witness. In NEWER it may not use the vote yet."""
 
 
@@ -49,18 +49,18 @@ def holders(state: CoreState, config: VoteConfig) -> set[NodeName]:
         agent.node
         for agent in state.agents
         if agent.witness is not None
-        and agent.witness.state in HOLDING
+        and agent.witness.state in HOLDING_STATES
         and (agent.witness.index in same or agent.acked_with_witness == newest)
     }
 
 
-def with_witness(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> bool:
+def holds_witness(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> bool:
     """Return whether one of `nodes` holds the witness of `config`."""
     return not holders(state, config).isdisjoint(nodes)
 
 
 def have_quorum(
-    state: CoreState, nodes: Set[NodeName], letting_go: Set[NodeName] = frozenset()
+    state: CoreState, nodes: Set[NodeName], releasing: Set[NodeName] = frozenset()
 ) -> bool:
     """Return whether `nodes` have quorum in every active configuration, and so can commit a view.
 
@@ -73,12 +73,12 @@ def have_quorum(
     removes it. One of `nodes` then takes over.
     """
     return all(
-        majority.has_quorum(config, nodes, with_witness(state, config, nodes | letting_go))
+        majority.has_quorum(config, nodes, holds_witness(state, config, nodes | releasing))
         for config in vote_configs(state)
     )
 
 
-def could_decide(state: CoreState, nodes: Set[NodeName]) -> bool:
+def have_quorum_with_witness(state: CoreState, nodes: Set[NodeName]) -> bool:
     """Return whether `nodes` would have quorum if they held the witness, which may be lost."""
     return all(
         majority.has_quorum(config, nodes, config.witness is not None)
@@ -94,7 +94,7 @@ class Arbitration:
     asked_at: float = float("-inf")
     tried: set[NodeName] = field(default_factory=set)
 
-    def next(
+    def next_candidate(
         self, now: float, agents: Iterable[Agent], delay_s: float, arbitration_max_s: float
     ) -> Agent | None:
         """Return the agent to ask now, or None if one is still trying or none is available."""
@@ -109,7 +109,7 @@ class Arbitration:
             untried = list(candidates.values())
         if not untried:
             return None
-        best = min(untried, key=lambda agent: (_unreachable(agent), agent.node))
+        best = min(untried, key=lambda agent: (_is_witness_unreachable(agent), agent.node))
         self.asked, self.asked_at = best.node, now
         self.tried.add(best.node)
         return best
@@ -117,13 +117,13 @@ class Arbitration:
     def _failed(self, candidates: Mapping[NodeName, Agent]) -> bool:
         """Return whether the node that was asked reports the witness as unreachable."""
         agent = None if self.asked is None else candidates.get(self.asked)
-        return agent is not None and _unreachable(agent)
+        return agent is not None and _is_witness_unreachable(agent)
 
-    def settle(self) -> None:
+    def reset(self) -> None:
         """Reset after the witness was acquired, so that all nodes are candidates next time."""
         self.asked, self.asked_at = None, float("-inf")
         self.tried.clear()
 
 
-def _unreachable(agent: Agent) -> bool:
+def _is_witness_unreachable(agent: Agent) -> bool:
     return agent.witness is not None and agent.witness.state is WitnessState.UNREACHABLE

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Set
 from dataclasses import replace
 
 from coordinator.quorum import majority
-from coordinator.quorum.arbitration import vote_configs, with_witness
+from coordinator.quorum.arbitration import holds_witness, vote_configs
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
 from protocol.names import (
@@ -23,7 +23,7 @@ from protocol.names import (
 )
 from protocol.units import plural
 
-WITNESS_OF = {
+WITNESS_KIND_BY_MODE = {
     QuorumMode.NODE_MAJORITY: None,
     QuorumMode.NODE_AND_DISK: WitnessKind.DISK,
     QuorumMode.NODE_AND_SHARE: WitnessKind.SHARE,
@@ -41,13 +41,13 @@ def default_mode(nodes: int, witness: WitnessKind | None) -> QuorumMode:
     return QuorumMode.NODE_AND_SHARE
 
 
-def config_for(
+def assign_votes(
     index: int,
     mode: QuorumMode,
     witness: Witness | None,
     weights: Mapping[NodeName, int],
     up: Set[NodeName] | None = None,
-    goes_without: NodeName | None = None,
+    tie_breaker: NodeName | None = None,
     *,
     keeps_odd: bool = True,
 ) -> VoteConfig:
@@ -58,15 +58,15 @@ def config_for(
     `tie_breaker` then loses its vote.
     """
     votes = {node: 0 if mode is QuorumMode.DISK_ONLY else w for node, w in weights.items()}
-    counted = 0 if witness is None else 1
+    witness_votes = 0 if witness is None else 1
     if up is not None and mode is not QuorumMode.DISK_ONLY:
         votes = {node: vote if node in up else 0 for node, vote in votes.items()}
         even = sum(votes.values()) % 2 == 0
         if keeps_odd and witness is not None:
-            counted = 1 if even else 0
-        elif keeps_odd and even and goes_without is not None and votes.get(goes_without):
-            votes[goes_without] = 0
-    return VoteConfig(index, tuple(sorted(votes.items())), mode, witness, counted)
+            witness_votes = 1 if even else 0
+        elif keeps_odd and even and tie_breaker is not None and votes.get(tie_breaker):
+            votes[tie_breaker] = 0
+    return VoteConfig(index, tuple(sorted(votes.items())), mode, witness, witness_votes)
 
 
 def next_index(state: CoreState) -> int:
@@ -91,19 +91,23 @@ def next_config(
     """
     row = state.cache.view
     assert row is not None
-    now = row.view.votes
-    if now.forced and mode is None and not ends_force:
-        kept = tuple((node, vote) for node, vote in now.votes if node != without)
-        return replace(now, index=next_index(state), votes=kept)
-    dealt = {node.name: node.weight for node in state.cache.nodes.values()} | dict(weights or {})
+    current = row.view.votes
+    if current.forced and mode is None and not ends_force:
+        kept = tuple((node, vote) for node, vote in current.votes if node != without)
+        return replace(current, index=next_index(state), votes=kept)
+    all_weights = {node.name: node.weight for node in state.cache.nodes.values()} | dict(
+        weights or {}
+    )
     if without is not None:
-        dealt.pop(without, None)
-    chosen, witness = mode or (now.mode, now.witness)
+        all_weights.pop(without, None)
+    chosen, witness = mode or (current.mode, current.witness)
     members = {m.node for m in row.view.members} if up is None else up
     alive = (members - {without}) if is_dynamic(state) else None
-    idle = None if alive is None else _goes_without(state, dealt, alive)
+    tie_breaker = None if alive is None else _tie_breaker(state, all_weights, alive)
     odd = _personality(state).has(Personality.R2012)
-    return config_for(next_index(state), chosen, witness, dealt, alive, idle, keeps_odd=odd)
+    return assign_votes(
+        next_index(state), chosen, witness, all_weights, alive, tie_breaker, keeps_odd=odd
+    )
 
 
 def is_dynamic(state: CoreState) -> bool:
@@ -125,11 +129,13 @@ def has_configured_quorum(state: CoreState, nodes: Set[NodeName]) -> bool:
     if row is None:
         return False
     weights = {node.name: node.weight for node in state.cache.nodes.values()}
-    static = config_for(row.view.votes.index, row.view.votes.mode, row.view.votes.witness, weights)
-    return majority.has_quorum(static, nodes, with_witness(state, static, nodes))
+    static = assign_votes(
+        row.view.votes.index, row.view.votes.mode, row.view.votes.witness, weights
+    )
+    return majority.has_quorum(static, nodes, holds_witness(state, static, nodes))
 
 
-def _goes_without(
+def _tie_breaker(
     state: CoreState, weights: Mapping[NodeName, int], up: Set[NodeName]
 ) -> NodeName | None:
     """Return the node that loses its vote to break a tie.
@@ -147,19 +153,21 @@ def _goes_without(
     return max(voters, key=lambda node: (ids[node], node), default=None)
 
 
-def present(state: CoreState) -> set[NodeName]:
+def responsive_members(state: CoreState) -> set[NodeName]:
     """Return the members that can acknowledge a view now."""
     row = state.cache.view
     members: tuple[Member, ...] = () if row is None else row.view.members
     return {
         member.node
         for member in members
-        if state.agents.living(member.node, member.incarnation) is not None
-        and not state.silent(member.node)
+        if state.agents.by_incarnation(member.node, member.incarnation) is not None
+        and not state.is_silent(member.node)
     }
 
 
-def why_not(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> Declined | None:
+def check_vote_change(
+    state: CoreState, config: VoteConfig, nodes: Set[NodeName]
+) -> Declined | None:
     """Decline a change to `config` unless `nodes` have quorum both before and after it.
 
     A witness that the change adds does not count: nobody holds it yet, and nobody ever will if its
@@ -167,30 +175,32 @@ def why_not(state: CoreState, config: VoteConfig, nodes: Set[NodeName]) -> Decli
     refer to the new configuration's witness.
     """
     row = state.cache.view
-    if row is not None and (not row.holds or state.now < state.calm_until):
+    if row is not None and (not row.is_committed or state.now < state.quiet_until):
         message = "The membership is changing: retry in a few seconds."
         return Declined(409, "view-pending", message)
     for known in (*vote_configs(state), config):
-        carried = known.witness == config.witness and with_witness(state, known, nodes)
-        if not majority.has_quorum(known, nodes, carried):
-            have = majority.votes_of(known, nodes, carried)
+        has_witness = known.witness == config.witness and holds_witness(state, known, nodes)
+        if not majority.has_quorum(known, nodes, has_witness):
+            have = majority.count_votes(known, nodes, has_witness)
             return Declined(
                 409,
                 "quorum-would-be-lost",
                 f"The change would lose quorum: {plural(have, 'vote')} present, {known.needed} "
-                f"needed. {_way_out(known)} first (5954).",
+                f"needed. {_remedy(known)} first (5954).",
             )
     return None
 
 
-def _way_out(short: VoteConfig) -> str:
+def _remedy(config: VoteConfig) -> str:
     """Return the remedy for a change that lacks quorum in the given configuration."""
-    if short.mode is QuorumMode.DISK_ONLY:
+    if config.mode is QuorumMode.DISK_ONLY:
         return f"Set {QuorumMode.NODE_AND_DISK.value} with the same disk"
     return "Start more nodes or repair the witness"
 
 
-def would_lose_quorum(state: CoreState, leaving: NodeName, evict: bool = False) -> Declined | None:
+def check_quorum_without(
+    state: CoreState, leaving: NodeName, evict: bool = False
+) -> Declined | None:
     """Decline to stop or evict `leaving` if the remaining members would lack quorum.
 
     A stopped node keeps its vote under static quorum and gives it up under dynamic quorum. If it
@@ -199,24 +209,28 @@ def would_lose_quorum(state: CoreState, leaving: NodeName, evict: bool = False) 
     row = state.cache.view
     if row is None:
         return None
-    here = present(state)
-    staying = here - {leaving}
+    responsive = responsive_members(state)
+    staying = responsive - {leaving}
     configs = vote_configs(state) if evict or not is_dynamic(state) else []
     if evict or is_dynamic(state):
         up = {member.node for member in row.view.members} - {leaving}
         configs.append(next_config(state, without=leaving if evict else None, up=up))
     for config in configs:
-        carried = bool(staying) and with_witness(state, config, here)
-        if majority.has_quorum(config, staying, carried):
+        has_witness = bool(staying) and holds_witness(state, config, responsive)
+        if majority.has_quorum(config, staying, has_witness):
             continue
-        have = majority.votes_of(config, staying, carried)
-        word, number = ("evicted", " (5939)") if evict else ("stopped", "")
+        have = majority.count_votes(config, staying, has_witness)
+        verb, number = ("evicted", " (5939)") if evict else ("stopped", "")
         weightless = next_config(state, weights={leaving: 0})
-        way = ", or set its weight to 0," if why_not(state, weightless, here) is None else ""
+        alternative = (
+            ", or set its weight to 0,"
+            if check_vote_change(state, weightless, responsive) is None
+            else ""
+        )
         return Declined(
             409,
             "quorum-would-be-lost",
             f"Quorum would be lost without node {leaving}: {plural(have, 'vote')} left, "
-            f"{config.needed} needed. Start more nodes{way} before it is {word}{number}.",
+            f"{config.needed} needed. Start more nodes{alternative} before it is {verb}{number}.",
         )
     return None

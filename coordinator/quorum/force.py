@@ -14,24 +14,24 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.networks.networks import as_member
 from coordinator.quorum.assignment import (
+    check_vote_change,
     has_configured_quorum,
     next_config,
     next_index,
-    present,
-    why_not,
+    responsive_members,
 )
-from coordinator.quorum.reconfigure import Reweigh, changed_view, reweighed
+from coordinator.quorum.reconfigure import AdjustVotes, adjusted_votes, changed_view
 from coordinator.requests import Declined, ForceQuorum
-from coordinator.store.rows import CLUSTER, VIEW, Dropped, ViewRow
+from coordinator.store.rows import CLUSTER, VIEW, DroppedMember, ViewRow
 from coordinator.txn.state import CoreState
-from coordinator.txn.view_history import left_by, next_number
+from coordinator.txn.view_history import departed_incarnations, next_view_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import View, VoteConfig
 
 REASON = "quorum was forced without it"
 
 
-def why_not_forced(state: CoreState, body: ForceQuorum) -> Declined | None:
+def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
     """Return why quorum cannot be forced on these nodes now, or None."""
     if not body.nodes or len(set(body.nodes)) != len(body.nodes):
         message = "List the nodes to run the cluster on, each once."
@@ -49,14 +49,14 @@ def why_not_forced(state: CoreState, body: ForceQuorum) -> Declined | None:
         )
         return Declined(409, "oath-missing", message)
     for node in body.nodes:
-        if state.agents.at(node) is None:
+        if state.agents.by_node(node) is None:
             message = f"Node {node} is not connected: start its agent, or leave it out."
             return Declined(409, "node-unreachable", message)
     return None
 
 
 @dataclass(frozen=True, slots=True)
-class NotForced(RequestPlan):
+class DeclineForce(RequestPlan):
     """Decline a request to force quorum on a coordinator that already leads."""
 
     request: RequestId
@@ -81,11 +81,13 @@ class Force(RequestPlan):
         row = core_state.cache.view
         if row is None:
             return Declined(409, "no-cluster", "There is no cluster to force quorum on.")
-        if refusal := why_not_forced(core_state, self.body):
+        if refusal := check_force(core_state, self.body):
             return refusal
-        now, nodes = row.view.votes, tuple(sorted(self.body.nodes))
+        current, nodes = row.view.votes, tuple(sorted(self.body.nodes))
         votes = tuple((node, 1) for node in nodes)
-        config = VoteConfig(next_index(core_state), votes, now.mode, now.witness, 0, forced=True)
+        config = VoteConfig(
+            next_index(core_state), votes, current.mode, current.witness, 0, forced=True
+        )
         members = {
             agent.node: as_member(core_state, agent)
             for agent in core_state.agents
@@ -94,19 +96,19 @@ class Force(RequestPlan):
             and (agent.node in nodes or not agent.hello.prevents_quorum)
         }
         staying = tuple(members[node] for node in sorted(members))
-        lives = {member.incarnation for member in staying}
+        incarnations = {member.incarnation for member in staying}
         out = tuple(
-            Dropped(m.node, m.incarnation, REASON)
+            DroppedMember(m.node, m.incarnation, REASON)
             for m in row.view.members
-            if m.incarnation not in lives
+            if m.incarnation not in incarnations
         )
         written = ViewRow(
-            View(next_number(core_state), staying, config),
+            View(next_view_number(core_state), staying, config),
             row.held,
             core_state.term,
             changed=True,
-            dropped=(*(() if row.holds else row.dropped), *out),
-            left=left_by(row, staying),
+            dropped=(*(() if row.is_committed else row.dropped), *out),
+            left=departed_incarnations(row, staying),
         )
         log_entry = entries.quorum_forced(nodes)
         return WriteSet((CLUSTER,), ((VIEW, written.data()),), log_entries=(log_entry,))
@@ -116,28 +118,28 @@ class Force(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class Unforce(InternalPlan):
+class EndForcedQuorum(InternalPlan):
     """Return to the configured votes once enough nodes are members again."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        config = unforced(core_state)
+        config = config_after_force(core_state)
         if config is None:
             return None
         return WriteSet(
             (CLUSTER,),
             ((VIEW, changed_view(core_state, config)),),
-            log_entries=(entries.force_ended(),),
+            log_entries=(entries.forced_quorum_ended(),),
         )
 
 
-def revote(state: CoreState) -> Unforce | Reweigh | None:
+def next_vote_plan(state: CoreState) -> EndForcedQuorum | AdjustVotes | None:
     """Return the automatic vote change that is due once the membership is stable, if any."""
-    if unforced(state) is not None:
-        return Unforce()
-    return Reweigh() if reweighed(state) is not None else None
+    if config_after_force(state) is not None:
+        return EndForcedQuorum()
+    return AdjustVotes() if adjusted_votes(state) is not None else None
 
 
-def unforced(state: CoreState) -> VoteConfig | None:
+def config_after_force(state: CoreState) -> VoteConfig | None:
     """Return the normal votes if quorum is forced and the responsive members satisfy them.
 
     In disk-only mode nobody holds a disk that has no vote, so an operator must set a mode again.
@@ -145,8 +147,8 @@ def unforced(state: CoreState) -> VoteConfig | None:
     row = state.cache.view
     if row is None or not row.view.votes.forced:
         return None
-    here = present(state)
-    if not has_configured_quorum(state, here):
+    responsive = responsive_members(state)
+    if not has_configured_quorum(state, responsive):
         return None
     config = next_config(state, ends_force=True)
-    return None if why_not(state, config, here) else config
+    return None if check_vote_change(state, config, responsive) else config

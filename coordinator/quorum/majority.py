@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Set
 from protocol.names import NodeName, VoteConfig
 
 
-def votes_of(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> int:
+def count_votes(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> int:
     """Return the votes of `nodes`, plus the witness's if `witness`. Unknown nodes have none."""
     carried = config.witness_votes if witness else 0
     return carried + sum(votes for node, votes in config.votes if node in nodes)
@@ -18,7 +18,7 @@ def votes_of(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) ->
 
 def has_quorum(config: VoteConfig, nodes: Set[NodeName], witness: bool = False) -> bool:
     """Return whether the votes are a majority. A configuration without votes has no quorum."""
-    return votes_of(config, nodes, witness) >= config.needed
+    return count_votes(config, nodes, witness) >= config.needed
 
 
 def quorum_since(
@@ -33,9 +33,9 @@ def quorum_since(
     carried = max((heard_at[node] for node in holders if node in heard_at), default=None)
     if carried is not None:
         voters.append((carried, config.witness_votes))
-    together = 0
+    total = 0
     for heard, votes in sorted(voters, reverse=True):
-        together += votes
-        if together >= config.needed:
+        total += votes
+        if total >= config.needed:
             return heard
     return float("-inf")

@@ -10,13 +10,18 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.quorum.assignment import is_dynamic, next_config, present, why_not
-from coordinator.quorum.witnesses import why_mode_unfit, why_place_unfit
+from coordinator.quorum.assignment import (
+    check_vote_change,
+    is_dynamic,
+    next_config,
+    responsive_members,
+)
+from coordinator.quorum.witnesses import check_location, check_mode
 from coordinator.requests import Declined, SetQuorum, SetWeight
 from coordinator.storage.disks import quorum_disk
 from coordinator.store.rows import CLUSTER, VIEW, ViewRow, node_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.view_history import next_number
+from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import NodeName, QuorumMode, View, VoteConfig
 
@@ -27,7 +32,7 @@ def changed_view(state: CoreState, config: VoteConfig) -> dict[str, Any]:
     """Return the data of a view row with the same members and the votes of `config`."""
     row = state.cache.view
     assert row is not None
-    view = View(next_number(state), row.view.members, config)
+    view = View(next_view_number(state), row.view.members, config)
     return ViewRow(view, row.held, state.term, changed=True, left=row.left).data()
 
 
@@ -43,22 +48,22 @@ class ChangeQuorum(RequestPlan):
         row, mode, witness = core_state.cache.view, self.body.mode, self.body.witness
         if row is None:
             return NO_CLUSTER
-        if refusal := why_mode_unfit(mode, witness):
+        if refusal := check_mode(mode, witness):
             return refusal
         if witness is not None:
             named = quorum_disk.found(core_state, witness)
             if isinstance(named, Declined):
                 return named
             witness = named
-        if witness and (refusal := why_place_unfit(core_state, witness, core_state.cache.nodes)):
-            log_entry = entries.witness_misplaced(witness.name, refusal.message)
+        if witness and (refusal := check_location(core_state, witness, core_state.cache.nodes)):
+            log_entry = entries.witness_rejected(witness.name, refusal.message)
             return WriteSet(log_entries=(log_entry,), answer=refusal)
         config = next_config(core_state, mode=(mode, witness))
-        if _same(config, row.view.votes):
+        if _same_votes(config, row.view.votes):
             return WriteSet()
-        if refusal := _why_disk_alone(row.view.votes, config):
+        if refusal := _check_disk_only(row.view.votes, config):
             return refusal
-        if refusal := why_not(core_state, config, present(core_state)):
+        if refusal := check_vote_change(core_state, config, responsive_members(core_state)):
             return refusal
         log_entry = entries.quorum_changed(mode.value, None if witness is None else witness.name)
         puts = (
@@ -68,11 +73,11 @@ class ChangeQuorum(RequestPlan):
         return WriteSet((CLUSTER,), puts, log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
-        return quorum_told(state)
+        return quorum_summary(state)
 
 
 @dataclass(frozen=True, slots=True)
-class Weigh(RequestPlan):
+class SetNodeWeight(RequestPlan):
     """Set NodeWeight, which removes or restores a node's vote. Ownership is unaffected."""
 
     request: RequestId
@@ -98,11 +103,11 @@ class Weigh(RequestPlan):
         if known.weight == self.body.weight:
             return WriteSet()
         config = next_config(core_state, weights={node: self.body.weight})
-        if refusal := why_not(core_state, config, present(core_state)):
+        if refusal := check_vote_change(core_state, config, responsive_members(core_state)):
             return refusal
-        weighed = replace(known, weight=self.body.weight)
-        log_entry = entries.node_weighed(node, self.body.weight)
-        puts = ((VIEW, changed_view(core_state, config)), (node_key(node), weighed.data()))
+        updated = replace(known, weight=self.body.weight)
+        log_entry = entries.node_weight_set(node, self.body.weight)
+        puts = ((VIEW, changed_view(core_state, config)), (node_key(node), updated.data()))
         return WriteSet((CLUSTER,), puts, log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -112,20 +117,20 @@ class Weigh(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class Reweigh(InternalPlan):
+class AdjustVotes(InternalPlan):
     """Dynamic quorum: reassign the votes among the nodes that are up."""
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        config = reweighed(core_state)
+        config = adjusted_votes(core_state)
         if config is None:
             return None
-        log_entry = entries.votes_dealt(config)
+        log_entry = entries.votes_adjusted(config)
         return WriteSet(
             (CLUSTER,), ((VIEW, changed_view(core_state, config)),), log_entries=(log_entry,)
         )
 
 
-def reweighed(state: CoreState) -> VoteConfig | None:
+def adjusted_votes(state: CoreState) -> VoteConfig | None:
     """Return the votes that dynamic quorum calls for, or None if no change is due or possible.
 
     Forced votes are not adjusted.
@@ -133,20 +138,22 @@ def reweighed(state: CoreState) -> VoteConfig | None:
     row = state.cache.view
     if row is None or not is_dynamic(state) or row.view.votes.forced:
         return None
-    config = next_config(state, up=up_of(state))
-    if _same(config, row.view.votes) or why_not(state, config, present(state)):
+    config = next_config(state, up=staying_members(state))
+    if _same_votes(config, row.view.votes) or check_vote_change(
+        state, config, responsive_members(state)
+    ):
         return None
     return config
 
 
-def up_of(state: CoreState) -> set[NodeName]:
+def staying_members(state: CoreState) -> set[NodeName]:
     """Return the members that are staying. A stopping node gives up its vote before it leaves."""
     row, nodes = state.cache.view, state.cache.nodes
     members = () if row is None else row.view.members
     return {m.node for m in members if m.node not in nodes or not nodes[m.node].stopped}
 
 
-def quorum_told(state: CoreState) -> dict[str, object]:
+def quorum_summary(state: CoreState) -> dict[str, object]:
     row = state.cache.view
     assert row is not None
     votes = row.view.votes
@@ -158,11 +165,11 @@ def quorum_told(state: CoreState) -> dict[str, object]:
     }
 
 
-def _same(one: VoteConfig, other: VoteConfig) -> bool:
+def _same_votes(one: VoteConfig, other: VoteConfig) -> bool:
     return replace(one, index=0) == replace(other, index=0)
 
 
-def _why_disk_alone(before: VoteConfig, after: VoteConfig) -> Declined | None:
+def _check_disk_only(before: VoteConfig, after: VoteConfig) -> Declined | None:
     """Allow disk-only mode only with the current witness, which nodes are known to reach."""
     if after.mode is not QuorumMode.DISK_ONLY or before.witness == after.witness:
         return None

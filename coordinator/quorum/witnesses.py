@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from coordinator.quorum.assignment import WITNESS_OF
+from coordinator.quorum.assignment import WITNESS_KIND_BY_MODE
 from coordinator.requests import Declined
 from coordinator.storage.disks import quorum_disk
 from coordinator.txn.state import CoreState
@@ -12,30 +12,31 @@ from protocol.names import NodeName, QuorumMode, Witness, WitnessKind
 CSV_FOLDER = "clusterstorage"
 """Name of the folder that contains all cluster shared volumes, in lower case."""
 
-WORDS = {WitnessKind.DISK: "a disk witness", WitnessKind.SHARE: "a file share witness"}
+KIND_LABELS = {WitnessKind.DISK: "a disk witness", WitnessKind.SHARE: "a file share witness"}
 
 
-def why_mode_unfit(mode: QuorumMode, witness: Witness | None) -> Declined | None:
+def check_mode(mode: QuorumMode, witness: Witness | None) -> Declined | None:
     """Return why `mode` cannot be combined with `witness`, or None."""
-    wanted = WITNESS_OF[mode]
-    if wanted is None and witness is not None:
+    required = WITNESS_KIND_BY_MODE[mode]
+    if required is None and witness is not None:
         message = (
             f"{mode.value} does not use a witness: omit {witness.name}, or choose a mode that "
             "uses one."
         )
-    elif wanted is not None and witness is None:
-        message = f"{mode.value} requires {WORDS[wanted]}: specify its name and folder."
-    elif wanted is not None and witness is not None and witness.kind is not wanted:
+    elif required is not None and witness is None:
+        message = f"{mode.value} requires {KIND_LABELS[required]}: specify its name and folder."
+    elif required is not None and witness is not None and witness.kind is not required:
         message = (
-            f"{mode.value} requires {WORDS[wanted]}, but {witness.name} is {WORDS[witness.kind]}: "
-            "specify a witness of that kind, or choose the matching mode."
+            f"{mode.value} requires {KIND_LABELS[required]}, but {witness.name} is "
+            f"{KIND_LABELS[witness.kind]}: specify a witness of that kind, or choose the matching "
+            "mode."
         )
     else:
         return None
     return Declined(422, "bad-witness", message)
 
 
-def why_place_unfit(
+def check_location(
     state: CoreState, witness: Witness, nodes: Collection[NodeName]
 ) -> Declined | None:
     """Decline an invalid witness path, or one on a shared volume or on one of `nodes`."""
@@ -56,7 +57,7 @@ def why_place_unfit(
             f"{witness.path} is on a cluster shared volume, which itself depends on quorum: put "
             "the witness on a dedicated disk (5928)."
         )
-    elif node := _node_of(state, witness.path, nodes):
+    elif node := _hosting_node(state, witness.path, nodes):
         message = (
             f"{witness.path} is on node {node} of this cluster, so its vote would be lost with "
             "that node: use a server outside the cluster (5938)."
@@ -75,13 +76,13 @@ def _parts(path: str) -> list[str]:
     return [part.lower() for part in path.replace("\\", "/").split("/") if part not in ("", ".")]
 
 
-def _node_of(state: CoreState, path: str, nodes: Collection[NodeName]) -> NodeName | None:
+def _hosting_node(state: CoreState, path: str, nodes: Collection[NodeName]) -> NodeName | None:
     """Return the node that hosts a UNC path, matched by short name, full name or address."""
     if not path.replace("\\", "/").startswith("//"):
         return None
     host = _parts(path)[0]
     for node in nodes:
-        agent = state.agents.at(node)
+        agent = state.agents.by_node(node)
         addresses = () if agent is None else agent.hello.endpoint.addresses
         if host.split(".")[0] == node.lower() or host in {address for _, address in addresses}:
             return node

@@ -14,15 +14,18 @@ Data = dict[str, Any]
 
 
 def nodes_data(state: CoreState) -> tuple[Data, ...]:
-    row, taken = state.cache.view, owned_bytes(state)
+    row, used_bytes = state.cache.view, owned_bytes(state)
     votes = {} if row is None else dict(row.view.votes.votes)
-    return tuple(_node(state, node, votes, taken) for node in sorted(state.cache.nodes))
+    return tuple(_node(state, node, votes, used_bytes) for node in sorted(state.cache.nodes))
 
 
 def _node(
-    state: CoreState, name: NodeName, votes: Mapping[NodeName, int], taken: Mapping[NodeName, int]
+    state: CoreState,
+    name: NodeName,
+    votes: Mapping[NodeName, int],
+    used_bytes: Mapping[NodeName, int],
 ) -> Data:
-    row, agent = state.cache.nodes[name], state.agents.at(name)
+    row, agent = state.cache.nodes[name], state.agents.by_node(name)
     memory_bytes = node_memory_bytes(state, name)
     endpoint = None if agent is None else agent.hello.endpoint
     return {
@@ -40,8 +43,8 @@ def _node(
         "connected": agent is not None and agent.welcomed,
         "incarnation": None if agent is None else agent.incarnation,
         "memory_bytes": memory_bytes,
-        "memory_free_bytes": memory_bytes - taken.get(name, 0),
-        "memory_kept_bytes": 0 if agent is None else sum(agent.kept.values()),
+        "memory_free_bytes": memory_bytes - used_bytes.get(name, 0),
+        "memory_kept_bytes": 0 if agent is None else sum(agent.cached_images.values()),
         "lease_s": None if agent is None else agent.lease_s,
         "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
         "tracker": None if agent is None else agent.hello.tracker,
@@ -59,7 +62,7 @@ def installations_data(state: CoreState) -> tuple[Data, ...]:
 
 
 def _installation(state: CoreState, agent: Agent) -> Data:
-    now, endpoint = agent.installation, agent.hello.endpoint
+    installation, endpoint = agent.installation, agent.hello.endpoint
     services = {
         "heartbeats": f"UDP {endpoint.heartbeat_port}",
         "live migration": f"TCP {endpoint.migration_port}",
@@ -68,11 +71,13 @@ def _installation(state: CoreState, agent: Agent) -> Data:
     return {
         "node": agent.node,
         "member": agent.node in state.cache.nodes,
-        "edition": now.edition.value,
-        "failover_clustering": now.clustering,
-        "remote_management": {way.value: way in now.managed_by for way in Management},
+        "edition": installation.edition.value,
+        "failover_clustering": installation.clustering,
+        "remote_management": {
+            method.value: method in installation.managed_by for method in Management
+        },
         "addresses": dict(endpoint.addresses),
-        "services": {name: door for name, door in services.items() if not door.endswith(" 0")},
+        "services": {name: port for name, port in services.items() if not port.endswith(" 0")},
     }
 
 

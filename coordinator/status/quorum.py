@@ -3,7 +3,7 @@
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.leadership.leading import configured_heard
+from coordinator.leadership.leading import connected_nodes
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holders, vote_configs
 from coordinator.txn.state import CoreState
@@ -24,7 +24,7 @@ WITNESS_STATES = {
 
 Data = dict[str, Any]
 
-SAID_FIRST = (
+WITNESS_STATE_PRECEDENCE = (
     *(WitnessState.HELD, WitnessState.NEWER, WitnessState.CONTENDING, WitnessState.OTHER),
     *(WitnessState.FREE, WitnessState.UNREACHABLE, WitnessState.UNKNOWN),
 )
@@ -32,25 +32,27 @@ SAID_FIRST = (
 informed.
 """
 
-NONE: Data = {
+NO_CLUSTER_QUORUM: Data = {
     **{"mode": None, "votes": 0, "present": 0, "needed": 0, "has_quorum": False},
     **{"forced": False, "witness": None, "may_fail": 0, "outlook": "No cluster has been formed."},
     **{"personality": None, "index": 0, "pending": False, "nodes": []},
 }
 
-GLANCE = ("mode", "votes", "present", "needed", "has_quorum", "forced", "may_fail")
+SUMMARY_FIELDS = ("mode", "votes", "present", "needed", "has_quorum", "forced", "may_fail")
 
 
 def quorum_data(state: CoreState, leads: bool) -> Data:
     """Return the full quorum status, with every voter and the totals."""
     configs, cluster = vote_configs(state), state.cache.cluster
     if not configs or cluster is None:
-        return NONE
+        return NO_CLUSTER_QUORUM
     config = configs[-1]  # the committed one, even while a change is pending
-    heard = {node for node in configured_heard(state) if not leads or not state.silent(node)}
-    witness = _witness(state, config, heard)
-    carried = witness is not None and witness["counted"]
-    present = majority.votes_of(config, heard) + (config.witness_votes if carried else 0)
+    reachable = {node for node in connected_nodes(state) if not leads or not state.is_silent(node)}
+    witness = _witness(state, config, reachable)
+    witness_counts = witness is not None and witness["counted"]
+    present = majority.count_votes(config, reachable) + (
+        config.witness_votes if witness_counts else 0
+    )
     spare = present - config.needed
     return {
         "mode": config.mode.value,
@@ -61,26 +63,26 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
         "forced": config.forced,
         "witness": witness,
         "may_fail": max(0, spare),
-        "outlook": outlook(config, spare, carried),
+        "outlook": describe_tolerance(config, spare, witness_counts),
         "personality": cluster.personality.value,
         "index": config.index,
         "pending": len(configs) > 1,
-        "nodes": [_voter(state, node, config, heard) for node in sorted(state.cache.nodes)],
+        "nodes": [_voter(state, node, config, reachable) for node in sorted(state.cache.nodes)],
     }
 
 
-def glance(data: Data) -> Data:
+def quorum_summary(data: Data) -> Data:
     """Return the quorum fields that appear in the cluster status."""
     witness = data["witness"]
     short = witness and {key: witness[key] for key in ("name", "kind", "state", "holder")}
-    return {**{key: data[key] for key in GLANCE}, "witness": short}
+    return {**{key: data[key] for key in SUMMARY_FIELDS}, "witness": short}
 
 
-def outlook(config: VoteConfig, spare: int, carried: bool) -> str:
+def describe_tolerance(config: VoteConfig, spare: int, witness_counts: bool) -> str:
     """Describe in one sentence how many more votes the cluster can lose."""
     if spare < 0:
-        missing = f"{-spare} more {_votes(-spare)}"
-        if config.witness is not None and config.witness_votes and not carried:
+        missing = f"{-spare} more {_vote_noun(-spare)}"
+        if config.witness is not None and config.witness_votes and not witness_counts:
             return f"There is no quorum: it needs {missing} from the nodes or the witness."
         return f"There is no quorum: it needs {missing}."
     if not any(votes for _, votes in config.votes):
@@ -90,27 +92,27 @@ def outlook(config: VoteConfig, spare: int, carried: bool) -> str:
         )
     if spare == 0:
         return "The cluster loses quorum if one more vote is lost."
-    return f"The cluster can lose {spare} more {_votes(spare)}."
+    return f"The cluster can lose {spare} more {_vote_noun(spare)}."
 
 
-def _votes(number: int) -> str:
+def _vote_noun(number: int) -> str:
     return "vote" if number == 1 else "votes"
 
 
-def _voter(state: CoreState, node: NodeName, config: VoteConfig, heard: set[NodeName]) -> Data:
+def _voter(state: CoreState, node: NodeName, config: VoteConfig, reachable: set[NodeName]) -> Data:
     votes = dict(config.votes).get(node, 0)
-    status = _status_of(state.agents.at(node), config)
+    status = _witness_report(state.agents.by_node(node), config)
     return {
         "name": node,
         "votes": votes,
         "weight": state.cache.nodes[node].weight,
         "state": state.node_state(node).value,
-        "counted": node in heard and votes > 0,
+        "counted": node in reachable and votes > 0,
         "witness": None if status is None else WITNESS_STATES[status.state],
     }
 
 
-def _witness(state: CoreState, config: VoteConfig, heard: set[NodeName]) -> Data | None:
+def _witness(state: CoreState, config: VoteConfig, reachable: set[NodeName]) -> Data | None:
     """Return the witness as the reachable nodes report it.
 
     Its vote counts while one of them holds it.
@@ -121,21 +123,23 @@ def _witness(state: CoreState, config: VoteConfig, heard: set[NodeName]) -> Data
     found = {
         status.state
         for agent in state.agents
-        if agent.node in heard and (status := _status_of(agent, config)) is not None
+        if agent.node in reachable and (status := _witness_report(agent, config)) is not None
     }
-    holder = min(holders(state, config) & heard, default=None)
+    holder = min(holders(state, config) & reachable, default=None)
     return {
         "name": witness.name,
         "kind": witness.kind.value,
         "path": witness.path,
         "votes": config.witness_votes,
-        "state": WITNESS_STATES[next((s for s in SAID_FIRST if s in found), WitnessState.UNKNOWN)],
+        "state": WITNESS_STATES[
+            next((s for s in WITNESS_STATE_PRECEDENCE if s in found), WitnessState.UNKNOWN)
+        ],
         "holder": holder,
         "counted": holder is not None and config.witness_votes > 0,
     }
 
 
-def _status_of(agent: Agent | None, config: VoteConfig) -> WitnessStatus | None:
+def _witness_report(agent: Agent | None, config: VoteConfig) -> WitnessStatus | None:
     """Return a node's latest report on the witness of this vote configuration."""
     if agent is None or agent.witness is None or agent.witness.index != config.index:
         return None

@@ -14,16 +14,16 @@ from coordinator.groups.groups import (
     resources,
     vm_state,
 )
-from coordinator.leadership.leading import Phase, waiting_for
+from coordinator.leadership.leading import Phase, unavailable_message
 from coordinator.membership.views import acked_by
 from coordinator.migration import admission, machine, queue
-from coordinator.migration.orchestrator import Conducted
-from coordinator.migration.records import record_of
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.migration.records import attempt_record
 from coordinator.networks.networks import migration_networks_data, networks_data
-from coordinator.properties import listed
+from coordinator.properties import list_properties
 from coordinator.requests import Declined
 from coordinator.status.nodes import available_data, installations_data, nodes_data
-from coordinator.status.quorum import glance, quorum_data
+from coordinator.status.quorum import quorum_data, quorum_summary
 from coordinator.status.storage import disks_data, storage_move, transfer, volumes_data
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
@@ -33,7 +33,7 @@ from protocol.names import AttemptId, GroupState, ResourceState, VmName
 
 MIGRATION_STATES: Mapping[type[machine.State], str] = {
     machine.Reserving: "Reserving",
-    machine.Travelling: "Travelling",
+    machine.Transferring: "Travelling",
     machine.Deciding: "Deciding",
     machine.Settled: "Settled",
     machine.Reconciling: "Reconciling",
@@ -42,7 +42,7 @@ MIGRATION_STATES: Mapping[type[machine.State], str] = {
 """The API's `state` of a migration in progress. Clients depend on these strings."""
 
 
-LOST = "The coordinator that ran this validation lost leadership: run it again."
+VALIDATION_ABANDONED = "The coordinator that ran this validation lost leadership: run it again."
 
 
 Data = dict[str, Any]
@@ -55,7 +55,7 @@ GROUP_STATES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Picture:
+class StatusSnapshot:
     """The cluster at one moment. The keys in the data are those of the public API."""
 
     status: Data
@@ -78,7 +78,7 @@ class Picture:
     migration: Data
     """The live migration networks in order of preference."""
 
-    in_full: Callable[[str | None], tuple[Data, ...]]
+    group_details: Callable[[str | None], tuple[Data, ...]]
     """Builds the details of one group, or of all groups for None.
 
     Lazy, because most readers do not need them. The result matches the snapshot only if it is
@@ -97,10 +97,10 @@ class Picture:
 
     @property
     def groups(self) -> tuple[Data, ...]:
-        return self.in_full(None)
+        return self.group_details(None)
 
     def group(self, name: str) -> Data | None:
-        return next(iter(self.in_full(name)), None)
+        return next(iter(self.group_details(name)), None)
 
     @property
     def resources(self) -> tuple[Data, ...]:
@@ -108,14 +108,18 @@ class Picture:
 
     def resource(self, name: str) -> Data | None:
         """Find a resource by name. The name ends with that of its group, which has no spaces."""
-        parts = (part for group in self.in_full(name.split(" ")[-1]) for part in group["resources"])
+        parts = (
+            part for group in self.group_details(name.split(" ")[-1]) for part in group["resources"]
+        )
         return next((part for part in parts if part["name"] == name), None)
 
 
-def picture_of(state: CoreState, phase: Phase, under_way: Mapping[AttemptId, Conducted]) -> Picture:
+def build_snapshot(
+    state: CoreState, phase: Phase, active: Mapping[AttemptId, ActiveAttempt]
+) -> StatusSnapshot:
     leads = phase is Phase.LEADING
     rows = [row for _, row in sorted(state.cache.vms.items())]
-    nodes, groups = nodes_data(state), [_glance(state, row) for row in rows]
+    nodes, groups = nodes_data(state), [_group_summary(state, row) for row in rows]
     networks, votes = networks_data(state), quorum_data(state, leads)
     volumes = volumes_data(state)
     cluster = state.cache.cluster
@@ -124,7 +128,7 @@ def picture_of(state: CoreState, phase: Phase, under_way: Mapping[AttemptId, Con
         "cluster_id": None if cluster is None else cluster.id,
         "leader": state.config.leader if leads else None,
         "term": state.term,
-        "quorum": glance(votes),
+        "quorum": quorum_summary(votes),
         "nodes": [{key: n[key] for key in ("name", "state", "votes", "vms")} for n in nodes],
         "networks": [
             {key: n[key] for key in ("name", "state", "role", "metric", "subnet")} for n in networks
@@ -139,20 +143,20 @@ def picture_of(state: CoreState, phase: Phase, under_way: Mapping[AttemptId, Con
             if g["reason"] and g["state"] != GroupState.FAILED.value
         ],
     }
-    return Picture(
+    return StatusSnapshot(
         status,
         nodes,
         networks,
         tuple(_vm(state, row) for row in rows),
-        _attempts(state, under_way),
+        _attempts(state, active),
         available_data(state),
         _view(state),
         leads,
-        "" if leads else waiting_for(phase, state),
+        "" if leads else unavailable_message(phase, state),
         votes,
-        listed(state.cache),
+        list_properties(state.cache),
         migration_networks_data(state),
-        partial(_in_full, state),
+        partial(_group_details, state),
         disks_data(state),
         volumes,
         validations_data(state, leads),
@@ -160,14 +164,14 @@ def picture_of(state: CoreState, phase: Phase, under_way: Mapping[AttemptId, Con
     )
 
 
-def _in_full(state: CoreState, only: str | None) -> tuple[Data, ...]:
+def _group_details(state: CoreState, only: str | None) -> tuple[Data, ...]:
     if only is None:
         return tuple(groups_data(state))
     row = state.cache.vms.get(VmName(only))
     return () if row is None else (group_data(state, row),)
 
 
-def _glance(state: CoreState, row: VmRow) -> Data:
+def _group_summary(state: CoreState, row: VmRow) -> Data:
     """Return a group's fields for the cluster status, and why it is waiting."""
     return {
         "name": row.name,
@@ -179,7 +183,7 @@ def _glance(state: CoreState, row: VmRow) -> Data:
 
 
 def _vm(state: CoreState, row: VmRow) -> Data:
-    owner = state.agents.living(row.owner, row.owner_incarnation)
+    owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
     report = None if owner is None else owner.vms.get(row.name)
     fresh = report is not None and report.epoch == row.epoch
     work = row.spec.workload
@@ -220,31 +224,31 @@ def _vm(state: CoreState, row: VmRow) -> Data:
     }
 
 
-def _attempts(state: CoreState, under_way: Mapping[AttemptId, Conducted]) -> tuple[Data, ...]:
+def _attempts(state: CoreState, active: Mapping[AttemptId, ActiveAttempt]) -> tuple[Data, ...]:
     """Return all attempts by number, including queued ones."""
     rows = state.cache.attempts.items()
-    found = {number: _attempt(state, row, under_way.get(number)) for number, row in rows}
-    for number, waits in state.cache.queued.items():
-        checked = admission.migration_target(state, waits.vm, waits.target)
-        why = checked.message if isinstance(checked, Declined) else queue.AFTER_OTHERS
-        row = queue.as_attempt(state, waits, why)
-        found[number] = {**record_of(row), "state": "Queued"}
+    found = {number: _attempt(state, row, active.get(number)) for number, row in rows}
+    for number, queued in state.cache.queued.items():
+        checked = admission.migration_target(state, queued.vm, queued.target)
+        reason_text = checked.message if isinstance(checked, Declined) else queue.BEHIND_OTHERS
+        row = queue.as_attempt(state, queued, reason_text)
+        found[number] = {**attempt_record(row), "state": "Queued"}
     return tuple(data for _, data in sorted(found.items()))
 
 
-def _attempt(state: CoreState, row: AttemptRow, under_way: Conducted | None) -> Data:
+def _attempt(state: CoreState, row: AttemptRow, active: ActiveAttempt | None) -> Data:
     """Return an attempt's record, with its progress if it is active."""
-    if under_way is None:
-        return {**record_of(row), "state": "Closed" if row.closed else "Open"}
-    record = record_of(under_way.seen.into(row))
+    if active is None:
+        return {**attempt_record(row), "state": "Closed" if row.closed else "Open"}
+    record = attempt_record(active.measurements.merge_into(row))
     return {
         **record,
-        "state": MIGRATION_STATES[type(under_way.state)],
-        "step": under_way.step.value,
+        "state": MIGRATION_STATES[type(active.state)],
+        "step": active.step.value,
         "round": max((r["round"] for r in record["rounds"]), default=None),
-        "pages_sent": under_way.pages_sent,
-        "pages_total": under_way.pages_total,
-        "since_s": max(0.0, state.now - under_way.began_at),
+        "pages_sent": active.pages_sent,
+        "pages_total": active.pages_total,
+        "since_s": max(0.0, state.now - active.began_at),
     }
 
 
@@ -254,7 +258,7 @@ def _view(state: CoreState) -> Data | None:
         return None
     return {
         "number": row.view.number,
-        "holds": row.holds,
+        "holds": row.is_committed,
         "held": None if row.held is None else row.held.number,
         "members": [member.node for member in row.view.members],
         "acknowledged": sorted(acked_by(state, row.view)),
@@ -268,12 +272,12 @@ def validations_data(state: CoreState, leads: bool) -> tuple[Data, ...]:
     On the leader, a row marked as running that is not the active validation was started by an
     earlier leader. It is never resumed, so it is shown as cancelled.
     """
-    now, found = state.validating, []
+    running, found = state.validating, []
     for number, row in sorted(state.cache.validations.items()):
-        if now is not None and now["validation"] == number:
-            found.append(now)
+        if running is not None and running["validation"] == number:
+            found.append(running)
         elif leads and row.data["state"] == RUNNING:
-            found.append({**row.data, "state": CANCELED, "sentence": LOST})
+            found.append({**row.data, "state": CANCELED, "sentence": VALIDATION_ABANDONED})
         else:
             found.append(row.data)
     return tuple(found)

@@ -34,7 +34,7 @@ def disks_data(state: CoreState) -> tuple[Data, ...]:
 
 
 def _disk(state: CoreState, row: DiskRow) -> Data:
-    holder = _holder(state, row)
+    holder = _witness_holder(state, row)
     return {
         "name": row.name,
         "id": row.id,
@@ -57,11 +57,11 @@ def _disk(state: CoreState, row: DiskRow) -> Data:
     }
 
 
-def _holder(state: CoreState, row: DiskRow) -> NodeName | None:
+def _witness_holder(state: CoreState, row: DiskRow) -> NodeName | None:
     """Return the node that holds a witness disk. Such a disk has no regular owner."""
-    if row.role is not DiskRole.WITNESS or state.held is None:
+    if row.role is not DiskRole.WITNESS or state.committed_view is None:
         return None
-    return min(holders(state, state.held.votes), default=None)
+    return min(holders(state, state.committed_view.votes), default=None)
 
 
 def _available(state: CoreState, status: DiskStatus) -> Data:
@@ -109,7 +109,7 @@ def volume_state(state: CoreState, row: DiskRow) -> str:
 
 
 def _volume(state: CoreState, row: DiskRow) -> Data:
-    owner = state.agents.living(row.owner, row.owner_incarnation)
+    owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
     at_owner = queries.access_of(owner, row.id)
     nodes = []
     for agent in queries.members(state):
@@ -118,7 +118,7 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
         nodes.append(
             {
                 "node": agent.node,
-                "access": access.access.value if access and current else _not_yet(row),
+                "access": access.access.value if access and current else _access_before_report(row),
                 "reason": access.reason if access and current else "",
             }
         )
@@ -142,7 +142,7 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
     }
 
 
-def _not_yet(row: DiskRow) -> str:
+def _access_before_report(row: DiskRow) -> str:
     access = VolumeAccess.QUEUED if row.is_served else VolumeAccess.OFFLINE
     return str(access.value)
 
@@ -152,7 +152,7 @@ def transfer(state: CoreState, vm: VmRow) -> Data | None:
     row = vm.transfer
     if row is None:
         return None
-    number, copied, total = state.transferred.get(vm.name, (0, 0, 0))
+    number, copied, total = state.transfer_progress.get(vm.name, (0, 0, 0))
     if number != row.number:
         copied = total = 0
     until = state.wall if row.ended_at is None else row.ended_at
@@ -174,15 +174,19 @@ def storage_move(state: CoreState, vm: VmRow) -> Data | None:
     move = vm.move
     if move is None:
         return None
-    number, copied, total = state.copied.get(vm.name, (0, 0, 0))
+    number, copied, total = state.move_progress.get(vm.name, (0, 0, 0))
     if number != move.number:
         copied, total = 0, sum(disk.size_bytes for disk in move.spec.disks)
-    words = {Decision.OPEN: "Copying", Decision.COMMITTED: "Switched", Decision.ABORTED: "Aborted"}
+    state_names = {
+        Decision.OPEN: "Copying",
+        Decision.COMMITTED: "Switched",
+        Decision.ABORTED: "Aborted",
+    }
     until = state.wall if move.decided_at is None else move.decided_at
     return {
         "move": move.number,
         "to": move.volume,
-        "state": "Closed" if move.is_closed else words[move.decision],
+        "state": "Closed" if move.is_closed else state_names[move.decision],
         "outcome": None if move.outcome is None else move.outcome.value,
         "reason": move.reason,
         "copied_bytes": copied,

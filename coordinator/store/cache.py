@@ -3,17 +3,17 @@
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
-from coordinator.store.disk_rows import DiskRow, GoneDiskRow
+from coordinator.store.disk_rows import DiskRow, DiskTombstone
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.import_row import ImportRow
 from coordinator.store.interface import Row
-from coordinator.store.move_rows import LeftRow
+from coordinator.store.move_rows import OrphanedFilesRow
 from coordinator.store.network_rows import (
     MIGRATION_NETWORKS,
     MigrationNetworksRow,
     NetworkRow,
 )
-from coordinator.store.ownership_index import Tally
+from coordinator.store.ownership_index import OwnershipIndex
 from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import (
     CLUSTER,
@@ -27,7 +27,7 @@ from coordinator.store.rows import (
     VmRow,
 )
 from coordinator.store.serialization import Data
-from coordinator.store.tombstones import DeletedRow, EvictedRow, GoneClusterRow
+from coordinator.store.tombstones import ClusterTombstone, DeletedRow, EvictedRow
 from coordinator.store.validation_row import VALIDATIONS, ValidationRow
 from protocol.disks import DiskId
 from protocol.names import AttemptId, ClusterId, NetworkName, NodeName, Timing, VmName
@@ -56,18 +56,18 @@ class StoreCache:
         self.counter = CounterRow()
         self.nodes: dict[NodeName, NodeRow] = {}
         self.evicted: dict[NodeName, EvictedRow] = {}
-        self.gone_clusters: dict[ClusterId, GoneClusterRow] = {}
+        self.gone_clusters: dict[ClusterId, ClusterTombstone] = {}
         self.vms: dict[VmName, VmRow] = {}
         self.groups: dict[VmName, GroupRow] = {}
-        self.tally = Tally()
+        self.ownership = OwnershipIndex()
         self.deleted: dict[VmName, DeletedRow] = {}
         self.networks: dict[NetworkName, NetworkRow] = {}
         self.migration: MigrationNetworksRow | None = None
         """None if never set, in which case the startup configuration applies."""
 
         self.disks: dict[DiskId, DiskRow] = {}
-        self.gone_disks: dict[DiskId, GoneDiskRow] = {}
-        self.left: dict[str, LeftRow] = {}
+        self.gone_disks: dict[DiskId, DiskTombstone] = {}
+        self.orphaned_files: dict[str, OrphanedFilesRow] = {}
         self.importing: ImportRow | None = None
         """Set during a database restore, when the rows are a mix of old and restored ones."""
 
@@ -76,20 +76,20 @@ class StoreCache:
         self._records: dict[AttemptId, dict[str, Any]] = {}
         self.queued: dict[AttemptId, QueuedRow] = {}
         self.validations: dict[int, ValidationRow] = {}
-        self._unknown_timing = Timing()
+        self._default_timing = Timing()
 
     @property
     def timing(self) -> Timing:
-        return self._unknown_timing if self.cluster is None else self.cluster.timing
+        return self._default_timing if self.cluster is None else self.cluster.timing
 
     @property
-    def calm_s(self) -> float:
+    def quiet_period_s(self) -> float:
         """Length of the quiet period after a change of votes or timing.
 
         It outlasts every earlier lease grant, including those of nodes that still use older timing.
         """
         longest_s = 0.0 if self.cluster is None else self.cluster.longest_s
-        return max(self.timing.outlast_s, longest_s)
+        return max(self.timing.grant_expiry_s, longest_s)
 
     def group(self, vm: VmName) -> GroupRow:
         """Return the VM's group row, or the defaults if it has never been modified."""
@@ -125,59 +125,59 @@ class StoreCache:
             case "counter":
                 self.counter = CounterRow() if value is None else CounterRow.read(value)
             case "node":
-                _keep(self.nodes, NodeName(name), value, NodeRow.read)
+                _set_row(self.nodes, NodeName(name), value, NodeRow.read)
             case "evicted":
-                _keep(self.evicted, NodeName(name), value, EvictedRow.read)
+                _set_row(self.evicted, NodeName(name), value, EvictedRow.read)
             case "gone-cluster":
-                _keep(self.gone_clusters, ClusterId(name), value, GoneClusterRow.read)
+                _set_row(self.gone_clusters, ClusterId(name), value, ClusterTombstone.read)
             case "vm":
-                self._learn_vm(VmName(name), value)
+                self._apply_vm(VmName(name), value)
             case "group":
-                self._learn_group(VmName(name), value)
+                self._apply_group(VmName(name), value)
             case "network":
-                _keep(self.networks, NetworkName(name), value, NetworkRow.read)
+                _set_row(self.networks, NetworkName(name), value, NetworkRow.read)
             case "disk":
-                _keep(self.disks, DiskId(name), value, DiskRow.read)
+                _set_row(self.disks, DiskId(name), value, DiskRow.read)
             case "gone-disk":
-                _keep(self.gone_disks, DiskId(name), value, GoneDiskRow.read)
+                _set_row(self.gone_disks, DiskId(name), value, DiskTombstone.read)
             case "left":
-                _keep(self.left, name, value, LeftRow.read)
+                _set_row(self.orphaned_files, name, value, OrphanedFilesRow.read)
             case "migration-networks":
                 self.migration = None if value is None else MigrationNetworksRow.read(value)
             case "cluster-import":
                 self.importing = None if value is None else ImportRow.read(value)
             case "deleted":
-                _keep(self.deleted, VmName(name), value, DeletedRow.read)
+                _set_row(self.deleted, VmName(name), value, DeletedRow.read)
             case "queued":
-                _keep(self.queued, AttemptId(int(name)), value, QueuedRow.read)
+                _set_row(self.queued, AttemptId(int(name)), value, QueuedRow.read)
             case "validation":
-                self._learn_validation(int(name), value)
+                self._apply_validation(int(name), value)
             case "attempt":
-                self._learn_attempt(AttemptId(int(name)), value)
+                self._apply_attempt(AttemptId(int(name)), value)
             case _:
                 self.revisions.pop(key, None)  # plans never read events or the term row
 
-    def _learn_validation(self, number: int, value: Mapping[str, Any] | None) -> None:
+    def _apply_validation(self, number: int, value: Mapping[str, Any] | None) -> None:
         self.validations.pop(number, None)
         if value is not None:
             self.validations[number] = ValidationRow.read(value)
 
-    def _learn_vm(self, name: VmName, value: Mapping[str, Any] | None) -> None:
-        _keep(self.vms, name, value, VmRow.read)
-        self._count(name)
+    def _apply_vm(self, name: VmName, value: Mapping[str, Any] | None) -> None:
+        _set_row(self.vms, name, value, VmRow.read)
+        self._update_ownership(name)
 
-    def _learn_group(self, name: VmName, value: Mapping[str, Any] | None) -> None:
-        _keep(self.groups, name, value, GroupRow.read)
-        self._count(name)
+    def _apply_group(self, name: VmName, value: Mapping[str, Any] | None) -> None:
+        _set_row(self.groups, name, value, GroupRow.read)
+        self._update_ownership(name)
 
-    def _count(self, name: VmName) -> None:
+    def _update_ownership(self, name: VmName) -> None:
         vm = self.vms.get(name)
         if vm is None:
-            self.tally.drop(name)
+            self.ownership.remove(name)
         else:
-            self.tally.count(vm, self.group(name).names("AntiAffinityClassNames"))
+            self.ownership.update(vm, self.group(name).names("AntiAffinityClassNames"))
 
-    def _learn_attempt(self, attempt: AttemptId, value: Mapping[str, Any] | None) -> None:
+    def _apply_attempt(self, attempt: AttemptId, value: Mapping[str, Any] | None) -> None:
         self.unclosed.pop(attempt, None)
         self.attempts.pop(attempt, None)
         self._records.pop(attempt, None)
@@ -189,7 +189,7 @@ class StoreCache:
             self.unclosed[attempt] = row
 
 
-def _keep(rows: dict[K, V], key: K, value: Data | None, read: Callable[[Data], V]) -> None:
+def _set_row(rows: dict[K, V], key: K, value: Data | None, read: Callable[[Data], V]) -> None:
     """Store the parsed `value` under `key`, or remove the key if `value` is None."""
     rows.pop(key, None)
     if value is not None:

@@ -13,7 +13,7 @@ def disk_key(disk: DiskId) -> str:
     return f"disk/{disk}"
 
 
-def gone_disk_key(disk: DiskId) -> str:
+def disk_tombstone_key(disk: DiskId) -> str:
     return f"gone-disk/{disk}"
 
 
@@ -125,7 +125,7 @@ class DiskRow:
 
 
 @dataclass(frozen=True, slots=True)
-class GoneDiskRow:
+class DiskTombstone:
     """Tombstone of a removed disk: its last epoch, and incarnations that may still have keys."""
 
     id: DiskId
@@ -140,8 +140,8 @@ class GoneDiskRow:
         }
 
     @staticmethod
-    def read(data: Data) -> "GoneDiskRow":
-        return GoneDiskRow(data["id"], data["epoch"], _read_registrants(data["registrants"]))
+    def read(data: Data) -> "DiskTombstone":
+        return DiskTombstone(data["id"], data["epoch"], _read_registrants(data["registrants"]))
 
 
 def _registrants_data(registrants: tuple[Registrant, ...]) -> list[list[Any]]:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.requests import Declined
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
 NONE = 0xFFFFFFFF
 """The Windows value for "not set": the type's default, no window, or never."""
@@ -85,56 +85,65 @@ LOOKS_ALIVE_MS, IS_ALIVE_MS = 5_000, 60_000
 """Default poll intervals, for resources that do not set their own."""
 
 
-def checked(
-    kinds: Mapping[str, Kind], settings: Iterable[tuple[str, Any]], nodes: Iterable[str], of: str
+def validate_settings(
+    kinds: Mapping[str, Kind],
+    settings: Iterable[tuple[str, Any]],
+    nodes: Iterable[str],
+    subject: str,
 ) -> dict[str, Value] | Declined:
     """Validate `settings` and return them with canonical names and types, or a refusal."""
-    proper = {name.lower(): name for name in kinds}
+    canonical = {name.lower(): name for name in kinds}
     by_lower = {node.lower(): node for node in nodes}
     found: dict[str, Value] = {}
-    for said, value in settings:
-        name = proper.get(said.lower())
+    for given_name, value in settings:
+        name = canonical.get(given_name.lower())
         if name is None:
-            message = unknown("setting", said, kinds, f"{of} has {', '.join(kinds)}")
+            message = unknown_name_message(
+                "setting", given_name, kinds, f"{subject} has {', '.join(kinds)}"
+            )
             return Declined(404, "unknown-property", message)
-        got: Value | Declined
+        parsed: Value | Declined
         match kinds[name]:
             case Number() as number:
-                got = _number(name, number, value)
+                parsed = _validate_number(name, number, value)
             case Text():
-                got = value if isinstance(value, str) else _off(name, value, "a string")
+                parsed = (
+                    value if isinstance(value, str) else _invalid_value(name, value, "a string")
+                )
             case Names(of_nodes):
-                got = _names(name, value, by_lower if of_nodes else None)
-        if isinstance(got, Declined):
-            return got
-        found[name] = got
+                parsed = _validate_names(name, value, by_lower if of_nodes else None)
+        if isinstance(parsed, Declined):
+            return parsed
+        found[name] = parsed
     return found
 
 
-def _off(name: str, value: object, right: str) -> Declined:
-    return Declined(422, "out-of-range", f"{name} cannot be {value!r}: expected {right}.")
+def _invalid_value(name: str, value: object, expected: str) -> Declined:
+    return Declined(422, "out-of-range", f"{name} cannot be {value!r}: expected {expected}.")
 
 
-def _number(name: str, kind: Number, value: object) -> int | Declined:
+def _validate_number(name: str, kind: Number, value: object) -> int | Declined:
     unit = f" {kind.unit}" if kind.unit else ""
-    right = f"an integer from {kind.least} to {kind.most}{unit}"
+    expected = f"an integer from {kind.least} to {kind.most}{unit}"
     if kind.also is not None:
-        right += f", or {kind.also} for none"
+        expected += f", or {kind.also} for none"
     if isinstance(value, bool) or not isinstance(value, int):
-        return _off(name, value, right)
+        return _invalid_value(name, value, expected)
     if kind.least <= value <= kind.most or value == kind.also:
         return value
-    return _off(name, value, right)
+    return _invalid_value(name, value, expected)
 
 
-def _names(name: str, value: object, nodes: Mapping[str, str] | None) -> tuple[str, ...] | Declined:
+def _validate_names(
+    name: str, value: object, nodes: Mapping[str, str] | None
+) -> tuple[str, ...] | Declined:
     if not isinstance(value, list | tuple) or not all(isinstance(v, str) and v for v in value):
-        return _off(name, value, "a list of names")
+        return _invalid_value(name, value, "a list of names")
     if nodes is None:
         return tuple(dict.fromkeys(value))
     for node in value:
         if node.lower() not in nodes:
-            message = unknown(
+            message = unknown_name_message(
                 "node", node, nodes.values(), f"{name} must list nodes of this cluster"
             )
             return Declined(404, "unknown-node", message)

@@ -28,17 +28,17 @@ def _value(kinds: Mapping[str, Kind], settings: Settings, name: str) -> Value:
 
 
 @functools.lru_cache(maxsize=512)
-def _all(of_group: bool, settings: Settings) -> Mapping[str, Any]:
+def _with_defaults(is_group: bool, settings: Settings) -> Mapping[str, Any]:
     """Return all settings, including defaults. Cached, as most groups use only the defaults."""
-    kinds = GROUP if of_group else RESOURCE
-    return _plain(tuple((name, _value(kinds, settings, name)) for name in kinds))
+    kinds = GROUP if is_group else RESOURCE
+    return _settings_data(tuple((name, _value(kinds, settings, name)) for name in kinds))
 
 
-def _plain(settings: Settings) -> dict[str, Any]:
+def _settings_data(settings: Settings) -> dict[str, Any]:
     return {name: list(v) if isinstance(v, tuple) else v for name, v in settings}
 
 
-def _read(data: Data) -> Settings:
+def _read_settings(data: Data) -> Settings:
     pairs = ((name, tuple(v) if isinstance(v, list | tuple) else v) for name, v in data.items())
     return tuple(sorted(pairs))
 
@@ -61,20 +61,22 @@ class ResourceRow:
         assert isinstance(value, tuple), name
         return value
 
-    def shown(self) -> dict[str, Any]:
+    def effective_settings(self) -> dict[str, Any]:
         """Return all settings, including defaults."""
-        return dict(_all(False, self.settings))
+        return dict(_with_defaults(False, self.settings))
 
     def data(self) -> dict[str, Any]:
         return {
-            "settings": _plain(self.settings),
+            "settings": _settings_data(self.settings),
             "restarts": self.restarts,
             "restarts_since": self.restarts_since,
         }
 
     @staticmethod
     def read(data: Data) -> "ResourceRow":
-        return ResourceRow(_read(data["settings"]), data["restarts"], data["restarts_since"])
+        return ResourceRow(
+            _read_settings(data["settings"]), data["restarts"], data["restarts_since"]
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,14 +110,14 @@ class GroupRow:
         assert isinstance(value, tuple), name
         return value
 
-    def shown(self) -> dict[str, Any]:
-        return dict(_all(True, self.settings))
+    def effective_settings(self) -> dict[str, Any]:
+        return dict(_with_defaults(True, self.settings))
 
     @property
     def preferred(self) -> tuple[NodeName, ...]:
         return tuple(map(NodeName, self.names("PreferredOwners")))
 
-    def may_be_on(self, node: NodeName) -> bool:
+    def is_possible_owner(self, node: NodeName) -> bool:
         """Return whether `node` is a possible owner of every resource. An empty list allows all."""
         for resource in (self.configuration, self.machine):
             possible = resource.names("PossibleOwners")
@@ -127,7 +129,7 @@ class GroupRow:
         plain = {f.name: getattr(self, f.name) for f in fields(self)}
         return {
             **plain,
-            "settings": _plain(self.settings),
+            "settings": _settings_data(self.settings),
             "configuration": self.configuration.data(),
             "machine": self.machine.data(),
             "passed": list(self.passed),
@@ -139,7 +141,7 @@ class GroupRow:
         return GroupRow(
             **{
                 **known,
-                "settings": _read(data["settings"]),
+                "settings": _read_settings(data["settings"]),
                 "configuration": ResourceRow.read(data["configuration"]),
                 "machine": ResourceRow.read(data["machine"]),
                 "passed": tuple(data["passed"]),

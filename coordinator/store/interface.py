@@ -36,7 +36,7 @@ TXN_BYTES_MAX = 1024 * 1024
 """Maximum bytes written per transaction. etcd rejects requests above 1.5 MiB."""
 
 
-class StoreTaken(StoreError):
+class StoreLocked(StoreError):
     """Another coordinator holds the store."""
 
 
@@ -173,7 +173,7 @@ def check_key(key: str) -> None:
         )
 
 
-def refusal(txn: Txn, term: int, rows: Iterable[Row]) -> Conflict | StaleTerm | None:
+def check_txn(txn: Txn, term: int, rows: Iterable[Row]) -> Conflict | StaleTerm | None:
     """Return why `txn` must be rejected, given the store's term and the compared rows, or None."""
     if txn.term != term:
         return StaleTerm(term)
@@ -183,7 +183,7 @@ def refusal(txn: Txn, term: int, rows: Iterable[Row]) -> Conflict | StaleTerm | 
     return None
 
 
-def encoded(txn: Txn) -> tuple[tuple[str, bytes | None], ...]:
+def encode_writes(txn: Txn) -> tuple[tuple[str, bytes | None], ...]:
     """Serialize the writes of `txn`, so that its values may be mutated later. None deletes."""
     puts = tuple((put.key, pack(put.value)) for put in txn.puts)
     size = sum(len(content) for _, content in puts)
@@ -202,7 +202,7 @@ def unpack(content: bytes) -> Value:
     return value
 
 
-def term_of(row: Row) -> int:
+def parse_term(row: Row) -> int:
     """Return the term in the term row, or 0 if there has never been a leader."""
     return 0 if row.value is None else int(row.value["term"])
 

@@ -71,7 +71,7 @@ class StorageMove:
 
 
 @dataclass(frozen=True, slots=True)
-class LeftRow:
+class OrphanedFilesRow:
     """Orphaned files of a storage migration. Those of epochs up to `epoch` must be deleted.
 
     `gone_at` is when they were deleted. The row is kept for a while afterwards, so that a delayed
@@ -87,9 +87,9 @@ class LeftRow:
         return {"disk": self.disk, "vm": self.vm, "epoch": self.epoch, "gone_at": self.gone_at}
 
     @staticmethod
-    def read(data: Data) -> "LeftRow":
-        return LeftRow(data["disk"], data["vm"], data["epoch"], data["gone_at"])
+    def read(data: Data) -> "OrphanedFilesRow":
+        return OrphanedFilesRow(data["disk"], data["vm"], data["epoch"], data["gone_at"])
 
 
-def left_key(disk: DiskId, vm: VmName) -> str:
+def orphaned_files_key(disk: DiskId, vm: VmName) -> str:
     return f"left/{disk}/{vm}"

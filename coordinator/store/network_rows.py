@@ -5,7 +5,7 @@ from dataclasses import asdict, dataclass, replace
 from typing import Any
 
 from coordinator.config import Network
-from coordinator.store.serialization import Data, known
+from coordinator.store.serialization import Data, known_fields
 from protocol.names import NetworkName
 
 MIGRATION_NETWORKS = "migration-networks"
@@ -16,10 +16,10 @@ ROLES = {
     3: "cluster and client traffic",
 }
 
-AUTOMATIC_FIRST = {False: 1000, True: 10000}
+AUTO_METRIC_START = {False: 1000, True: 10000}
 """The first automatic metric, without and with a default gateway."""
 
-AUTOMATIC_STEP = 100
+AUTO_METRIC_STEP = 100
 
 
 def network_key(network: NetworkName) -> str:
@@ -42,7 +42,7 @@ class NetworkRow:
 
     @staticmethod
     def read(data: Data) -> "NetworkRow":
-        return NetworkRow(**known(NetworkRow, data))
+        return NetworkRow(**known_fields(NetworkRow, data))
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,14 +60,14 @@ class MigrationNetworksRow:
         return MigrationNetworksRow(tuple(data["order"]), tuple(data["exclude"]))
 
 
-def effective(
+def effective_networks(
     networks: Sequence[Network], rows: Mapping[NetworkName, NetworkRow]
 ) -> tuple[Network, ...]:
     """Return the networks with overrides applied and automatic metrics assigned."""
-    return with_automatic_metrics(_with_row(n, rows.get(n.name)) for n in networks)
+    return with_automatic_metrics(_with_overrides(n, rows.get(n.name)) for n in networks)
 
 
-def _with_row(network: Network, row: NetworkRow | None) -> Network:
+def _with_overrides(network: Network, row: NetworkRow | None) -> Network:
     if row is None:
         return network
     return replace(
@@ -83,11 +83,11 @@ def with_automatic_metrics(networks: Iterable[Network]) -> tuple[Network, ...]:
 
     Networks with a manual metric are skipped, so setting one renumbers those after it.
     """
-    following, given = dict(AUTOMATIC_FIRST), []
+    next_metric, result = dict(AUTO_METRIC_START), []
     for network in networks:
         if network.auto_metric:
-            metric = following[network.gateway]
-            following[network.gateway] += AUTOMATIC_STEP
+            metric = next_metric[network.gateway]
+            next_metric[network.gateway] += AUTO_METRIC_STEP
             network = replace(network, metric=metric)
-        given.append(network)
-    return tuple(given)
+        result.append(network)
+    return tuple(result)

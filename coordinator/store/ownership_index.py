@@ -8,7 +8,7 @@ from protocol.names import NodeName, VmName
 
 
 @dataclass(slots=True)
-class Owned:
+class OwnedGroups:
     """The groups that one node owns, and their total memory."""
 
     memory_bytes: int = 0
@@ -17,41 +17,41 @@ class Owned:
     """Groups by their AntiAffinityClassNames."""
 
 
-NOTHING = Owned()
+NOTHING = OwnedGroups()
 
 
-class Tally:
+class OwnershipIndex:
     def __init__(self) -> None:
-        self._nodes: dict[NodeName, Owned] = {}
-        self._counted: dict[VmName, tuple[NodeName, int, tuple[str, ...]]] = {}
+        self._nodes: dict[NodeName, OwnedGroups] = {}
+        self._indexed: dict[VmName, tuple[NodeName, int, tuple[str, ...]]] = {}
 
-    def of(self, node: NodeName) -> Owned:
+    def owned_by(self, node: NodeName) -> OwnedGroups:
         """Return what `node` owns. The caller must not modify the result."""
         return self._nodes.get(node, NOTHING)
 
     def nodes(self) -> Iterable[NodeName]:
         return self._nodes.keys()
 
-    def count(self, vm: VmRow, classes: tuple[str, ...]) -> None:
+    def update(self, vm: VmRow, classes: tuple[str, ...]) -> None:
         """Index `vm` under its current owner and anti-affinity classes."""
-        counts = (vm.owner, vm.spec.memory_bytes, classes)
-        if self._counted.get(vm.name) == counts:
+        entry = (vm.owner, vm.spec.memory_bytes, classes)
+        if self._indexed.get(vm.name) == entry:
             return
-        self.drop(vm.name)
-        self._counted[vm.name] = counts
-        owned = self._nodes.setdefault(vm.owner, Owned())
+        self.remove(vm.name)
+        self._indexed[vm.name] = entry
+        owned = self._nodes.setdefault(vm.owner, OwnedGroups())
         owned.memory_bytes += vm.spec.memory_bytes
         owned.groups.add(vm.name)
         for name in classes:
             owned.classes.setdefault(name, set()).add(vm.name)
 
-    def drop(self, name: VmName) -> None:
-        counted = self._counted.pop(name, None)
-        if counted is None:
+    def remove(self, name: VmName) -> None:
+        indexed = self._indexed.pop(name, None)
+        if indexed is None:
             return
-        node, memory_bytes, classes = counted
+        node, memory_bytes, classes = indexed
         owned = self._nodes[node]
         owned.memory_bytes -= memory_bytes
         owned.groups.discard(name)
-        for name_of_class in classes:
-            owned.classes[name_of_class].discard(name)
+        for class_name in classes:
+            owned.classes[class_name].discard(name)

@@ -4,7 +4,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from protocol.messages import Figure, Forecast, Savings, Spread, WayAhead, Window, WritesForecast
+from protocol.messages import (
+    Figure,
+    Forecast,
+    PathEstimate,
+    Savings,
+    Spread,
+    Window,
+    WritesForecast,
+)
 
 Data = Mapping[str, Any]
 
@@ -17,33 +25,39 @@ class Prediction:
     """The forecast for the attempt's policy, with the inputs that it was based on."""
 
     forecast: Forecast
-    way: WayAhead
+    way: PathEstimate
     windows: tuple[Window, ...]
     zero_share: float
     packed_share: float
 
     @classmethod
-    def of(cls, told: WritesForecast, way: WayAhead) -> "Prediction | None":
+    def from_report(cls, forecast_data: WritesForecast, way: PathEstimate) -> "Prediction | None":
         """Build a prediction, or return None if there were no samples or the policy failed."""
-        if not told.forecasts:
+        if not forecast_data.forecasts:
             return None
-        return cls(told.forecasts[0], way, told.windows, told.zero_share, told.packed_share)
+        return cls(
+            forecast_data.forecasts[0],
+            way,
+            forecast_data.windows,
+            forecast_data.zero_share,
+            forecast_data.packed_share,
+        )
 
     def data(self) -> dict[str, Any]:
-        data: dict[str, Any] = _plain(self)
+        data: dict[str, Any] = _to_data(self)
         return data
 
     @staticmethod
     def read(data: Data | None) -> "Prediction | None":
         if data is None:
             return None
-        told, way = data["forecast"], data["way"]
-        figures = {name: Figure(**told[name]) for name in FIGURES}
+        forecast_data, way = data["forecast"], data["way"]
+        figures = {name: Figure(**forecast_data[name]) for name in FIGURES}
         spreads = {name: Spread(**way[name]) for name in SPREADS}
         return Prediction(
-            Forecast(**{**told, **figures}),
-            WayAhead(**spreads, basis=way["basis"], savings=_read_savings(way.get("savings"))),
-            tuple(Window(one["seconds"], Spread(**one["pages"])) for one in data["windows"]),
+            Forecast(**{**forecast_data, **figures}),
+            PathEstimate(**spreads, basis=way["basis"], savings=_read_savings(way.get("savings"))),
+            tuple(Window(item["seconds"], Spread(**item["pages"])) for item in data["windows"]),
             data["zero_share"],
             data["packed_share"],
         )
@@ -57,9 +71,9 @@ def _read_savings(data: Data | None) -> Savings | None:
     return Savings(**spreads)  # type: ignore[arg-type]
 
 
-def _plain(value: Any) -> Any:
+def _to_data(value: Any) -> Any:
     """Like `asdict`, but without deep copies: the guest is paused during the commit (S11)."""
     if isinstance(value, tuple):
-        return [_plain(one) for one in value]
+        return [_to_data(item) for item in value]
     names = getattr(value, "__dataclass_fields__", None)
-    return {name: _plain(getattr(value, name)) for name in names} if names else value
+    return {name: _to_data(getattr(value, name)) for name in names} if names else value

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.store.serialization import Data, read_travel, travel_data
+from coordinator.store.serialization import Data, migration_options_data, read_migration_options
 from protocol.migration_options import MigrationOptions
 from protocol.names import AttemptId, NodeName, Priority, Verify, VmName
 
@@ -32,7 +32,7 @@ class QueuedRow:
             "target": self.target,
             "policy": self.policy,
             "verify": self.verify.value,
-            "travel": travel_data(self.travel),
+            "travel": migration_options_data(self.travel),
             "priority": self.priority.value,
             "asked_at": self.asked_at,
         }
@@ -45,7 +45,7 @@ class QueuedRow:
             data["target"],
             data["policy"],
             Verify(data["verify"]),
-            read_travel(data["travel"]),
+            read_migration_options(data["travel"]),
             Priority(data["priority"]),
             data["asked_at"],
         )

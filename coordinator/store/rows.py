@@ -7,18 +7,18 @@ from coordinator.store.move_rows import StorageMove
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.serialization import (
     Data,
-    known,
+    known_fields,
+    migration_options_data,
+    read_migration_options,
     read_spec,
-    read_travel,
     read_view,
     round_data,
     spec_data,
-    travel_data,
     view_data,
 )
 from coordinator.store.transfer_rows import Transfer
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, MigrationOptions
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -97,7 +97,7 @@ class ClusterRow:
 
 
 @dataclass(frozen=True, slots=True)
-class Dropped:
+class DroppedMember:
     """An incarnation that a view removes, and the reason."""
 
     node: NodeName
@@ -117,7 +117,7 @@ class ViewRow:
     held: View | None
     term: Term
     changed: bool = False
-    dropped: tuple[Dropped, ...] = ()
+    dropped: tuple[DroppedMember, ...] = ()
     left: tuple[Incarnation, ...] = ()
     cold_at: float | None = None
     """Time of the last cold start: a view was committed only by incarnations that were not in the
@@ -125,13 +125,13 @@ class ViewRow:
     """
 
     @property
-    def holds(self) -> bool:
+    def is_committed(self) -> bool:
         return self.held is not None and self.held.number == self.view.number
 
     def data(self) -> dict[str, Any]:
         return {
             **view_data(self.view),
-            "held": self.holds,
+            "held": self.is_committed,
             "held_view": None if self.held is None else view_data(self.held),
             "term": self.term,
             "changed": self.changed,
@@ -148,7 +148,7 @@ class ViewRow:
             None if held is None else read_view(held),
             Term(data["term"]),
             data["changed"],
-            tuple(Dropped(*fields) for fields in data["dropped"]),
+            tuple(DroppedMember(*fields) for fields in data["dropped"]),
             tuple(data["left"]),
             data.get("cold_at"),
         )
@@ -184,7 +184,7 @@ class NodeRow:
 
     @staticmethod
     def read(data: Data) -> "NodeRow":
-        return NodeRow(**known(NodeRow, data))
+        return NodeRow(**known_fields(NodeRow, data))
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,7 +216,7 @@ class VmRow:
     """The latest export or import."""
 
     @property
-    def storage_moves(self) -> bool:
+    def is_moving_storage(self) -> bool:
         return self.move is not None and not self.move.is_closed
 
     def data(self) -> dict[str, Any]:
@@ -284,7 +284,7 @@ class AttemptRow:
     waited_s: float = 0.0
     """How long the guest kept running after pre-copy because no coordinator was reachable."""
 
-    travel: MigrationOptions = AS_USUAL
+    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     rates: tuple[tuple[NetworkName, int], ...] = ()
     """Per-network rate limits in bytes per second, as of the start of the attempt."""
 
@@ -330,7 +330,7 @@ class AttemptRow:
             "parts": [list(part) for part in self.parts],
             "verified": self.verified,
             "waited_s": self.waited_s,
-            "travel": travel_data(self.travel),
+            "travel": migration_options_data(self.travel),
             "rates": [list(pair) for pair in self.rates],
             "priority": None if self.priority is None else self.priority.value,
             "queued_s": self.queued_s,
@@ -362,7 +362,7 @@ class AttemptRow:
             parts=tuple((name, seconds) for name, seconds in data["parts"]),
             verified=data["verified"],
             waited_s=data.get("waited_s", 0.0),
-            travel=read_travel(data.get("travel")),
+            travel=read_migration_options(data.get("travel")),
             rates=tuple((network, rate) for network, rate in data.get("rates", ())),
             priority=Priority(data["priority"]) if data.get("priority") else None,
             queued_s=data.get("queued_s", 0.0),

@@ -6,7 +6,12 @@ from functools import cache
 from typing import Any
 
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, Compress, Marking, MigrationOptions
+from protocol.migration_options import (
+    DEFAULT_MIGRATION_OPTIONS,
+    Compress,
+    Marking,
+    MigrationOptions,
+)
 from protocol.names import (
     Endpoint,
     Fill,
@@ -29,38 +34,42 @@ Data = Mapping[str, Any]
 
 
 @cache
-def names_of(kind: type) -> tuple[str, ...]:
+def field_names(kind: type) -> tuple[str, ...]:
     """Return the field names of the dataclass `kind`."""
     return tuple(field.name for field in fields(kind))
 
 
-def known(kind: type, data: Data) -> dict[str, Any]:
+def known_fields(kind: type, data: Data) -> dict[str, Any]:
     """Return the entries of `data` that are fields of the dataclass `kind`.
 
     Unknown keys are dropped silently, and missing ones are left to the field defaults.
     """
-    return {name: data[name] for name in names_of(kind) if name in data}
+    return {name: data[name] for name in field_names(kind) if name in data}
 
 
-def all_of(value: object) -> dict[str, Any]:
+def shallow_dict(value: object) -> dict[str, Any]:
     """Return a shallow dict of a dataclass's fields."""
     kind: type = type(value)
-    return {name: getattr(value, name) for name in names_of(kind)}
+    return {name: getattr(value, name) for name in field_names(kind)}
 
 
 def round_data(record: RoundRecord) -> dict[str, Any]:
-    return all_of(record)
+    return shallow_dict(record)
 
 
-def travel_data(travel: MigrationOptions) -> dict[str, Any]:
-    return {**all_of(travel), "compress": travel.compress.value, "marking": travel.marking.value}
+def migration_options_data(options: MigrationOptions) -> dict[str, Any]:
+    return {
+        **shallow_dict(options),
+        "compress": options.compress.value,
+        "marking": options.marking.value,
+    }
 
 
-def read_travel(data: Data | None) -> MigrationOptions:
+def read_migration_options(data: Data | None) -> MigrationOptions:
     """Parse migration options. Rows written by older versions have none and get the defaults."""
     if data is None:
-        return AS_USUAL
-    read = known(MigrationOptions, data)
+        return DEFAULT_MIGRATION_OPTIONS
+    read = known_fields(MigrationOptions, data)
     return MigrationOptions(
         **{**read, "compress": Compress(read["compress"]), "marking": Marking(read["marking"])}
     )
@@ -107,14 +116,14 @@ def read_votes(data: Data) -> VoteConfig:
 
 
 def _member_data(member: Member) -> dict[str, Any]:
-    at = member.endpoint
+    endpoint = member.endpoint
     return {
         "node": member.node,
         "incarnation": member.incarnation,
-        "addresses": [list(pair) for pair in at.addresses],
-        "heartbeat_port": at.heartbeat_port,
-        "migration_port": at.migration_port,
-        "csv_port": at.csv_port,
+        "addresses": [list(pair) for pair in endpoint.addresses],
+        "heartbeat_port": endpoint.heartbeat_port,
+        "migration_port": endpoint.migration_port,
+        "csv_port": endpoint.csv_port,
     }
 
 
@@ -168,8 +177,8 @@ def read_spec(data: Data) -> VmSpec:
 def processor_data(processor: Processor | None) -> dict[str, Any] | None:
     if processor is None:
         return None
-    said = {"maker": processor.maker.value, "features": list(processor.features)}
-    return {**all_of(processor), **said}
+    converted = {"maker": processor.maker.value, "features": list(processor.features)}
+    return {**shallow_dict(processor), **converted}
 
 
 def _read_processor(data: Data | None) -> Processor | None:

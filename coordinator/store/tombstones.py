@@ -16,7 +16,7 @@ def evicted_key(node: NodeName) -> str:
     return f"evicted/{node}"
 
 
-def gone_cluster_key(cluster: ClusterId) -> str:
+def cluster_tombstone_key(cluster: ClusterId) -> str:
     return f"gone-cluster/{cluster}"
 
 
@@ -57,7 +57,7 @@ class EvictedRow:
 
 
 @dataclass(frozen=True, slots=True)
-class GoneClusterRow:
+class ClusterTombstone:
     """Tombstone of a cluster removed at wall-clock time `at`.
 
     It is kept forever, because a node that was offline may return at any time and must be notified.
@@ -71,5 +71,5 @@ class GoneClusterRow:
         return asdict(self)
 
     @staticmethod
-    def read(data: Data) -> "GoneClusterRow":
-        return GoneClusterRow(data["id"], data["name"], data["at"])
+    def read(data: Data) -> "ClusterTombstone":
+        return ClusterTombstone(data["id"], data["name"], data["at"])

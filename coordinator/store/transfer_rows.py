@@ -3,7 +3,7 @@
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from coordinator.store.serialization import Data, known
+from coordinator.store.serialization import Data, known_fields
 from protocol.names import Incarnation, NodeName, Outcome
 
 
@@ -35,4 +35,4 @@ class Transfer:
     @staticmethod
     def read(data: Data) -> "Transfer":
         outcome = data["outcome"]
-        return Transfer(**{**known(Transfer, data), "outcome": outcome and Outcome(outcome)})
+        return Transfer(**{**known_fields(Transfer, data), "outcome": outcome and Outcome(outcome)})

@@ -18,7 +18,7 @@ def validation_key(number: int) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class ValidationSummary:
     """The result and end time of a completed validation."""
 
     nodes: frozenset[NodeName]
@@ -35,17 +35,19 @@ class ValidationRow:
     data: dict[str, Any]
 
     @property
-    def judged(self) -> Judged | None:
+    def summary(self) -> ValidationSummary | None:
         """The result, or None if the run is in progress, was cancelled or lost its leader."""
         data = self.data
         if data["state"] != "Completed":
             return None
-        return Judged(frozenset(data["nodes"]), data["report"], data["result"], data["ended_at"])
+        return ValidationSummary(
+            frozenset(data["nodes"]), data["report"], data["result"], data["ended_at"]
+        )
 
     @staticmethod
     def read(data: Data) -> "ValidationRow":
-        told = {key: value for key, value in data.items() if key != "by"}
-        return ValidationRow(int(data["validation"]), told)
+        report = {key: value for key, value in data.items() if key != "by"}
+        return ValidationRow(int(data["validation"]), report)
 
 
 class Approval(enum.Enum):

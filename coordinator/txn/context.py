@@ -17,9 +17,9 @@ from protocol.names import ClusterId
 class CoreContext:
     state: CoreState
     writer: TxnWriter = field(default_factory=TxnWriter)
-    out: list[Action] = field(default_factory=list)
+    actions: list[Action] = field(default_factory=list)
     works: int = 0
-    look: bool = False
+    membership_dirty: bool = False
     """Set when a change may require a new view."""
 
     @property
@@ -28,34 +28,34 @@ class CoreContext:
         assert row is not None, "agents are addressed only after a cluster exists"
         return row.id
 
-    def new_work(self) -> WorkId:
+    def next_work_id(self) -> WorkId:
         self.works += 1
         return WorkId(self.works)
 
     def send(self, agent: Agent, message: ToAgent) -> None:
-        self.out.append(Send(agent.link, message))
+        self.actions.append(Send(agent.link, message))
 
     def answer(self, request: RequestId | None, response: Response) -> None:
         if request is not None:
-            self.out.append(Answer(request, response))
+            self.actions.append(Answer(request, response))
 
-    def taken(self) -> tuple[Action, ...]:
+    def take_actions(self) -> tuple[Action, ...]:
         """Return the pending actions in order and clear them."""
-        actions = tuple(self.out)
-        self.out.clear()
+        actions = tuple(self.actions)
+        self.actions.clear()
         return actions
 
-    def hang_up(self, link: LinkId, reason: str) -> None:
+    def close_link(self, link: LinkId, reason: str) -> None:
         self.state.agents.forget(link)
-        self.out.append(CloseLink(link, reason))
-        self.look = True
+        self.actions.append(CloseLink(link, reason))
+        self.membership_dirty = True
 
 
 @dataclass(frozen=True, slots=True)
 class LogEvents(InternalPlan):
     """Append event log entries without changing any other state."""
 
-    notes: tuple[LogEntry, ...]
+    log_entries: tuple[LogEntry, ...]
 
     def prepare(self, core_state: CoreState) -> WriteSet:
-        return WriteSet(log_entries=self.notes)
+        return WriteSet(log_entries=self.log_entries)

@@ -6,7 +6,7 @@ from typing import Any
 from coordinator.config import CoordinatorConfig
 from coordinator.connectivity.agents import Agents
 from coordinator.connectivity.regroup import Regroup
-from coordinator.connectivity.rejoin_backoff import Returns
+from coordinator.connectivity.rejoin_backoff import RejoinBackoff
 from coordinator.multicluster.neighbours import Neighbours
 from coordinator.store.cache import StoreCache
 from protocol.names import (
@@ -36,8 +36,8 @@ class CoreState:
     cache: StoreCache = field(default_factory=StoreCache)
     agents: Agents = field(default_factory=Agents)
     term: Term = Term(0)
-    led_at: float = 0.0
-    calm_until: float = 0.0
+    leading_since: float = 0.0
+    quiet_until: float = 0.0
     """End of the quiet period after a change of votes or timing. No view is proposed before it."""
 
     highest_view: ViewNumber = ViewNumber(0)
@@ -46,13 +46,13 @@ class CoreState:
     highest_index: int = 0
     """The highest vote configuration index that any agent reported."""
 
-    given_up: set[Incarnation] = field(default_factory=set)
+    without_db_copy: set[Incarnation] = field(default_factory=set)
     """Agents that could not supply a database copy for an empty store."""
 
-    copied: dict[VmName, tuple[int, int, int]] = field(default_factory=dict)
+    move_progress: dict[VmName, tuple[int, int, int]] = field(default_factory=dict)
     """Progress of storage migrations: (number, bytes copied, total bytes)."""
 
-    transferred: dict[VmName, tuple[int, int, int]] = field(default_factory=dict)
+    transfer_progress: dict[VmName, tuple[int, int, int]] = field(default_factory=dict)
     """Progress of exports and imports, in the same form."""
     validating: dict[str, Any] | None = None
     """Status data of the validation that is running, or finished but not yet stored."""
@@ -61,17 +61,17 @@ class CoreState:
     """Resources held by this coordinator's other clusters."""
 
     regroup: Regroup = field(default_factory=Regroup)
-    returns: Returns = field(default_factory=Returns)
+    rejoin_backoff: RejoinBackoff = field(default_factory=RejoinBackoff)
 
-    def lead(self) -> None:
+    def start_leading(self) -> None:
         """Reset the state for a new leader.
 
         The leader cannot know when the last vote change or forced quorum happened, so if the newest
         view has one it waits out a full quiet period.
         """
-        self.led_at, self.regroup, row = self.now, Regroup(), self.cache.view
-        is_new = row is not None and row.changed and (row.holds or row.view.votes.forced)
-        self.calm_until = self.now + self.cache.calm_s if is_new else 0.0
+        self.leading_since, self.regroup, row = self.now, Regroup(), self.cache.view
+        is_new = row is not None and row.changed and (row.is_committed or row.view.votes.forced)
+        self.quiet_until = self.now + self.cache.quiet_period_s if is_new else 0.0
 
     @property
     def wall(self) -> float:
@@ -79,17 +79,17 @@ class CoreState:
         return self.now + self.config.wall_offset_s
 
     @property
-    def held(self) -> View | None:
+    def committed_view(self) -> View | None:
         """The newest committed view."""
         return None if self.cache.view is None else self.cache.view.held
 
-    def in_held_view(self, node: NodeName | None, incarnation: Incarnation | None) -> bool:
-        held = self.held
+    def in_committed_view(self, node: NodeName | None, incarnation: Incarnation | None) -> bool:
+        committed = self.committed_view
         return (
-            held is not None
+            committed is not None
             and node is not None
             and incarnation is not None
-            and held.incarnation_of(node) == incarnation
+            and committed.incarnation_of(node) == incarnation
         )
 
     def may_own(self, node: NodeName, incarnation: Incarnation) -> bool:
@@ -97,29 +97,29 @@ class CoreState:
         row = self.cache.view
         return (
             row is not None
-            and self.in_held_view(node, incarnation)
+            and self.in_committed_view(node, incarnation)
             and row.view.incarnation_of(node) == incarnation
         )
 
-    def silent(self, node: NodeName) -> bool:
+    def is_silent(self, node: NodeName) -> bool:
         """Return whether the node has no control link, or has sent nothing for a lease period."""
-        agent = self.agents.at(node)
+        agent = self.agents.by_node(node)
         if agent is None or not agent.welcomed:
             return True
-        return self.now - max(agent.heard_at, self.led_at) > self.cache.timing.support_s
+        return self.now - max(agent.heard_at, self.leading_since) > self.cache.timing.grant_s
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
         """Return the wall-clock time of the incarnation's last report to this leader, if any."""
         heard_at = self.agents.last_heard(node, incarnation)
         return None if heard_at is None else heard_at + self.config.wall_offset_s
 
-    def heard_by_others(self, node: NodeName) -> bool:
+    def is_reachable_by_peers(self, node: NodeName) -> bool:
         """Return whether any other connected member receives the node's heartbeats."""
-        held = self.held
-        members = () if held is None else held.members
+        committed = self.committed_view
+        members = () if committed is None else committed.members
         for member in members:
-            agent = self.agents.living(member.node, member.incarnation)
-            if agent is not None and member.node != node and node in agent.hears:
+            agent = self.agents.by_incarnation(member.node, member.incarnation)
+            if agent is not None and member.node != node and node in agent.reachable_peers:
                 return True
         return False
 
@@ -130,14 +130,17 @@ class CoreState:
         new member stays Joining until its links to all other members are confirmed.
         """
         row = self.cache.nodes.get(node)
-        agent = self.agents.at(node)
-        incarnation = None if self.held is None else self.held.incarnation_of(node)
+        agent = self.agents.by_node(node)
+        incarnation = (
+            None if self.committed_view is None else self.committed_view.incarnation_of(node)
+        )
         if incarnation is not None and (
-            self.agents.living(node, incarnation) is not None or self.heard_by_others(node)
+            self.agents.by_incarnation(node, incarnation) is not None
+            or self.is_reachable_by_peers(node)
         ):
             if row is not None and (row.paused or row.stopped):
                 return NodeState.PAUSED
-            return NodeState.UP if self.regroup.is_proven(incarnation) else NodeState.JOINING
+            return NodeState.UP if self.regroup.is_confirmed(incarnation) else NodeState.JOINING
         if agent is not None and agent.welcomed and not (row is not None and row.stopped):
             return NodeState.JOINING
         return NodeState.DOWN

@@ -32,8 +32,8 @@ from coordinator.store.rows import COUNTER, CounterRow, event_key
 from coordinator.txn.state import CoreState
 from protocol.names import AttemptId
 
-REPEAT_FIRST_S = 0.05
-REPEAT_LAST_S = 1.0
+RETRY_BACKOFF_MIN_S = 0.05
+RETRY_BACKOFF_MAX_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,11 +97,11 @@ class InternalPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class Committed:
     """The plan was committed."""
 
     plan: Plan
-    draft: WriteSet
+    write_set: WriteSet
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,145 +109,149 @@ class Dropped:
     """Nothing was written: the plan was declined, or had become obsolete (`refusal` is None)."""
 
     plan: Plan
-    why: Declined | None
+    refusal: Declined | None
 
 
 @dataclass(frozen=True, slots=True)
-class Lost:
+class TermLost:
     """The store has another term. It rejected the transaction and will reject all later ones."""
 
     term: int
 
 
-Outcome = Written | Dropped | Lost
+Outcome = Committed | Dropped | TermLost
 
 
 @dataclass(slots=True)
-class _Writing:
+class _InFlight:
     plan: Plan
-    draft: WriteSet
+    write_set: WriteSet
     txn: Txn
     stamp: list[int]
     work: WorkId | None
     tries: int = 1
-    repeat_at: float = field(default=float("inf"))
+    retry_at: float = field(default=float("inf"))
 
 
 class TxnWriter:
     """A queue of plans with one transaction in flight. `poll` and `on_result` report outcomes."""
 
     def __init__(self) -> None:
-        self._waiting: deque[Plan] = deque()
-        self._known: set[Plan] = set()
-        self._writing: _Writing | None = None
+        self._queue: deque[Plan] = deque()
+        self._pending: set[Plan] = set()
+        self._in_flight: _InFlight | None = None
         self._seq = 0
 
     @property
     def free(self) -> bool:
-        return self._writing is None
+        return self._in_flight is None
 
     @property
     def idle(self) -> bool:
-        return self._writing is None and not self._waiting
+        return self._in_flight is None and not self._queue
 
     def put(self, plan: Plan, urgent: bool = False) -> None:
         """Queue a plan unless an equal one is pending.
 
         An urgent plan, such as one that a paused guest waits for, goes to the front.
         """
-        if plan in self._known:
+        if plan in self._pending:
             return
-        self._known.add(plan)
+        self._pending.add(plan)
         if urgent:
-            self._waiting.appendleft(plan)
+            self._queue.appendleft(plan)
         else:
-            self._waiting.append(plan)
+            self._queue.append(plan)
 
     def clear(self) -> tuple[tuple[Plan, bool], ...]:
         """Drop all plans. Return each with a flag for whether it may have been committed anyway."""
-        plans = [(plan, False) for plan in self._waiting]
-        if self._writing is not None:
-            plans.insert(0, (self._writing.plan, True))
-        self._waiting.clear()
-        self._known.clear()
-        self._writing = None
+        plans = [(plan, False) for plan in self._queue]
+        if self._in_flight is not None:
+            plans.insert(0, (self._in_flight.plan, True))
+        self._queue.clear()
+        self._pending.clear()
+        self._in_flight = None
         return tuple(plans)
 
     def wake_at(self) -> float:
-        return float("inf") if self._writing is None else self._writing.repeat_at
+        return float("inf") if self._in_flight is None else self._in_flight.retry_at
 
-    def take(self, state: CoreState, work: WorkId) -> tuple[list[Outcome], Transact | None]:
+    def poll(self, state: CoreState, work: WorkId) -> tuple[list[Outcome], Transact | None]:
         """Start the next transaction, or retry an indefinite one whose backoff has elapsed."""
-        if self._writing is not None:
-            return [], self._repeat(self._writing, state.now, work)
+        if self._in_flight is not None:
+            return [], self._retry(self._in_flight, state.now, work)
         outcomes: list[Outcome] = []
-        while self._waiting:
-            plan = self._waiting.popleft()
-            self._known.discard(plan)
+        while self._queue:
+            plan = self._queue.popleft()
+            self._pending.discard(plan)
             write_set = plan.prepare(state)
             if not isinstance(write_set, WriteSet):
                 outcomes.append(Dropped(plan, write_set))
                 continue
-            self._known.add(plan)
+            self._pending.add(plan)
             self._seq += 1
             stamp = [int(state.term), self._seq]
-            txn = _transaction(write_set, state, stamp)
-            self._writing = _Writing(plan, write_set, txn, stamp, work)
+            txn = _build_txn(write_set, state, stamp)
+            self._in_flight = _InFlight(plan, write_set, txn, stamp, work)
             return outcomes, Transact(work, txn)
         return outcomes, None
 
-    def answered(self, work: WorkId, result: Result, state: CoreState) -> list[Outcome]:
+    def on_result(self, work: WorkId, result: Result, state: CoreState) -> list[Outcome]:
         """Handle a transaction's result. Results of abandoned transactions are ignored."""
-        writing = self._writing
-        if writing is None or writing.work != work:
+        in_flight = self._in_flight
+        if in_flight is None or in_flight.work != work:
             return []
         match result:
             case Applied(revision):
-                return [self._applied(writing, revision, state)]
+                return [self._on_applied(in_flight, revision, state)]
             case Indefinite():
-                writing.work = None
-                wait_s = 0.0 if writing.tries == 1 else REPEAT_FIRST_S * 2 ** (writing.tries - 2)
-                writing.repeat_at = state.now + min(wait_s, REPEAT_LAST_S)
+                in_flight.work = None
+                backoff_s = (
+                    0.0
+                    if in_flight.tries == 1
+                    else RETRY_BACKOFF_MIN_S * 2 ** (in_flight.tries - 2)
+                )
+                in_flight.retry_at = state.now + min(backoff_s, RETRY_BACKOFF_MAX_S)
                 return []
             case Conflict(rows):
                 for row in rows:
-                    if row.key == COUNTER and _stamp(row) == writing.stamp:
-                        return [self._applied(writing, row.revision, state)]
+                    if row.key == COUNTER and _stamp(row) == in_flight.stamp:
+                        return [self._on_applied(in_flight, row.revision, state)]
                 for row in rows:
                     state.cache.apply_row(row)
-                self._writing = None
-                self._waiting.appendleft(writing.plan)
+                self._in_flight = None
+                self._queue.appendleft(in_flight.plan)
                 return []
             case _:
-                writing.work = None
-                if writing.tries == 1:
-                    self._writing = None  # it was never applied, which `clear` will report
-                    self._waiting.appendleft(writing.plan)
-                return [Lost(result.term)]
+                in_flight.work = None
+                if in_flight.tries == 1:
+                    self._in_flight = None  # it was never applied, which `clear` will report
+                    self._queue.appendleft(in_flight.plan)
+                return [TermLost(result.term)]
 
-    def _repeat(self, writing: _Writing, now: float, work: WorkId) -> Transact | None:
-        if writing.work is not None or now < writing.repeat_at:
+    def _retry(self, in_flight: _InFlight, now: float, work: WorkId) -> Transact | None:
+        if in_flight.work is not None or now < in_flight.retry_at:
             return None
-        writing.work = work
-        writing.tries += 1
-        writing.repeat_at = float("inf")
-        return Transact(work, writing.txn)
+        in_flight.work = work
+        in_flight.tries += 1
+        in_flight.retry_at = float("inf")
+        return Transact(work, in_flight.txn)
 
-    def _applied(self, writing: _Writing, revision: int, state: CoreState) -> Outcome:
-        for put in writing.txn.puts:
+    def _on_applied(self, in_flight: _InFlight, revision: int, state: CoreState) -> Outcome:
+        for put in in_flight.txn.puts:
             state.cache.apply(put.key, revision, put.value)
-        for delete in writing.txn.deletes:
+        for delete in in_flight.txn.deletes:
             state.cache.apply(delete.key, revision, None)
-        self._known.discard(writing.plan)
-        self._writing = None
-        return Written(writing.plan, writing.draft)
+        self._pending.discard(in_flight.plan)
+        self._in_flight = None
+        return Committed(in_flight.plan, in_flight.write_set)
 
 
 def _stamp(row: Row) -> list[int]:
     return [] if row.value is None else list(row.value.get("by", ()))
 
 
-def _transaction(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
+def _build_txn(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
     """Build the transaction: changes, event rows, counter and stamp, plus the revision compares."""
     if not (write_set.puts or write_set.deletes or write_set.log_entries):
         return Txn(int(state.term))
@@ -257,8 +261,8 @@ def _transaction(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn
     for index, log_entry in enumerate(write_set.log_entries, start=counter.events + 1):
         puts.append(Put(event_key(index), log_entry.data(state.wall, state.term)))
     attempts = counter.attempts if write_set.attempt is None else int(write_set.attempt)
-    counted = CounterRow(counter.events + len(write_set.log_entries), attempts)
-    puts.append(Put(COUNTER, {**counted.data(), "by": stamp}))
+    new_counter = CounterRow(counter.events + len(write_set.log_entries), attempts)
+    puts.append(Put(COUNTER, {**new_counter.data(), "by": stamp}))
     compared = dict.fromkeys(
         (*write_set.read_set, *(key for key, _ in write_set.puts), *write_set.deletes, COUNTER)
     )

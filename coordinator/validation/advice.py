@@ -6,20 +6,24 @@ from collections.abc import Iterator
 
 from coordinator import properties
 from coordinator.networks.networks import migration_networks_data
-from coordinator.networks.vm_addresses import network_of_clients
+from coordinator.networks.vm_addresses import client_network
 from coordinator.txn.state import CoreState
 
 
-def advised_against(state: CoreState) -> tuple[str, ...]:
+def configuration_warnings(state: CoreState) -> tuple[str, ...]:
     """Return one sentence per warning, with its remedy."""
-    return (*migration_networks_data(state)["warnings"], *_of_clients(state), *_of_pages(state))
+    return (
+        *migration_networks_data(state)["warnings"],
+        *_client_network_warnings(state),
+        *_encryption_warnings(state),
+    )
 
 
-def _of_clients(state: CoreState) -> Iterator[str]:
+def _client_network_warnings(state: CoreState) -> Iterator[str]:
     """A network with a default gateway counts as the management network, as in the migration
     order.
     """
-    network = network_of_clients(state)
+    network = client_network(state)
     if network is not None and network.gateway and any(a.hello.switches for a in state.agents):
         yield (
             f"Clients reach VMs over network {network.name}, which has a default gateway and "
@@ -27,7 +31,7 @@ def _of_clients(state: CoreState) -> Iterator[str]:
         )
 
 
-def _of_pages(state: CoreState) -> Iterator[str]:
+def _encryption_warnings(state: CoreState) -> Iterator[str]:
     if properties.number(state.cache, "MigrationEncryption"):
         yield (
             "Live migrations are encrypted, which makes them take up to three times as long: on "

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 
 from coordinator.validation import cluster, networks, storage, system
 from coordinator.validation.facts import Facts
-from coordinator.validation.listing import listed
-from coordinator.validation.words import Category, Finding
+from coordinator.validation.findings import Category, Finding
+from coordinator.validation.listing import inventory_test
 from protocol.messages.validations import Topic
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
 
 class Stage(enum.IntEnum):
@@ -30,7 +30,7 @@ class ValidationTest:
     category: Category
     name: str
     description: str
-    judge: Callable[[Facts], Finding]
+    evaluate: Callable[[Facts], Finding]
     stage: Stage = Stage.LOOK
 
 
@@ -46,59 +46,59 @@ INVENTORY: tuple[Row, ...] = (
     (
         "List BIOS Information",
         "Lists the BIOS vendor, version and date.",
-        listed(Topic.BIOS, *ITEMS),
+        inventory_test(Topic.BIOS, *ITEMS),
     ),
     (
         *(
             "List Environment Variables",
             "Lists variable names only, since the values may be secrets.",
         ),
-        listed(Topic.ENVIRONMENT, "Name"),
+        inventory_test(Topic.ENVIRONMENT, "Name"),
     ),
     (
         *(
             "List Fibre Channel Host Bus Adapters",
             "Lists Fibre Channel adapters and their port names.",
         ),
-        listed(Topic.FIBRE_CHANNEL, "Adapter", "Port name"),
+        inventory_test(Topic.FIBRE_CHANNEL, "Adapter", "Port name"),
     ),
     (
         *("List iSCSI Host Bus Adapters", "Lists the iSCSI initiator and its portals."),
-        listed(Topic.ISCSI, "Name", "Use"),
+        inventory_test(Topic.ISCSI, "Name", "Use"),
     ),
-    ("List Memory Information", "Lists memory and swap.", listed(Topic.MEMORY, *ITEMS)),
+    ("List Memory Information", "Lists memory and swap.", inventory_test(Topic.MEMORY, *ITEMS)),
     (
         *("List Operating System Information", "Lists the system name, release and kernel."),
-        listed(Topic.SYSTEM, *ITEMS),
+        inventory_test(Topic.SYSTEM, *ITEMS),
     ),
     (
         *("List Plug and Play Devices", "Lists devices and their drivers."),
-        listed(Topic.DEVICES, "Device", "Vendor", "Kind", "Class", "Driver"),
+        inventory_test(Topic.DEVICES, "Device", "Vendor", "Kind", "Class", "Driver"),
     ),
     (
         *("List Running Processes", "Lists process names and counts."),
-        listed(Topic.PROCESSES, "Process", "Number"),
+        inventory_test(Topic.PROCESSES, "Process", "Number"),
     ),
     (
         *("List SAS Host Bus Adapters", "Lists SAS adapters and their devices."),
-        listed(Topic.SAS, "Adapter", "Device"),
+        inventory_test(Topic.SAS, "Adapter", "Device"),
     ),
     (
         *("List Services Information", "Lists the services that each node offers to the others."),
-        listed(Topic.SERVICES, "Service", "Setting"),
+        inventory_test(Topic.SERVICES, "Service", "Setting"),
     ),
     (
         *("List Software Updates", "Lists software versions."),
-        listed(Topic.SOFTWARE, "Software", "Version"),
+        inventory_test(Topic.SOFTWARE, "Software", "Version"),
     ),
     (
         *("List System Drivers", "Lists kernel modules."),
-        listed(Topic.DRIVERS, "Driver", "State", "Marks"),
+        inventory_test(Topic.DRIVERS, "Driver", "State", "Marks"),
     ),
     (
         "List System Information",
         "Lists the properties of each machine.",
-        listed(Topic.MACHINE, *ITEMS),
+        inventory_test(Topic.MACHINE, *ITEMS),
     ),
     ("List Unsigned Drivers", "Lists unsigned kernel modules.", system.list_unsigned),
 )
@@ -129,7 +129,7 @@ NETWORK: tuple[Row, ...] = (
         networks.subnets,
     ),
 )
-WAYS: tuple[Row, ...] = (
+CONNECTIVITY: tuple[Row, ...] = (
     (
         *("Validate Network Communication", "Checks every pair of interfaces in both directions."),
         networks.communication,
@@ -161,10 +161,10 @@ DISKS: tuple[Row, ...] = (
             "Validate SCSI device Vital Product Data (VPD)",
             "Checks that each disk has a unique id.",
         ),
-        storage.vital_data,
+        storage.vital_product_data,
     ),
 )
-TRIED: tuple[Row, ...] = (
+DISK_TESTS: tuple[Row, ...] = (
     ("Validate Disk Access Latency", "Measures read and write latency.", storage.latency),
     (
         *("Validate Disk Arbitration", "Checks that an owner keeps its disk against a challenger."),
@@ -182,7 +182,7 @@ TRIED: tuple[Row, ...] = (
             "Validate Multiple Arbitration",
             "Checks that exactly one of several competing nodes acquires a disk.",
         ),
-        storage.contest,
+        storage.multiple_arbitration,
     ),
     (
         *(
@@ -196,7 +196,7 @@ TRIED: tuple[Row, ...] = (
             "Validate Simultaneous Failover",
             "Checks that all disks can fail over at the same time.",
         ),
-        storage.simultaneous,
+        storage.simultaneous_failover,
     ),
 )
 SYSTEM: tuple[Row, ...] = (
@@ -294,15 +294,15 @@ CLUSTER: tuple[Row, ...] = (
 _ALL = (
     *_tests(Category.INVENTORY, Stage.LOOK, *INVENTORY),
     *_tests(Category.NETWORK, Stage.LOOK, *NETWORK),
-    *_tests(Category.NETWORK, Stage.REACH, *WAYS),
+    *_tests(Category.NETWORK, Stage.REACH, *CONNECTIVITY),
     *_tests(Category.STORAGE, Stage.LOOK, *DISKS),
-    *_tests(Category.STORAGE, Stage.TRY, *TRIED),
+    *_tests(Category.STORAGE, Stage.TRY, *DISK_TESTS),
     *_tests(Category.SYSTEM, Stage.LOOK, *SYSTEM),
     *_tests(Category.SYSTEM, Stage.REACH, *SERVICES),
     *_tests(Category.CLUSTER, Stage.LOOK, *CLUSTER),
 )
-_PLACES = {category: place for place, category in enumerate(Category)}
-TESTS = tuple(sorted(_ALL, key=lambda test: (_PLACES[test.category], test.name.casefold())))
+_CATEGORY_ORDER = {category: place for place, category in enumerate(Category)}
+TESTS = tuple(sorted(_ALL, key=lambda test: (_CATEGORY_ORDER[test.category], test.name.casefold())))
 """Sorted by category, then by name."""
 
 
@@ -310,22 +310,24 @@ class UnknownTest(ValueError):
     """No test or category has this name. The message suggests a similar one."""
 
 
-def named(words: Iterable[str]) -> frozenset[str]:
+def resolve_names(names: Iterable[str]) -> frozenset[str]:
     """Expand test and category names, ignoring case, into test names. Raises `UnknownTest`."""
     found: set[str] = set()
     known = {category.value for category in Category} | {test.name for test in TESTS}
-    spelled = {name.casefold(): name for name in sorted(known)}
-    for word in words:
-        name = spelled.get(word.strip().casefold())
+    by_folded_name = {name.casefold(): name for name in sorted(known)}
+    for given in names:
+        name = by_folded_name.get(given.strip().casefold())
         if name is None:
             raise UnknownTest(
-                unknown("test or category", word, known, "list the tests to see their names")
+                unknown_name_message(
+                    "test or category", given, known, "list the tests to see their names"
+                )
             )
         found |= {test.name for test in TESTS if name in (test.name, test.category.value)}
     return frozenset(found)
 
 
-def chosen(include: Collection[str], ignore: Collection[str]) -> frozenset[str]:
+def select_tests(include: Collection[str], ignore: Collection[str]) -> frozenset[str]:
     """Return the tests to run: those included (default: all) minus those ignored."""
-    wanted = named(include) if include else frozenset(test.name for test in TESTS)
-    return wanted - named(ignore)
+    included = resolve_names(include) if include else frozenset(test.name for test in TESTS)
+    return included - resolve_names(ignore)

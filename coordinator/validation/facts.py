@@ -5,16 +5,16 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from coordinator.config import Network
-from coordinator.validation.trials import Done
+from coordinator.validation.disk_tests import OperationResult
 from protocol.disks import DiskId
-from protocol.installation import READY, Installation
-from protocol.messages.validations import DiskLook, Surroundings, Topic, WayTried
+from protocol.installation import DEFAULT_INSTALLATION, Installation
+from protocol.messages.validations import DiskInventory, HostInventory, PathProbe, Topic
 from protocol.names import Endpoint, NodeName, Timing
-from protocol.processors import USUAL, Processor
+from protocol.processors import DEFAULT_PROCESSOR, Processor
 
 Rows = tuple[tuple[str, ...], ...]
-NOWHERE = Endpoint((), 0, 0)
-NOTHING = Surroundings(())
+NO_ENDPOINT = Endpoint((), 0, 0)
+NO_INVENTORY = HostInventory(())
 
 
 @dataclass(slots=True)
@@ -25,20 +25,20 @@ class NodeFacts:
     """
 
     name: NodeName
-    endpoint: Endpoint = NOWHERE
-    processor: Processor = USUAL
-    installation: Installation = READY
-    seen: Surroundings = NOTHING
-    ways: tuple[WayTried, ...] = ()
-    trouble: str = ""
+    endpoint: Endpoint = NO_ENDPOINT
+    processor: Processor = DEFAULT_PROCESSOR
+    installation: Installation = DEFAULT_INSTALLATION
+    inventory: HostInventory = NO_INVENTORY
+    paths: tuple[PathProbe, ...] = ()
+    error: str = ""
 
     def rows(self, topic: Topic) -> Rows:
         """Return the node's non-empty inventory rows on a topic."""
-        found = next((one.rows for one in self.seen.listings if one.topic is topic), ())
+        found = next((one.rows for one in self.inventory.listings if one.topic is topic), ())
         return tuple(row for row in found if row)
 
-    def disk(self, disk: DiskId) -> DiskLook | None:
-        return next((one for one in self.seen.disks if one.disk == disk), None)
+    def disk(self, disk: DiskId) -> DiskInventory | None:
+        return next((one for one in self.inventory.disks if one.disk == disk), None)
 
 
 @dataclass(slots=True)
@@ -53,7 +53,7 @@ class Facts:
     networks: tuple[Network, ...] = ()
     timing: Timing = Timing()
     in_use: dict[DiskId, str] = field(default_factory=dict)
-    tried: list[Done] = field(default_factory=list)
+    disk_results: list[OperationResult] = field(default_factory=list)
     cluster: dict[str, Any] | None = None
     advice: tuple[str, ...] = ()
 
@@ -63,11 +63,11 @@ class Facts:
     @property
     def measured(self) -> tuple[NodeFacts, ...]:
         """The nodes that responded."""
-        return tuple(node for node in self.nodes if not node.trouble)
+        return tuple(node for node in self.nodes if not node.error)
 
-    def disks(self) -> Iterator[tuple[DiskId, list[tuple[NodeFacts, DiskLook]]]]:
+    def disks(self) -> Iterator[tuple[DiskId, list[tuple[NodeFacts, DiskInventory]]]]:
         """Yield every disk that a node sees, with each such node and its view of the disk."""
-        names = sorted({disk.disk for node in self.measured for disk in node.seen.disks})
+        names = sorted({disk.disk for node in self.measured for disk in node.inventory.disks})
         for name in names:
-            looks = [(node, node.disk(name)) for node in self.measured]
-            yield name, [(node, look) for node, look in looks if look is not None]
+            views = [(node, node.disk(name)) for node in self.measured]
+            yield name, [(node, view) for node, view in views if view is not None]

@@ -3,32 +3,32 @@
 from typing import Any
 
 from coordinator.groups.groups import groups_data
-from coordinator.networks.networks import networks_data, networks_of
+from coordinator.networks.networks import current_networks, networks_data
 from coordinator.requests import Declined
 from coordinator.status.quorum import quorum_data
 from coordinator.status.storage import disks_data, volumes_data
 from coordinator.storage.disks import queries
 from coordinator.txn.state import CoreState
-from coordinator.validation.advice import advised_against
+from coordinator.validation.advice import configuration_warnings
 from coordinator.validation.facts import Facts, NodeFacts
 from protocol.disks import DiskId
 from protocol.names import NodeName
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
-AWAY = "it is not connected to the coordinator."
+NOT_CONNECTED = "it is not connected to the coordinator."
 
 
-def nodes_of(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeName, ...] | Declined:
+def select_nodes(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeName, ...] | Declined:
     """Return the nodes to validate together. Naming one cluster member includes all members."""
     members = state.cache.nodes.keys()
-    waiting = {agent.node for agent in state.agents} - members
+    unclustered = {agent.node for agent in state.agents} - members
     if not named:
-        named = tuple(members or waiting)
+        named = tuple(members or unclustered)
     for node in named:
-        if node not in members | waiting:
-            known = sorted(members | waiting)
-            there = f"the known nodes are {', '.join(known)}" if known else "no node is connected"
-            message = unknown("node", node, known, there)
+        if node not in members | unclustered:
+            known = sorted(members | unclustered)
+            hint = f"the known nodes are {', '.join(known)}" if known else "no node is connected"
+            message = unknown_name_message("node", node, known, hint)
             return Declined(404, "unknown-node", message)
     if not named:
         return Declined(409, "no-nodes", "There are no nodes to validate: start some first.")
@@ -41,15 +41,15 @@ def gather(state: CoreState, nodes: tuple[NodeName, ...]) -> Facts:
     has_cluster = state.cache.cluster is not None and bool(state.cache.nodes.keys() & set(nodes))
     return Facts(
         tuple(_node(state, node) for node in nodes),
-        networks_of(state),
+        current_networks(state),
         state.cache.timing,
-        in_use(state),
+        disks_in_use(state),
         cluster=_cluster(state) if has_cluster else None,
-        advice=advised_against(state),
+        advice=configuration_warnings(state),
     )
 
 
-def in_use(state: CoreState) -> dict[DiskId, str]:
+def disks_in_use(state: CoreState) -> dict[DiskId, str]:
     """Describe the use of each disk that belongs to this cluster or another one."""
     others = state.neighbours.disks.items()
     return {
@@ -59,9 +59,9 @@ def in_use(state: CoreState) -> dict[DiskId, str]:
 
 
 def _node(state: CoreState, node: NodeName) -> NodeFacts:
-    agent = state.agents.at(node)
+    agent = state.agents.by_node(node)
     if agent is None:
-        return NodeFacts(node, trouble=AWAY)
+        return NodeFacts(node, error=NOT_CONNECTED)
     return NodeFacts(node, agent.hello.endpoint, agent.hello.processor, agent.installation)
 
 

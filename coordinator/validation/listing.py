@@ -3,41 +3,41 @@
 from collections.abc import Callable, Iterable
 
 from coordinator.validation.facts import Facts, NodeFacts, Rows
-from coordinator.validation.words import Finding, Table, canceled, inapplicable
+from coordinator.validation.findings import Finding, Table, canceled, inapplicable
 from protocol.messages.validations import Topic
 from protocol.units import plural
 
-ROWS_NAMED = 5
+DIFFERENCES_SHOWN = 5
 
 
-def by_node(
+def tables_by_node(
     facts: Facts, columns: tuple[str, ...], rows: Callable[[NodeFacts], Rows]
 ) -> list[Table]:
     """Return one table per node. Nodes with identical rows share a table."""
-    alike: dict[Rows, list[str]] = {}
+    nodes_by_rows: dict[Rows, list[str]] = {}
     for node in facts.measured:
-        alike.setdefault(rows(node), []).append(node.name)
+        nodes_by_rows.setdefault(rows(node), []).append(node.name)
     return [
-        Table(", ".join(nodes), columns, tuple(_fitted(row, len(columns)) for row in found))
-        for found, nodes in alike.items()
+        Table(", ".join(nodes), columns, tuple(_pad_row(row, len(columns)) for row in found))
+        for found, nodes in nodes_by_rows.items()
         if found
     ]
 
 
-def _fitted(row: tuple[str, ...], length: int) -> tuple[str, ...]:
+def _pad_row(row: tuple[str, ...], length: int) -> tuple[str, ...]:
     return (*row, *[""] * length)[:length]
 
 
-def finding(facts: Facts) -> Finding:
+def new_finding(facts: Facts) -> Finding:
     """Start a finding, with a failure for each node that could not be measured."""
     found = Finding()
     for node in facts.nodes:
-        if node.trouble:
-            found.fail(f"Node {node.name} was not tested: {node.trouble}")
+        if node.error:
+            found.fail(f"Node {node.name} was not tested: {node.error}")
     return found
 
 
-def lonely(facts: Facts) -> Finding | None:
+def require_two_nodes(facts: Facts) -> Finding | None:
     """Return the finding for a test that needs two nodes and has fewer, or None if it can run."""
     if len(facts.nodes) < 2:
         return inapplicable("This test needs at least two nodes.")
@@ -46,48 +46,50 @@ def lonely(facts: Facts) -> Finding | None:
     return None
 
 
-def listed(topic: Topic, *columns: str) -> Callable[[Facts], Finding]:
+def inventory_test(topic: Topic, *columns: str) -> Callable[[Facts], Finding]:
     """Return a test that only lists the inventory on a topic."""
 
-    def judge(facts: Facts) -> Finding:
-        found = finding(facts)
-        found.tables = by_node(facts, columns, lambda node: node.rows(topic))
+    def evaluate(facts: Facts) -> Finding:
+        found = new_finding(facts)
+        found.tables = tables_by_node(facts, columns, lambda node: node.rows(topic))
         for node in facts.measured:
             if not node.rows(topic):
                 found.ok(f"Node {node.name} has none.")
         return found
 
-    return judge
+    return evaluate
 
 
-def differing(facts: Facts, rows: Callable[[NodeFacts], Rows]) -> list[str]:
+def describe_differences(facts: Facts, rows: Callable[[NodeFacts], Rows]) -> list[str]:
     """Return one sentence for each item in which a node differs from the first node."""
     if not facts.measured:
         return []
     first, *others = facts.measured
-    wanted, said = _by_name(rows(first)), []
+    reference, messages = _by_name(rows(first)), []
     for node in others:
-        here = _by_name(rows(node))
-        names = sorted(name for name in wanted.keys() | here if wanted.get(name) != here.get(name))
-        said += [
-            f"{name} is {_word(here.get(name))} on node {node.name} and {_word(wanted.get(name))}"
-            f" on node {first.name}."
-            for name in names[:ROWS_NAMED]
+        actual = _by_name(rows(node))
+        names = sorted(
+            name for name in reference.keys() | actual if reference.get(name) != actual.get(name)
+        )
+        messages += [
+            f"{name} is {_describe_value(actual.get(name))} on node {node.name} and "
+            f"{_describe_value(reference.get(name))} on node {first.name}."
+            for name in names[:DIFFERENCES_SHOWN]
         ]
-        if len(names) > ROWS_NAMED:
-            said.append(
-                f"Node {node.name} has {plural(len(names) - ROWS_NAMED, 'more difference')}."
+        if len(names) > DIFFERENCES_SHOWN:
+            messages.append(
+                f"Node {node.name} has {plural(len(names) - DIFFERENCES_SHOWN, 'more difference')}."
             )
-    return said
+    return messages
 
 
 def _by_name(rows: Rows) -> dict[str, tuple[str, ...]]:
     return {row[0]: row[1:] for row in rows if row}
 
 
-def _word(found: tuple[str, ...] | None) -> str:
+def _describe_value(found: tuple[str, ...] | None) -> str:
     return "missing" if found is None else " ".join(found) or "present"
 
 
-def names(nodes: Iterable[object]) -> str:
+def join_names(nodes: Iterable[object]) -> str:
     return ", ".join(str(node) for node in nodes)

@@ -5,9 +5,9 @@ from typing import Any
 
 import jinja2
 
-from coordinator.validation.words import Category
+from coordinator.validation.findings import Category
 
-ABOUT = {
+CATEGORY_DESCRIPTIONS = {
     Category.INVENTORY: "Hardware and software of the nodes",
     Category.NETWORK: "Connectivity between the nodes",
     Category.STORAGE: "Suitability of the disks for shared use",
@@ -101,7 +101,7 @@ time { opacity: .7 }
 """
 
 
-def _moment(at: float | None) -> str:
+def _format_time(at: float | None) -> str:
     return "" if at is None else f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
@@ -109,9 +109,9 @@ def _slug(name: str) -> str:
     return "-".join("".join(c if c.isalnum() else " " for c in name.lower()).split())
 
 
-def page(row: dict[str, Any]) -> str:
+def render_report(row: dict[str, Any]) -> str:
     """Render the API data of a finished validation. All text is HTML-escaped."""
-    made = jinja2.Environment(autoescape=True, undefined=jinja2.StrictUndefined)
-    made.filters.update(moment=_moment, slug=_slug)
-    about = {category.value: words for category, words in ABOUT.items()}
-    return made.from_string(PAGE).render(row=row, about=about, rows_shown=ROWS_SHOWN)
+    environment = jinja2.Environment(autoescape=True, undefined=jinja2.StrictUndefined)
+    environment.filters.update(moment=_format_time, slug=_slug)
+    about = {category.value: description for category, description in CATEGORY_DESCRIPTIONS.items()}
+    return environment.from_string(PAGE).render(row=row, about=about, rows_shown=ROWS_SHOWN)

@@ -7,8 +7,8 @@ from typing import Any
 from coordinator.store.interface import pack
 from coordinator.store.validation_row import RUNNING
 from coordinator.validation.catalogue import TESTS, ValidationTest
-from coordinator.validation.words import (
-    SENTENCES,
+from coordinator.validation.findings import (
+    APPROVAL_MESSAGES,
     Category,
     Finding,
     Line,
@@ -23,7 +23,7 @@ Data = dict[str, Any]
 BYTES_MAX = 768 * 1024
 ROWS_MAX = 1000
 LINES_MAX = 500
-WORD_CHARS_MAX = 400
+CELL_CHARS_MAX = 400
 
 
 def default_name(at: float) -> str:
@@ -32,7 +32,7 @@ def default_name(at: float) -> str:
     return f"Test-Cluster on {moment:%Y.%m.%d} At {moment:%H.%M.%S}"
 
 
-def begun(number: int, name: str, nodes: Collection[str], at: float, term: int) -> Data:
+def initial_row(number: int, name: str, nodes: Collection[str], at: float, term: int) -> Data:
     """Return the row of a validation that has just started."""
     return {
         "validation": number,
@@ -51,24 +51,24 @@ def begun(number: int, name: str, nodes: Collection[str], at: float, term: int) 
     }
 
 
-def ended(row: Data, state: str, results: Mapping[str, Data], at: float) -> Data:
+def final_row(row: Data, state: str, results: Mapping[str, Data], at: float) -> Data:
     """Return the final row, with all tests, including unselected ones, and the overall result."""
-    tests = _bounded([results.get(test.name) or _unselected(test) for test in TESTS])
+    tests = _fit_to_row([results.get(test.name) or _unselected(test) for test in TESTS])
     verdicts = [Verdict(test["result"]) for test in tests]
-    said = approval(verdicts)
+    overall = approval(verdicts)
     return {
         **row,
         "state": state,
         "doing": "",
         "ended_at": at,
-        "result": said.value,
-        "sentence": SENTENCES[said],
+        "result": overall.value,
+        "sentence": APPROVAL_MESSAGES[overall],
         "categories": categories(tests),
         "tests": tests,
     }
 
 
-def _bounded(tests: list[Data]) -> list[Data]:
+def _fit_to_row(tests: list[Data]) -> list[Data]:
     """Drop the largest tables until the results fit into one store row."""
     while (size := len(pack({"tests": tests}))) > BYTES_MAX:
         longest = max(range(len(tests)), key=lambda at: len(pack({"": tests[at]["tables"]})))
@@ -94,7 +94,7 @@ def categories(tests: Collection[Data]) -> list[Data]:
     return found
 
 
-def result(test: ValidationTest, finding: Finding, begun_at: float, ended_at: float) -> Data:
+def result_data(test: ValidationTest, finding: Finding, begun_at: float, ended_at: float) -> Data:
     return {
         "name": test.name,
         "category": test.category.value,
@@ -109,16 +109,16 @@ def result(test: ValidationTest, finding: Finding, begun_at: float, ended_at: fl
 
 def _unselected(test: ValidationTest) -> Data:
     line = Line(Verdict.NOT_SELECTED, "This test was not selected.")
-    return {**result(test, Finding([line]), 0.0, 0.0), "begun_at": None, "ended_at": None}
+    return {**result_data(test, Finding([line]), 0.0, 0.0), "begun_at": None, "ended_at": None}
 
 
 def _line(line: Line) -> Data:
-    return {"result": line.verdict.value, "text": line.text[: 4 * WORD_CHARS_MAX]}
+    return {"result": line.verdict.value, "text": line.text[: 4 * CELL_CHARS_MAX]}
 
 
 def _table(table: Table) -> Data:
     """Return a table as data, truncated because all results share one store row."""
-    rows = [[word[:WORD_CHARS_MAX] for word in row] for row in table.rows[:ROWS_MAX]]
+    rows = [[cell[:CELL_CHARS_MAX] for cell in row] for row in table.rows[:ROWS_MAX]]
     if len(table.rows) > ROWS_MAX:
         more = f"{len(table.rows) - ROWS_MAX} more"
         rows.append([more, *[""] * (len(table.columns) - 1)])

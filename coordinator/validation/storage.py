@@ -6,18 +6,18 @@ Only unused disks that every node sees are tested. The others are skipped, with 
 from collections import Counter
 from collections.abc import Iterable
 
+from coordinator.validation.disk_tests import OperationResult, Phase, describe_failure
 from coordinator.validation.facts import Facts, NodeFacts
-from coordinator.validation.listing import finding, lonely, names
-from coordinator.validation.trials import Done, Part, complaint
-from coordinator.validation.words import Finding, Table, canceled, inapplicable
+from coordinator.validation.findings import Finding, Table, canceled, inapplicable
+from coordinator.validation.listing import join_names, new_finding, require_two_nodes
 from protocol.disks import DiskContent, DiskId
-from protocol.messages.validations import Deed, DiskLook, DiskSaid
+from protocol.messages.validations import DiskInventory, DiskTestOp, DiskTestOutcome
 from protocol.units import exact_size
 
-SLOW_S = 0.05
+LATENCY_WARNING_S = 0.05
 """Above this latency, guests notice every write."""
 
-TOO_SLOW_S = 1.0
+LATENCY_FAILURE_S = 1.0
 """The holder of a disk witness times out a command after this long, and gives up the vote."""
 
 CONTENTS = {
@@ -33,140 +33,144 @@ CONTENTS = {
 # ---- Disk selection
 
 
-def skipped(facts: Facts, disk: DiskId, looks: list[tuple[NodeFacts, DiskLook]]) -> str:
+def skip_reason(facts: Facts, disk: DiskId, views: list[tuple[NodeFacts, DiskInventory]]) -> str:
     """Return why a disk is not tested, or an empty string if it is."""
     if disk in facts.in_use:
         return f"it is {facts.in_use[disk]}; remove it from the cluster to test it"
-    if missing := {node.name for node in facts.measured} - {node.name for node, _ in looks}:
-        return f"{names(sorted(missing))} cannot see it"
-    if any(look.keys for _, look in looks):
+    if missing := {node.name for node in facts.measured} - {node.name for node, _ in views}:
+        return f"{join_names(sorted(missing))} cannot see it"
+    if any(view.keys for _, view in views):
         return "it has registered keys, possibly from another cluster"
-    if any(look.content is DiskContent.FOREIGN for _, look in looks):
+    if any(view.content is DiskContent.FOREIGN for _, view in views):
         return "it holds data that hvlab did not write, and may be in use"
-    return next((f"{node.name} reports: {look.reason}" for node, look in looks if look.reason), "")
+    return next((f"{node.name} reports: {view.reason}" for node, view in views if view.reason), "")
 
 
-def potential(facts: Facts) -> tuple[DiskId, ...]:
+def testable_disks(facts: Facts) -> tuple[DiskId, ...]:
     """Return the disks to test."""
-    return tuple(disk for disk, looks in facts.disks() if not skipped(facts, disk, looks))
+    return tuple(disk for disk, views in facts.disks() if not skip_reason(facts, disk, views))
 
 
-def _unseen(facts: Facts) -> Finding | None:
+def _require_visible_disk(facts: Facts) -> Finding | None:
     """Return the finding for a disk test if no node sees a disk, else None."""
     seen = any(True for _ in facts.disks())
     return None if seen else inapplicable("No node sees a SAN disk.")
 
 
-def _nothing(facts: Facts) -> Finding | None:
+def _require_testable_disk(facts: Facts) -> Finding | None:
     """Return the finding for a disk test if no disk can be tested, else None."""
-    if (unseen := _unseen(facts)) is not None or potential(facts):
-        return unseen
-    said = inapplicable("No disk is available for testing.")
-    _tell_skipped(said, facts)
-    return said
+    if (unmet := _require_visible_disk(facts)) is not None or testable_disks(facts):
+        return unmet
+    finding = inapplicable("No disk is available for testing.")
+    _report_skipped(finding, facts)
+    return finding
 
 
-def _tell_skipped(found: Finding, facts: Facts) -> None:
-    for disk, looks in facts.disks():
-        if why := skipped(facts, disk, looks):
-            found.ok(f"Disk {disk} was skipped: {why}.")
+def _report_skipped(finding: Finding, facts: Facts) -> None:
+    for disk, views in facts.disks():
+        if reason := skip_reason(facts, disk, views):
+            finding.ok(f"Disk {disk} was skipped: {reason}.")
 
 
 # ---- Listings
 
 
 def list_all(facts: Facts) -> Finding:
-    if (unseen := _unseen(facts)) is not None:
-        return unseen
-    found = finding(facts)
-    rows = [_row(disk, node.name, look) for disk, looks in facts.disks() for node, look in looks]
+    if (unmet := _require_visible_disk(facts)) is not None:
+        return unmet
+    result = new_finding(facts)
+    rows = [_row(disk, node.name, view) for disk, views in facts.disks() for node, view in views]
     columns = ("Disk", "Node", "Product", "Serial number", "Size", "Paths", "Content")
-    found.tables = [Table("Disks", columns, tuple(rows))]
-    return found
+    result.tables = [Table("Disks", columns, tuple(rows))]
+    return result
 
 
-def _row(disk: DiskId, node: str, look: DiskLook) -> tuple[str, ...]:
-    size, paths = exact_size(look.size_bytes), f"{look.paths_up} of {look.paths}"
-    return disk, node, look.product, look.serial, size, paths, CONTENTS[look.content]
+def _row(disk: DiskId, node: str, view: DiskInventory) -> tuple[str, ...]:
+    size, paths = exact_size(view.size_bytes), f"{view.paths_up} of {view.paths}"
+    return disk, node, view.product, view.serial, size, paths, CONTENTS[view.content]
 
 
 def list_potential(facts: Facts) -> Finding:
-    if (nothing := _nothing(facts)) is not None:
-        return nothing
-    found = finding(facts)
-    found.tables = [Table("Disks to be tested", ("Disk",), tuple((d,) for d in potential(facts)))]
-    _tell_skipped(found, facts)
-    return found
+    if (unmet := _require_testable_disk(facts)) is not None:
+        return unmet
+    result = new_finding(facts)
+    result.tables = [
+        Table("Disks to be tested", ("Disk",), tuple((d,) for d in testable_disks(facts)))
+    ]
+    _report_skipped(result, facts)
+    return result
 
 
 # ---- Checks of the inventory
 
 
-def vital_data(facts: Facts) -> Finding:
+def vital_product_data(facts: Facts) -> Finding:
     """Check that each disk has a unique serial number, and the same one on all nodes."""
-    if (unseen := _unseen(facts)) is not None:
-        return unseen
-    found = finding(facts)
+    if (unmet := _require_visible_disk(facts)) is not None:
+        return unmet
+    result = new_finding(facts)
     serials: dict[DiskId, str] = {}
-    for disk, looks in facts.disks():
-        told = {look.serial for _, look in looks if not look.reason}
-        if len(told) > 1:
-            found.fail(
+    for disk, views in facts.disks():
+        reported = {view.serial for _, view in views if not view.reason}
+        if len(reported) > 1:
+            result.fail(
                 f"Disk {disk} reports different serial numbers to different nodes: "
-                f"{names(sorted(told))}."
+                f"{join_names(sorted(reported))}."
             )
-        elif told == {""}:
-            found.warn(f"Disk {disk} has no serial number.")
-        elif told:
-            serials[disk] = told.pop()
+        elif reported == {""}:
+            result.warn(f"Disk {disk} has no serial number.")
+        elif reported:
+            serials[disk] = reported.pop()
     for serial, count in sorted(Counter(serials.values()).items()):
         if count > 1:
-            alike = [disk for disk, one in serials.items() if one == serial]
-            found.fail(f"Disks {names(alike)} have the same serial number, {serial}.")
-    if not found.lines:
-        found.ok("Every disk has a unique id and serial number.")
-    return found
+            duplicates = [disk for disk, one in serials.items() if one == serial]
+            result.fail(f"Disks {join_names(duplicates)} have the same serial number, {serial}.")
+    if not result.lines:
+        result.ok("Every disk has a unique id and serial number.")
+    return result
 
 
 def multipath(facts: Facts) -> Finding:
     """Check that all nodes have the same number of paths to each disk, and that all paths are
     up.
     """
-    if (unseen := _unseen(facts)) is not None:
-        return unseen
-    found = finding(facts)
-    for disk, looks in facts.disks():
-        for node, look in looks:
-            if look.paths_up < look.paths:
-                found.warn(
-                    f"Node {node.name} reaches disk {disk} over {look.paths_up} of {look.paths}"
+    if (unmet := _require_visible_disk(facts)) is not None:
+        return unmet
+    result = new_finding(facts)
+    for disk, views in facts.disks():
+        for node, view in views:
+            if view.paths_up < view.paths:
+                result.warn(
+                    f"Node {node.name} reaches disk {disk} over {view.paths_up} of {view.paths}"
                     " paths."
                 )
-        if len({look.paths for _, look in looks}) > 1:
-            counts = [f"{node.name} {look.paths}" for node, look in looks]
-            found.warn(f"Nodes have different numbers of paths to disk {disk}: {names(counts)}.")
-        elif looks and looks[0][1].paths == 1:
-            found.warn(f"Disk {disk} has only one path, which is a single point of failure.")
-    if not found.lines:
-        found.ok("All nodes have the same number of paths to each disk.")
-    return found
+        if len({view.paths for _, view in views}) > 1:
+            counts = [f"{node.name} {view.paths}" for node, view in views]
+            result.warn(
+                f"Nodes have different numbers of paths to disk {disk}: {join_names(counts)}."
+            )
+        elif views and views[0][1].paths == 1:
+            result.warn(f"Disk {disk} has only one path, which is a single point of failure.")
+    if not result.lines:
+        result.ok("All nodes have the same number of paths to each disk.")
+    return result
 
 
 def file_system(facts: Facts) -> Finding:
-    if (nothing := _nothing(facts)) is not None:
-        return nothing
-    found = finding(facts)
-    free = potential(facts)
-    for disk, looks in facts.disks():
+    if (unmet := _require_testable_disk(facts)) is not None:
+        return unmet
+    result = new_finding(facts)
+    free = testable_disks(facts)
+    for disk, views in facts.disks():
         if disk not in free:
             continue
-        contents = {look.content for _, look in looks}
+        contents = {view.content for _, view in views}
         if DiskContent.DAMAGED in contents:
-            found.fail(f"Disk {disk} holds a volume that cannot be mounted.")
+            result.fail(f"Disk {disk} holds a volume that cannot be mounted.")
         else:
-            words = names(sorted(CONTENTS[one] for one in contents))
-            found.ok(f"Disk {disk}: {words}.")
-    return found
+            description = join_names(sorted(CONTENTS[one] for one in contents))
+            result.ok(f"Disk {disk}: {description}.")
+    return result
 
 
 # ---- Checks of the disk test results
@@ -174,117 +178,123 @@ def file_system(facts: Facts) -> Finding:
 
 def latency(facts: Facts) -> Finding:
     """Check the slowest read and write that each node measured."""
-    if (nothing := _nothing(facts)) is not None:
-        return nothing
-    found, rows = finding(facts), []
-    for done in _of(facts, Part.RESERVATION, Part.FAILOVER):
-        tried, node = done.tried, done.move.node
-        if tried.deed is not Deed.REWRITE or tried.said is not DiskSaid.DONE:
+    if (unmet := _require_testable_disk(facts)) is not None:
+        return unmet
+    result, rows = new_finding(facts), []
+    for outcome in _results_in(facts, Phase.RESERVATION, Phase.FAILOVER):
+        tried, node = outcome.tried, outcome.operation.node
+        if tried.operation is not DiskTestOp.REWRITE or tried.outcome is not DiskTestOutcome.DONE:
             continue
         rows.append((tried.disk, node, f"{tried.read_s * 1000:.1f}", f"{tried.write_s * 1000:.1f}"))
         slowest_s = max(tried.read_s, tried.write_s)
-        if slowest_s > SLOW_S:
-            say = found.fail if slowest_s > TOO_SLOW_S else found.warn
-            say(f"Disk {tried.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}.")
+        if slowest_s > LATENCY_WARNING_S:
+            report = result.fail if slowest_s > LATENCY_FAILURE_S else result.warn
+            report(f"Disk {tried.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}.")
     if not rows:
         return canceled("No disk could be written to: see Validate SCSI-3 Persistent Reservation.")
     columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms")
-    found.tables = [Table("Latency", columns, tuple(rows))]
-    if not found.lines:
-        found.ok(f"Every disk responds within {SLOW_S * 1000:.0f} ms.")
-    return found
+    result.tables = [Table("Latency", columns, tuple(rows))]
+    if not result.lines:
+        result.ok(f"Every disk responds within {LATENCY_WARNING_S * 1000:.0f} ms.")
+    return result
 
 
 def reservation(facts: Facts) -> Finding:
-    if (nothing := _nothing(facts)) is not None:
-        return nothing
-    return _judged(
-        facts, Part.RESERVATION, "accepts a reservation and enforces it against other nodes"
+    if (unmet := _require_testable_disk(facts)) is not None:
+        return unmet
+    return _evaluate_phase(
+        facts, Phase.RESERVATION, "accepts a reservation and enforces it against other nodes"
     )
 
 
 def arbitration(facts: Facts) -> Finding:
-    return _together(
-        facts, Part.ARBITRATION, "stays with its owner when another node challenges it"
+    return _evaluate_multi_node(
+        facts, Phase.ARBITRATION, "stays with its owner when another node challenges it"
     )
 
 
 def failover(facts: Facts) -> Finding:
-    found = _together(facts, Part.FAILOVER, "fails over to every node")
-    for disk in potential(facts):
+    finding = _evaluate_multi_node(facts, Phase.FAILOVER, "fails over to every node")
+    for disk in testable_disks(facts):
         digests = {
-            done.tried.digest
-            for done in _of(facts, Part.RESERVATION, Part.FAILOVER)
-            if done.tried.disk == disk and done.tried.digest
+            outcome.tried.digest
+            for outcome in _results_in(facts, Phase.RESERVATION, Phase.FAILOVER)
+            if outcome.tried.disk == disk and outcome.tried.digest
         }
         if len(digests) > 1:
-            found.fail(f"Disk {disk} does not return the same data to all nodes.")
-    return found
+            finding.fail(f"Disk {disk} does not return the same data to all nodes.")
+    return finding
 
 
-def simultaneous(facts: Facts) -> Finding:
+def simultaneous_failover(facts: Facts) -> Finding:
     """Check the failover rounds, in which all disks moved at the same time."""
-    if len(potential(facts)) == 1:
+    if len(testable_disks(facts)) == 1:
         return inapplicable("Simultaneous failover needs at least two disks.")
-    return _together(facts, Part.FAILOVER, "fails over together with the other disks")
+    return _evaluate_multi_node(facts, Phase.FAILOVER, "fails over together with the other disks")
 
 
-def contest(facts: Facts) -> Finding:
+def multiple_arbitration(facts: Facts) -> Finding:
     """Check that exactly one of the competing nodes acquired each disk."""
-    if (nothing := _not_together(facts)) is not None:
-        return nothing
-    found = finding(facts)
-    for disk in potential(facts):
-        moves = [done for done in _of(facts, Part.CONTEST) if done.tried.disk == disk]
-        _tell_wrong(found, moves)
-        reached = [done for done in moves if done.tried.deed is Deed.RESERVE]
-        owners = [done.move.node for done in reached if done.tried.said is DiskSaid.DONE]
+    if (unmet := _require_multi_node(facts)) is not None:
+        return unmet
+    result = new_finding(facts)
+    for disk in testable_disks(facts):
+        outcomes = [
+            outcome for outcome in _results_in(facts, Phase.CONTEST) if outcome.tried.disk == disk
+        ]
+        _report_failures(result, outcomes)
+        reached = [outcome for outcome in outcomes if outcome.tried.operation is DiskTestOp.RESERVE]
+        owners = [
+            outcome.operation.node
+            for outcome in reached
+            if outcome.tried.outcome is DiskTestOutcome.DONE
+        ]
         if len(owners) == 1:
-            found.ok(
+            result.ok(
                 f"Disk {disk} was acquired by {owners[0]} alone when all nodes competed for it."
             )
         else:
-            found.fail(
-                f"Disk {disk} was acquired by {names(owners) or 'no node'}; expected exactly one "
-                "node."
+            result.fail(
+                f"Disk {disk} was acquired by {join_names(owners) or 'no node'}; expected exactly "
+                "one node."
             )
-    return found
+    return result
 
 
-def _together(facts: Facts, part: Part, praise: str) -> Finding:
-    nothing = _not_together(facts)
-    return _judged(facts, part, praise) if nothing is None else nothing
+def _evaluate_multi_node(facts: Facts, phase: Phase, success_text: str) -> Finding:
+    unmet = _require_multi_node(facts)
+    return _evaluate_phase(facts, phase, success_text) if unmet is None else unmet
 
 
-def _not_together(facts: Facts) -> Finding | None:
+def _require_multi_node(facts: Facts) -> Finding | None:
     """Return the finding for a multi-node disk test that cannot run, else None."""
-    if (nothing := lonely(facts) or _nothing(facts)) is not None:
-        return nothing
-    if not all(done.is_right for done in _of(facts, Part.RESERVATION)):
+    if (unmet := require_two_nodes(facts) or _require_testable_disk(facts)) is not None:
+        return unmet
+    if not all(outcome.is_expected for outcome in _results_in(facts, Phase.RESERVATION)):
         return canceled(
             "This test depends on Validate SCSI-3 Persistent Reservation, which failed."
         )
     return None
 
 
-def _judged(facts: Facts, part: Part, praise: str) -> Finding:
-    found = finding(facts)
-    for disk in potential(facts):
-        moves = [done for done in _of(facts, part) if done.tried.disk == disk]
-        _tell_wrong(found, moves)
-        if moves and all(done.is_right for done in moves):
-            found.ok(f"Disk {disk} {praise}.")
-        elif not moves:
-            found.cancel(f"Disk {disk} was not tested because it failed an earlier test.")
-    _tell_skipped(found, facts)
-    return found
+def _evaluate_phase(facts: Facts, phase: Phase, success_text: str) -> Finding:
+    result = new_finding(facts)
+    for disk in testable_disks(facts):
+        outcomes = [outcome for outcome in _results_in(facts, phase) if outcome.tried.disk == disk]
+        _report_failures(result, outcomes)
+        if outcomes and all(outcome.is_expected for outcome in outcomes):
+            result.ok(f"Disk {disk} {success_text}.")
+        elif not outcomes:
+            result.cancel(f"Disk {disk} was not tested because it failed an earlier test.")
+    _report_skipped(result, facts)
+    return result
 
 
-def _tell_wrong(found: Finding, moves: Iterable[Done]) -> None:
-    for done in moves:
-        if not done.is_right:
-            found.fail(complaint(done))
+def _report_failures(finding: Finding, outcomes: Iterable[OperationResult]) -> None:
+    for outcome in outcomes:
+        if not outcome.is_expected:
+            finding.fail(describe_failure(outcome))
 
 
-def _of(facts: Facts, *parts: Part) -> list[Done]:
-    return [done for done in facts.tried if done.part in parts]
+def _results_in(facts: Facts, *phases: Phase) -> list[OperationResult]:
+    return [outcome for outcome in facts.disk_results if outcome.phase in phases]

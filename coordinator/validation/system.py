@@ -1,9 +1,14 @@
 """The System Configuration tests, which check that the nodes are configured consistently."""
 
-from coordinator.membership.installations import why_unfit
+from coordinator.membership.installations import ineligible_reason
 from coordinator.validation.facts import Facts, NodeFacts, Rows
-from coordinator.validation.listing import by_node, differing, finding, names
-from coordinator.validation.words import Finding, Table, inapplicable
+from coordinator.validation.findings import Finding, Table, inapplicable
+from coordinator.validation.listing import (
+    describe_differences,
+    join_names,
+    new_finding,
+    tables_by_node,
+)
 from protocol.messages.validations import Topic
 
 UNSIGNED = "E"
@@ -18,19 +23,19 @@ def installation(facts: Facts) -> Finding:
 
     Hyper-V Server counts as Server Core.
     """
-    found = finding(facts)
+    result = new_finding(facts)
     rows = tuple((node.name, node.installation.edition.full_name) for node in facts.measured)
-    found.tables = [Table("Installations", ("Node", "Edition"), rows)]
+    result.tables = [Table("Installations", ("Node", "Edition"), rows)]
     core = [node.name for node in facts.measured if node.installation.edition.is_core]
     full = [node.name for node in facts.measured if not node.installation.edition.is_core]
     if core and full:
-        found.fail(
-            f"Installation options differ (full: {names(full)}; Server Core: {names(core)}): all "
-            "nodes of a cluster must use the same one."
+        result.fail(
+            f"Installation options differ (full: {join_names(full)}; Server Core: "
+            f"{join_names(core)}): all nodes of a cluster must use the same one."
         )
     elif core or full:
-        found.ok(f"All nodes have {'Server Core' if core else 'the full installation'}.")
-    return found
+        result.ok(f"All nodes have {'Server Core' if core else 'the full installation'}.")
+    return result
 
 
 def system_drive(facts: Facts) -> Finding:
@@ -41,14 +46,14 @@ def system_drive(facts: Facts) -> Finding:
 
 def signed_drivers(facts: Facts) -> Finding:
     """Warn about modules that the kernel marks as unsigned."""
-    found = finding(facts)
+    result = new_finding(facts)
     for node in facts.measured:
         unsigned = [row[0] for row in unsigned_drivers(node)]
         if unsigned:
-            found.warn(f"Node {node.name} has unsigned drivers: {names(unsigned)}.")
+            result.warn(f"Node {node.name} has unsigned drivers: {join_names(unsigned)}.")
         else:
-            found.ok(f"Node {node.name} has no unsigned drivers.")
-    return found
+            result.ok(f"Node {node.name} has no unsigned drivers.")
+    return result
 
 
 def unsigned_drivers(node: NodeFacts) -> Rows:
@@ -56,18 +61,20 @@ def unsigned_drivers(node: NodeFacts) -> Rows:
 
 
 def list_unsigned(facts: Facts) -> Finding:
-    found = finding(facts)
-    found.tables = by_node(facts, ("Driver", "State", "Marks"), unsigned_drivers)
-    return found
+    result = new_finding(facts)
+    result.tables = tables_by_node(facts, ("Driver", "State", "Marks"), unsigned_drivers)
+    return result
 
 
 def service_settings(facts: Facts) -> Finding:
     """Compare the dirty page trackers, which affect migration speed. Ports may differ."""
-    found = finding(facts)
-    found.tables = by_node(facts, ("Service", "Setting"), lambda node: node.rows(Topic.SERVICES))
-    for message in differing(facts, _tracker):
-        found.warn(f"{message} Migration times from these nodes will differ.")
-    return found
+    result = new_finding(facts)
+    result.tables = tables_by_node(
+        facts, ("Service", "Setting"), lambda node: node.rows(Topic.SERVICES)
+    )
+    for message in describe_differences(facts, _tracker):
+        result.warn(f"{message} Migration times from these nodes will differ.")
+    return result
 
 
 def _tracker(node: NodeFacts) -> Rows:
@@ -75,35 +82,42 @@ def _tracker(node: NodeFacts) -> Rows:
 
 
 def dumps(facts: Facts) -> Finding:
-    found = finding(facts)
-    found.tables = by_node(facts, ("Setting", "Value"), lambda node: node.rows(Topic.DUMPS))
+    result = new_finding(facts)
+    result.tables = tables_by_node(facts, ("Setting", "Value"), lambda node: node.rows(Topic.DUMPS))
     for node in facts.measured:
         if ("restart pending", "yes") in node.rows(Topic.DUMPS):
-            found.warn(
+            result.warn(
                 f"Node {node.name} has a restart pending: restart it before it joins a cluster."
             )
-    for message in differing(facts, lambda node: node.rows(Topic.DUMPS)):
-        found.warn(message)
-    return found
+    for message in describe_differences(facts, lambda node: node.rows(Topic.DUMPS)):
+        result.warn(message)
+    return result
 
 
 def services(facts: Facts) -> Finding:
     """Check that Failover Clustering is installed and that each node can reach its own services."""
-    found = finding(facts)
+    result = new_finding(facts)
     for node in facts.measured:
-        if reason := why_unfit(node.name, node.installation):
-            found.fail(reason)
+        if reason := ineligible_reason(node.name, node.installation):
+            result.fail(reason)
     for node in facts.measured:
-        own = [way for way in node.ways if way.node == node.name and way.network == way.there]
-        silent = [way.network for way in own if not way.heard]
-        shut = [door for way in own for door in way.shut]
-        if silent:
-            found.fail(f"Node {node.name} does not receive its own heartbeats on {names(silent)}.")
-        for door in shut:
-            found.fail(f"Node {node.name} does not serve {door}.")
-        if not silent and not shut and node.installation.clustering:
-            found.ok(f"All services of node {node.name} respond.")
-    return found
+        own = [
+            path
+            for path in node.paths
+            if path.node == node.name and path.network == path.peer_network
+        ]
+        unreachable = [path.network for path in own if not path.received]
+        blocked = [service for path in own for service in path.closed_ports]
+        if unreachable:
+            result.fail(
+                f"Node {node.name} does not receive its own heartbeats on "
+                f"{join_names(unreachable)}."
+            )
+        for service in blocked:
+            result.fail(f"Node {node.name} does not serve {service}.")
+        if not unreachable and not blocked and node.installation.clustering:
+            result.ok(f"All services of node {node.name} respond.")
+    return result
 
 
 def processors(facts: Facts) -> Finding:
@@ -111,29 +125,29 @@ def processors(facts: Facts) -> Finding:
 
     Warn about vendors and features that restrict live migration.
     """
-    found = finding(facts)
-    for message in differing(facts, _architecture):
-        found.fail(message)
+    result = new_finding(facts)
+    for message in describe_differences(facts, _architecture):
+        result.fail(message)
     rows = [
         (n.name, n.processor.maker.value, n.processor.name, " ".join(n.processor.features))
         for n in facts.measured
     ]
     columns = ("Node", "Maker", "Processor", "Features")
-    found.tables = [Table("Processors presented to guests", columns, tuple(rows))]
+    result.tables = [Table("Processors presented to guests", columns, tuple(rows))]
     makers = {node.processor.maker.value for node in facts.measured}
     if len(makers) > 1:
-        found.warn(
-            f"The processors are from different vendors ({names(sorted(makers))}): running VMs "
-            "cannot migrate between vendors."
+        result.warn(
+            f"The processors are from different vendors ({join_names(sorted(makers))}): running "
+            "VMs cannot migrate between vendors."
         )
     elif len({node.processor.features for node in facts.measured}) > 1:
-        found.warn(
+        result.warn(
             "The processors have different features: a VM needs processor compatibility to "
             "migrate to a node with fewer."
         )
     elif facts.measured:
-        found.ok("All processors have the same architecture and features.")
-    return found
+        result.ok("All processors have the same architecture and features.")
+    return result
 
 
 def _architecture(node: NodeFacts) -> Rows:
@@ -141,21 +155,23 @@ def _architecture(node: NodeFacts) -> Rows:
 
 
 def service_packs(facts: Facts) -> Finding:
-    return _alike(facts, Topic.SYSTEM, "All nodes run the same operating system and release.")
+    return _compare_nodes(
+        facts, Topic.SYSTEM, "All nodes run the same operating system and release."
+    )
 
 
 def updates(facts: Facts) -> Finding:
-    return _alike(facts, Topic.SOFTWARE, "All nodes have the same software versions.")
+    return _compare_nodes(facts, Topic.SOFTWARE, "All nodes have the same software versions.")
 
 
-def _alike(facts: Facts, topic: Topic, praise: str) -> Finding:
+def _compare_nodes(facts: Facts, topic: Topic, success_text: str) -> Finding:
     """Compare the nodes on a topic.
 
     Differences are only warnings, since they are normal during an upgrade.
     """
-    found = finding(facts)
-    for message in differing(facts, lambda node: node.rows(topic)):
-        found.warn(message)
-    if not found.lines:
-        found.ok(praise)
-    return found
+    result = new_finding(facts)
+    for message in describe_differences(facts, lambda node: node.rows(topic)):
+        result.warn(message)
+    if not result.lines:
+        result.ok(success_text)
+    return result

@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
-from coordinator.why.blackouts import blackout
-from coordinator.why.causes import Answer, Cause, Record, sentence
-from coordinator.why.durations import duration
-from coordinator.why.lines import line
+from coordinator.why.blackouts import explain_blackout
+from coordinator.why.causes import Answer, Cause, Record, as_sentence
+from coordinator.why.durations import explain_duration
+from coordinator.why.event_ids import to_evidence
 
-GRAVE = ("warning", "error", "critical")
-ENDINGS = {
+PROBLEM_LEVELS = ("warning", "error", "critical")
+OUTCOME_PHRASES = {
     "completed": "has completed",
     "failed": "failed",
     "cancelled": "was cancelled",
@@ -17,35 +17,35 @@ ENDINGS = {
 }
 
 
-def why_attempt(
-    record: Record, beside: Sequence[Record], log: Sequence[Record]
+def explain_attempt(
+    record: Record, others: Sequence[Record], log: Sequence[Record]
 ) -> tuple[str, tuple[Answer, ...]]:
     """Return a summary of the attempt and the answers that apply to it.
 
     `others` are the other attempts. `log` is the event log from the request to the end.
     """
     own = [event for event in log if event["attempt"] == record["attempt"]]
-    led = [event for event in log if event["attempt"] is None]
+    cluster_events = [event for event in log if event["attempt"] is None]
     answers = (
-        ending(record, log),
-        duration(record, beside, own),
-        blackout(record, led),
-        forecast(record),
+        explain_outcome(record, log),
+        explain_duration(record, others, own),
+        explain_blackout(record, cluster_events),
+        explain_forecast(record),
     )
-    return told(record), tuple(answer for answer in answers if answer is not None)
+    return summarize(record), tuple(answer for answer in answers if answer is not None)
 
 
-def told(record: Record) -> str:
+def summarize(record: Record) -> str:
     """Return a sentence that names the attempt, its outcome and why it was started."""
     where = f"from {record['source']}"
     if record["target"]:
         where += f" to {record['target']}"
-    asked = record["because"] or "an operator requested it"
+    trigger = record["because"] or "an operator requested it"
     what = f"Migration {record['attempt']} of {record['vm']} {where}"
-    return f"{what} {ENDINGS[record['outcome']]}; {asked}."
+    return f"{what} {OUTCOME_PHRASES[record['outcome']]}; {trigger}."
 
 
-def forecast(record: Record) -> Answer | None:
+def explain_forecast(record: Record) -> Answer | None:
     """Explain a result outside the predicted bounds.
 
     Return None if it is inside or there is no prediction.
@@ -56,7 +56,7 @@ def forecast(record: Record) -> Answer | None:
     return Answer("forecast", explained["sentence"], ())
 
 
-def ending(record: Record, log: Sequence[Record]) -> Answer | None:
+def explain_outcome(record: Record, log: Sequence[Record]) -> Answer | None:
     """Explain why the attempt did not complete, citing problems on both nodes.
 
     Return None if it did.
@@ -64,14 +64,14 @@ def ending(record: Record, log: Sequence[Record]) -> Answer | None:
     if record["outcome"] == "completed" or not record["reason"]:
         return None
     ends = (record["source"], record["target"])
-    wrong = tuple(
-        line(event)
+    problems = tuple(
+        to_evidence(event)
         for event in log
-        if event["level"] in GRAVE
+        if event["level"] in PROBLEM_LEVELS
         and event["attempt"] is None
         and event["node"] in (None, *ends)
         and event["group"] in (None, record["vm"])
     )
-    how = f"It {ENDINGS[record['outcome']]}." if record["outcome"] else "It is queued."
-    cause = Cause(record["outcome"] or "queue", sentence(record["reason"]), evidence=wrong)
-    return Answer("outcome", how, (cause,))
+    summary = f"It {OUTCOME_PHRASES[record['outcome']]}." if record["outcome"] else "It is queued."
+    cause = Cause(record["outcome"] or "queue", as_sentence(record["reason"]), evidence=problems)
+    return Answer("outcome", summary, (cause,))

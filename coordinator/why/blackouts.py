@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
-from coordinator.why.causes import Answer, Cause, Evidence, Record, sentence, weighed
-from coordinator.why.lines import LEADS, line
-from coordinator.why.passes import Passes, passes_of, wire_rate
+from coordinator.why.causes import Answer, Cause, Evidence, Record, as_sentence, rank_causes
+from coordinator.why.event_ids import LEADER_ELECTED, to_evidence
+from coordinator.why.rounds import Rounds, split_rounds, wire_rate
 from protocol.names import PAGE_BYTES
 from protocol.units import format_duration, format_rate, format_size
 
-PARTS = {
+PART_DESCRIPTIONS = {
     "pause": "The guest was paused and its pending disk I/O completed.",
     "verify": "Source and target memory were compared (--verify).",
     "storage": "The target prepared its storage.",
@@ -19,37 +19,43 @@ PARTS = {
 """Descriptions of the blackout parts. "last pages" is described by `_last_pages`."""
 
 
-def blackout(record: Record, log: Sequence[Record]) -> Answer | None:
+def explain_blackout(record: Record, log: Sequence[Record]) -> Answer | None:
     """Explain each part of the blackout.
 
     Returns None if the guest was never paused, or if the source was lost before it reported the
     parts.
     """
-    whole_s = record["blackout_s"]
-    if whole_s is None:
+    total_s = record["blackout_s"]
+    if total_s is None:
         return None
-    passes, causes = passes_of(record), []
+    rounds, causes = split_rounds(record), []
     for part, seconds in record["blackout"].items():
         if part == "last pages":
-            causes.append(_last_pages(record, passes, seconds))
+            causes.append(_last_pages(record, rounds, seconds))
             continue
-        led = tuple(line(one) for one in log if one["id"] == LEADS) if part == "commit" else ()
-        causes.append(Cause(part, PARTS.get(part, f"Time spent in {part}."), seconds, led))
-    return weighed(
-        "blackout", f"The guest was paused for {format_duration(whole_s)}.", whole_s, causes
+        elections = (
+            tuple(to_evidence(one) for one in log if one["id"] == LEADER_ELECTED)
+            if part == "commit"
+            else ()
+        )
+        causes.append(
+            Cause(part, PART_DESCRIPTIONS.get(part, f"Time spent in {part}."), seconds, elections)
+        )
+    return rank_causes(
+        "blackout", f"The guest was paused for {format_duration(total_s)}.", total_s, causes
     )
 
 
-def _last_pages(record: Record, passes: Passes, seconds: float) -> Cause:
-    if passes.last is None or not passes.last.pages:
+def _last_pages(record: Record, rounds: Rounds, seconds: float) -> Cause:
+    if rounds.last is None or not rounds.last.pages:
         return Cause("last-pages", "The target confirmed that it had all pages.", seconds)
-    left, speed = format_size(passes.last.pages * PAGE_BYTES), format_rate(wire_rate([passes.last]))
+    left, speed = format_size(rounds.last.pages * PAGE_BYTES), format_rate(wire_rate([rounds.last]))
     evidence = []
     if record["decision"] == "committed" and record["reason"]:
-        evidence.append(sentence(record["reason"]))
-    if passes.live:
-        before = passes.live[-1]
+        evidence.append(as_sentence(record["reason"]))
+    if rounds.live:
+        before = rounds.live[-1]
         wrote = format_size(before.dirty_pages_at_end * PAGE_BYTES)
         evidence.append(f"The guest dirtied {wrote} during round {before.round}.")
-    words = f"The remaining {left} were sent at {speed}."
-    return Cause("last-pages", words, seconds, tuple(map(Evidence, evidence)))
+    message = f"The remaining {left} were sent at {speed}."
+    return Cause("last-pages", message, seconds, tuple(map(Evidence, evidence)))

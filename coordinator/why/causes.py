@@ -7,7 +7,7 @@ from typing import Any
 Record = Mapping[str, Any]
 """An attempt, a VM or an event, as the HTTP API returns it."""
 
-NOTICED_S = 0.0005
+MIN_CAUSE_S = 0.0005
 """Causes that took less time are omitted."""
 
 
@@ -49,7 +49,7 @@ class Answer:
     unrecorded: tuple[str, ...] = ()
 
 
-def weighed(
+def rank_causes(
     about: str,
     message: str,
     seconds: float,
@@ -60,18 +60,18 @@ def weighed(
 
     Unexplained time becomes an extra cause, so the shares add up to 1.
     """
-    found = [cause for cause in causes if (cause.seconds or 0.0) >= NOTICED_S]
+    found = [cause for cause in causes if (cause.seconds or 0.0) >= MIN_CAUSE_S]
     known_s = sum(cause.seconds or 0.0 for cause in found)
-    if seconds - known_s >= NOTICED_S:
+    if seconds - known_s >= MIN_CAUSE_S:
         rest = "The remaining time is not covered by the records."
         found.append(Cause("unrecorded", rest, seconds - known_s))
     # The parts come from several machines' clocks, so their sum may exceed the total.
-    whole_s = sum(cause.seconds or 0.0 for cause in found)
-    shared = [replace(cause, share=(cause.seconds or 0.0) / whole_s) for cause in found]
+    total_s = sum(cause.seconds or 0.0 for cause in found)
+    shared = [replace(cause, share=(cause.seconds or 0.0) / total_s) for cause in found]
     ranked = sorted(shared, key=lambda cause: -(cause.seconds or 0.0))
     return Answer(about, message, tuple(ranked), seconds, unrecorded)
 
 
-def sentence(text: str) -> str:
+def as_sentence(text: str) -> str:
     """Turn a recorded reason, which may be a fragment, into a full sentence."""
     return f"{text[:1].upper()}{text[1:].removesuffix('.')}."

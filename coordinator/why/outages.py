@@ -3,29 +3,29 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from coordinator.why import lines
-from coordinator.why.causes import Answer, Cause, Evidence, Record, weighed
-from coordinator.why.lines import line
+from coordinator.why import event_ids
+from coordinator.why.causes import Answer, Cause, Evidence, Record, rank_causes
+from coordinator.why.event_ids import to_evidence
 from protocol.units import format_duration
 
-HOMELESS = ("failed", "It had failed and was not yet assigned to a node.")
+UNASSIGNED = ("failed", "It had failed and was not yet assigned to a node.")
 STAGES = {
-    lines.FAILED: HOMELESS,
-    lines.FAILS_OVER: HOMELESS,
-    lines.RETRIED: HOMELESS,
-    lines.STAYS_FAILED: (
+    event_ids.FAILED: UNASSIGNED,
+    event_ids.FAILS_OVER: UNASSIGNED,
+    event_ids.RETRIED: UNASSIGNED,
+    event_ids.STAYS_FAILED: (
         "stayed-failed",
         "It exceeded its failure limit and was left in the failed state.",
     ),
-    lines.WITHOUT_PLACE: ("no-place", "No node could host it."),
-    lines.STOPPING: ("stopping", "It was being stopped."),
-    lines.OFFLINE: ("off", "It was off until a start was requested."),
-    lines.MOVING: ("moving", "It was moving to another node."),
-    lines.STARTING: ("starting", "{node} started it."),
+    event_ids.NOT_PLACED: ("no-place", "No node could host it."),
+    event_ids.STOPPING: ("stopping", "It was being stopped."),
+    event_ids.OFFLINE: ("off", "It was off until a start was requested."),
+    event_ids.MOVING: ("moving", "It was moving to another node."),
+    event_ids.STARTING: ("starting", "{node} started it."),
 }
 """The cause to which the time after each event is attributed."""
 
-BEGINNINGS = (lines.FAILED, lines.STOPPING, lines.OFFLINE)
+OUTAGE_START_EVENTS = (event_ids.FAILED, event_ids.STOPPING, event_ids.OFFLINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,53 +45,53 @@ class Outage:
 
 def last_outage(events: Sequence[Record]) -> Outage | None:
     """Return the latest outage in one group's events (oldest first), or None if there is none."""
-    found, under_way = None, list[Record]()
+    found, current = None, list[Record]()
     for event in events:
-        if event["id"] == lines.ONLINE and under_way:
-            found, under_way = Outage(tuple(under_way), event["at"]), []
-        elif event["id"] in (STAGES if under_way else BEGINNINGS):
-            under_way.append(event)
-    return Outage(tuple(under_way), None) if under_way else found
+        if event["id"] == event_ids.ONLINE and current:
+            found, current = Outage(tuple(current), event["at"]), []
+        elif event["id"] in (STAGES if current else OUTAGE_START_EVENTS):
+            current.append(event)
+    return Outage(tuple(current), None) if current else found
 
 
-def downtime(name: str, log: Sequence[Record], now: float) -> Answer | None:
+def explain_downtime(name: str, log: Sequence[Record], now: float) -> Answer | None:
     """Explain the VM's last outage. `log` has its events and the membership events."""
     outage = last_outage([event for event in log if event["group"] == name])
     if outage is None:
         return None
     until = now if outage.until is None else outage.until
-    whole_s, first = until - outage.began_at, outage.events[0]
-    causes = {} if first.get("since") is None else {"silent": _silent(first, log)}
+    total_s, first = until - outage.began_at, outage.events[0]
+    causes = {} if first.get("since") is None else {"silent": _lease_wait_cause(first, log)}
     ends = [*(event["at"] for event in outage.events[1:]), until]
     for event, end in zip(outage.events, ends, strict=True):
-        code, words = STAGES[event["id"]]
-        known = causes.get(code, Cause(code, words.format(node=event["node"]), 0.0))
+        code, message = STAGES[event["id"]]
+        known = causes.get(code, Cause(code, message.format(node=event["node"]), 0.0))
         seconds = (known.seconds or 0.0) + end - event["at"]
-        evidence = tuple(dict.fromkeys((*known.evidence, line(event))))
+        evidence = tuple(dict.fromkeys((*known.evidence, to_evidence(event))))
         causes[code] = replace(known, seconds=seconds, evidence=evidence)
-    said = "It has been down for" if outage.until is None else "Its last outage took"
-    words = f"{said} {format_duration(whole_s)}. {first['text']}"
-    return weighed("downtime", words, whole_s, causes.values(), _unrecorded(first, log))
+    prefix = "It has been down for" if outage.until is None else "Its last outage took"
+    message = f"{prefix} {format_duration(total_s)}. {first['text']}"
+    return rank_causes("downtime", message, total_s, causes.values(), _unrecorded(first, log))
 
 
-def _silent(lost: Record, log: Sequence[Record]) -> Cause:
+def _lease_wait_cause(lost: Record, log: Sequence[Record]) -> Cause:
     """Return the wait for a lost node's lease to expire, before which the VM must not start
     elsewhere.
     """
     node, since = lost["node"], lost["since"]
     removed = [
-        line(event)
+        to_evidence(event)
         for event in log
-        if event["id"] == lines.REMOVED
+        if event["id"] == event_ids.REMOVED
         and event["node"] == node
         and since <= event["at"] <= lost["at"]
     ]
-    heard = Evidence(f"Last contact with {node}.", since)
-    words = (
+    last_contact = Evidence(f"Last contact with {node}.", since)
+    message = (
         f"{node} stopped responding, and its guests could have kept running until its lease "
         "expired."
     )
-    return Cause("silent", words, lost["at"] - since, (heard, *removed))
+    return Cause("silent", message, lost["at"] - since, (last_contact, *removed))
 
 
 def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
@@ -104,10 +104,10 @@ def _unrecorded(first: Record, log: Sequence[Record]) -> tuple[str, ...]:
         event["id"]
         for event in log
         if event["node"] == first["node"]
-        and event["id"] in lines.MEMBERSHIP
+        and event["id"] in event_ids.MEMBERSHIP
         and event["at"] <= first["at"]
     ]
-    if first["id"] == lines.FAILED and membership[-1:] == [lines.REMOVED]:
+    if first["id"] == event_ids.FAILED and membership[-1:] == [event_ids.REMOVED]:
         return (
             "The last contact with its node was not recorded, so the outage may have been longer.",
         )

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 
 from coordinator.why.causes import Answer, Record
-from coordinator.why.outages import downtime
-from coordinator.why.places import place, state
+from coordinator.why.outages import explain_downtime
+from coordinator.why.placement import explain_placement, explain_state
 
 
-def why_vm(
+def explain_vm(
     vm: Record, node: Record | None, attempts: Sequence[Record], log: Sequence[Record], now: float
 ) -> tuple[str, tuple[Answer, ...]]:
     """Return a summary of the VM and the answers that apply to it.
@@ -16,6 +16,10 @@ def why_vm(
     `log` has the group's events and the membership events, oldest first. `now` is wall-clock time.
     """
     own = [event for event in log if event["group"] == vm["name"]]
-    answers = (state(vm, node, own), place(vm, attempts, own), downtime(vm["name"], log, now))
-    told = f"{vm['name']} is {vm['state']} on {vm['node']}."
-    return told, tuple(answer for answer in answers if answer is not None)
+    answers = (
+        explain_state(vm, node, own),
+        explain_placement(vm, attempts, own),
+        explain_downtime(vm["name"], log, now),
+    )
+    summary = f"{vm['name']} is {vm['state']} on {vm['node']}."
+    return summary, tuple(answer for answer in answers if answer is not None)

@@ -7,14 +7,14 @@ from typing import Any
 
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
 
-PATIENCE_S = 3.0
+RETRY_TIMEOUT_S = 3.0
 """How long to retry while a coordinator restarts or a new leader is elected."""
 
-ANSWER_WITHIN_S = 75.0
+RESPONSE_TIMEOUT_S = 75.0
 """Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
-AGAIN_AFTER_S = 0.1
-NOT_HERE = (421, 503)
+RETRY_INTERVAL_S = 0.1
+RETRYABLE_STATUSES = (421, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
 
@@ -24,37 +24,41 @@ class Api:
     It is not bound to an event loop.
     """
 
-    def __init__(self, urls: Iterable[str], patience_s: float = PATIENCE_S) -> None:
+    def __init__(self, urls: Iterable[str], timeout_s: float = RETRY_TIMEOUT_S) -> None:
         self._urls = deque(urls)
-        self._timeout_s = patience_s
+        self._timeout_s = timeout_s
 
     async def get(self, path: str, **query: Any) -> Any:
         known = {key: str(value) for key, value in query.items() if value is not None}
-        return await self._ask("GET", path, params=known)
+        return await self._request("GET", path, params=known)
 
     async def post(self, path: str, body: Mapping[str, Any]) -> Any:
-        return await self._ask("POST", path, json=body)
+        return await self._request("POST", path, json=body)
 
-    async def _ask(self, method: str, path: str, **content: Any) -> Any:
+    async def _request(self, method: str, path: str, **content: Any) -> Any:
         loop = asyncio.get_running_loop()
-        give_up_at = loop.time() + self._timeout_s
+        deadline = loop.time() + self._timeout_s
         while True:
-            status, data = await self._once(method, f"{self._urls[0]}/api/v1{path}", content)
+            status, data = await self._request_once(
+                method, f"{self._urls[0]}/api/v1{path}", content
+            )
             if 0 < status < 400:
                 return data
-            if (status and status not in NOT_HERE) or loop.time() >= give_up_at:
+            if (status and status not in RETRYABLE_STATUSES) or loop.time() >= deadline:
                 raise _error(status, data)
             self._urls.rotate(-1)
-            await asyncio.sleep(AGAIN_AFTER_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
-    async def _once(self, method: str, url: str, content: Mapping[str, Any]) -> tuple[int, Any]:
+    async def _request_once(
+        self, method: str, url: str, content: Mapping[str, Any]
+    ) -> tuple[int, Any]:
         """Send one request and return (status, body). Status 0 means no response and no effect."""
         import aiohttp  # takes 0.1 s, and pytest imports this module on every start
 
         # Use a new connection for each request. If a reused connection closes, there is no way to
         # know whether the request arrived.
         connector = aiohttp.TCPConnector(force_close=True)
-        timeout = aiohttp.ClientTimeout(total=ANSWER_WITHIN_S)
+        timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S)
         try:
             async with (
                 aiohttp.ClientSession(connector=connector, timeout=timeout) as session,
@@ -77,6 +81,6 @@ def _error(status: int, data: Any) -> LabError:
         return Unreachable(data)
     kind = Inconclusive if status >= 500 and status != 503 else Refused
     match data:
-        case {"error": {"code": str(code), "message": str(sentence)}}:
-            return kind(sentence, code)
+        case {"error": {"code": str(code), "message": str(message)}}:
+            return kind(message, code)
     return kind(f"the API returned {status}: {data}")

@@ -13,13 +13,13 @@ from hvlab._root import child_environment
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
 
 # The fork server takes longest to start, so it is launched before the CLI is imported.
-CALL = """
-from lab.process.fork_server import nursery
-with nursery():
+BOOTSTRAP = """
+from lab.process.fork_server import use_fork_server
+with use_fork_server():
     from lab.start import main
     main()
 """
-BATCH = (sys.executable, "-c", CALL, "batch", "--json")
+BATCH = (sys.executable, "-c", BOOTSTRAP, "batch", "--json")
 
 ERRORS: dict[int, type[LabError]] = {3: Unreachable, 4: Inconclusive}
 """Errors by exit code. Any other failure is a refusal, with no effect."""
@@ -35,26 +35,26 @@ class Command:
     def __init__(self, argv: Sequence[str] = BATCH) -> None:
         self._argv = argv
         self._process: subprocess.Popen[str] | None = None
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
 
     def ask(self, *words: str) -> Any:
         """Run `hvlab WORDS --json` and return the parsed output; a list if it has several lines."""
-        with self._turn:
+        with self._lock:
             if self._process is None:
-                self._process = _begin(self._argv)
+                self._process = _spawn(self._argv)
             try:
-                code, answer = _answer(self._process, words)
+                code, answer = _send_command(self._process, words)
             except BaseException:  # including Ctrl-C, or the next command would read this reply
                 self._end()
                 raise
         match answer:
-            case {"error": {"code": str(word), "message": str(sentence)}}:
-                raise ERRORS.get(code, Refused)(sentence, word)
+            case {"error": {"code": str(error_code), "message": str(message)}}:
+                raise ERRORS.get(code, Refused)(message, error_code)
         return answer
 
     def end(self) -> None:
         """Stop the process and its labs, after the current command finishes."""
-        with self._turn:
+        with self._lock:
             self._end()
 
     def _end(self) -> None:
@@ -67,7 +67,7 @@ class Command:
                 process.wait()
 
 
-def _begin(argv: Sequence[str]) -> "subprocess.Popen[str]":
+def _spawn(argv: Sequence[str]) -> "subprocess.Popen[str]":
     return subprocess.Popen(
         argv,
         stdin=subprocess.PIPE,
@@ -79,11 +79,11 @@ def _begin(argv: Sequence[str]) -> "subprocess.Popen[str]":
     )
 
 
-def _answer(process: "subprocess.Popen[str]", words: Sequence[str]) -> tuple[int, Any]:
+def _send_command(process: "subprocess.Popen[str]", words: Sequence[str]) -> tuple[int, Any]:
     """Send a command and return its exit code and output."""
     assert process.stdin is not None
     assert process.stdout is not None
-    said = "no output"
+    last_output = "no output"
     with contextlib.suppress(BrokenPipeError):
         process.stdin.write(f"{shlex.join(words)}\n")
         process.stdin.flush()
@@ -93,5 +93,5 @@ def _answer(process: "subprocess.Popen[str]", words: Sequence[str]) -> tuple[int
                 case {"exit": int(code), "answer": answer}:
                     return code, answer
         except ValueError:
-            said = line.strip() or said  # a warning, or the last line of a traceback
-    raise Inconclusive(f"hvlab exited without a reply: {said}")
+            last_output = line.strip() or last_output  # a warning, or the last line of a traceback
+    raise Inconclusive(f"hvlab exited without a reply: {last_output}")

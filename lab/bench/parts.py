@@ -10,10 +10,16 @@ import rich.table
 import uvloop
 
 from lab.bench import Part
-from lab.bench.cluster import failover, one_wire, scale
+from lab.bench.cluster import failover, scale, shared_link
 from lab.bench.cluster.failover import Failover
-from lab.bench.cluster.heartbeats import CONTROL, PRODUCT, Beats, beats_under, full_load
-from lab.bench.cluster.scale import Rest
+from lab.bench.cluster.heartbeats import (
+    CONTROL,
+    PRODUCT,
+    HeartbeatStats,
+    full_load,
+    measure_heartbeats,
+)
+from lab.bench.cluster.scale import IdleResult
 from lab.bench.migration import (
     codecs,
     curves,
@@ -23,10 +29,10 @@ from lab.bench.migration import (
     migrations,
     page_path,
 )
-from lab.bench.migration.migrations import Move, whole_migrations
-from lab.bench.migration.page_path import in_words
-from lab.bench.migration.run_goals import judged
-from lab.bench.report import Section, as_rich, of_rich
+from lab.bench.migration.migrations import MigrationSample, measure_migrations
+from lab.bench.migration.page_path import format_spread
+from lab.bench.migration.run_goals import measure_goals
+from lab.bench.report import Section, as_rich, from_rich
 from lab.bench.storage import guest_io, initiators, redirected
 from protocol.units import exact_size, plural
 
@@ -38,7 +44,7 @@ Note = Callable[[str], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Came:
+class PartResult:
     """A benchmark's output: JSON data under `key`, terminal tables and report sections."""
 
     key: str
@@ -47,116 +53,128 @@ class Came:
     sections: list[Section] = field(default_factory=list)
 
 
-def came(key: str, data: Any, table: rich.table.Table) -> Came:
+def table_result(key: str, data: Any, table: rich.table.Table) -> PartResult:
     title = key.replace("_", " ")
-    return Came(key, data, [table], [Section(title, "", [of_rich(table)])])
+    return PartResult(key, data, [table], [Section(title, "", [from_rich(table)])])
 
 
-def measured(
+def run_part(
     part: Part, memory_bytes: int, rounds: int, note: Note, only: Sequence[str] = ()
-) -> Came:
+) -> PartResult:
     """Run one benchmark. A non-empty `only` limits the goals benchmark to the named goals."""
     memory = exact_size(memory_bytes)
     match part:
         case Part.PAGE_PATH:
-            results = page_path.page_path(memory_bytes, rounds, note)
+            results = page_path.measure_page_path(memory_bytes, rounds, note)
             title = f"Page path: {memory} of random pages, {plural(rounds, 'round')}"
             table = page_path.as_table(title, results)
-            return came("page_path", page_path.as_data(results), table)
+            return table_result("page_path", page_path.as_data(results), table)
         case Part.CODECS:
-            packed = codecs.codecs(memory_bytes, rounds, note)
+            packed = codecs.measure_codecs(memory_bytes, rounds, note)
             title = f"Codecs at 118 MB/s, {plural(rounds, 'round')}"
-            return came("codecs", codecs.as_data(packed), codecs.as_table(title, packed))
+            return table_result("codecs", codecs.as_data(packed), codecs.as_table(title, packed))
         case Part.MIGRATIONS:
-            moved = moves(memory_bytes, rounds, note)
+            moved = run_migrations(memory_bytes, rounds, note)
             title = (
                 f"Migrations of an idle guest with {memory} of random pages, "
                 f"{plural(rounds, 'round')}"
             )
-            return came("migrations", migrations.as_data(moved), moves_table(title, moved))
+            return table_result(
+                "migrations", migrations.as_data(moved), migrations_table(title, moved)
+            )
         case Part.HEARTBEATS:
-            found = heartbeats(note)
+            found = run_heartbeats(note)
             data = {name: beats.as_data() for name, beats in found}
-            return came("heartbeats", data, beats_table(found))
+            return table_result("heartbeats", data, heartbeats_table(found))
         case Part.FAILOVER:
-            deaths = failovers(min(rounds, FAILOVER_ROUNDS_MAX), note)
-            return came("failover", failover.as_data(deaths), failover_table(deaths))
+            samples = run_failovers(min(rounds, FAILOVER_ROUNDS_MAX), note)
+            return table_result("failover", failover.as_data(samples), failover_table(samples))
         case Part.SCALE:
-            rest = at_rest(note)
-            return came("scale", rest.as_data(), rest_table(rest))
+            rest = run_scale(note)
+            return table_result("scale", rest.as_data(), scale_table(rest))
         case Part.STORAGE:
-            stored = volumes(rounds, note)
-            return came("storage", stored.as_data(), guest_io.as_table(stored))
+            stored = run_guest_io(rounds, note)
+            return table_result("storage", stored.as_data(), guest_io.as_table(stored))
         case Part.INITIATORS | Part.TARGETS | Part.REDIRECTED:
-            return duelled(part, rounds, note)
+            return run_pairwise(part, rounds, note)
         case Part.DRAIN | Part.INTERFERENCE:
-            return together(part, memory_bytes, rounds, note)
+            return run_multi_vm(part, memory_bytes, rounds, note)
         case Part.CURVES:
-            return long_ones(memory_bytes, rounds, note)
+            return run_curves(memory_bytes, rounds, note)
         case Part.ONE_WIRE:
-            shared = one_wire_beats(note)
-            return came("one_wire", shared.as_data(), one_wire.as_table(shared))
+            shared = run_shared_link(note)
+            return table_result("one_wire", shared.as_data(), shared_link.as_table(shared))
         case Part.EMULATED:
-            wired = over_emulated_wires(memory_bytes, rounds, note)
-            return came("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
+            wired = run_emulated(memory_bytes, rounds, note)
+            return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
         case Part.GOALS:
-            return goals(memory_bytes, rounds, note, only)
+            return run_goal_checks(memory_bytes, rounds, note, only)
 
 
-def duelled(part: Part, rounds: int, note: Note) -> Came:
+def run_pairwise(part: Part, rounds: int, note: Note) -> PartResult:
     """Run a pairwise storage benchmark."""
     match part:
         case Part.INITIATORS:
-            duels, title = initiators.initiators(rounds, note), "hvlab's initiator vs. libiscsi"
+            pairs, title = (
+                initiators.compare_initiators(rounds, note),
+                "hvlab's initiator vs. libiscsi",
+            )
         case Part.TARGETS:
-            duels = [*initiators.targets(rounds, note), *initiators.files(rounds, note)]
+            pairs = [
+                *initiators.compare_targets(rounds, note),
+                *initiators.compare_with_fio(rounds, note),
+            ]
             title = "hvlab's target vs. tgtd"
         case _:
-            duels, title = redirected.redirected(rounds, note), "Redirected vs. direct I/O"
-    data = {duel.name: duel.as_data() for duel in duels}
-    return came(part.value, data, initiators.as_table(title, duels))
+            pairs, title = redirected.compare_redirected(rounds, note), "Redirected vs. direct I/O"
+    data = {pair.name: pair.as_data() for pair in pairs}
+    return table_result(part.value, data, initiators.as_table(title, pairs))
 
 
-def together(part: Part, memory_bytes: int, rounds: int, note: Note) -> Came:
+def run_multi_vm(part: Part, memory_bytes: int, rounds: int, note: Note) -> PartResult:
     """Run a benchmark that needs several VMs."""
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as name:
         folder = Path(name)
         if part is Part.DRAIN:
-            drained = uvloop.run(draining.drains(memory_bytes, rounds, folder, note))
-            return came(part.value, drained.as_data(), draining.as_table(drained))
-        shared = uvloop.run(interference.interference(memory_bytes, rounds, folder, note))
-        return came(part.value, shared.as_data(), interference.as_table(shared))
+            drained = uvloop.run(draining.measure_drains(memory_bytes, rounds, folder, note))
+            return table_result(part.value, drained.as_data(), draining.as_table(drained))
+        shared = uvloop.run(interference.measure_interference(memory_bytes, rounds, folder, note))
+        return table_result(part.value, shared.as_data(), interference.as_table(shared))
 
 
-def long_ones(memory_bytes: int, rounds: int, note: Note) -> Came:
+def run_curves(memory_bytes: int, rounds: int, note: Note) -> PartResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        found = uvloop.run(curves.measured(memory_bytes, rounds, Path(folder), note))
-    told = curves.section(found)
-    return Came("curves", found.as_data(), [as_rich(one) for one in told.tables], [told])
+        found = uvloop.run(curves.measure_curves(memory_bytes, rounds, Path(folder), note))
+    section = curves.section(found)
+    return PartResult(
+        "curves", found.as_data(), [as_rich(one) for one in section.tables], [section]
+    )
 
 
-def one_wire_beats(note: Note) -> one_wire.Shared:
+def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(one_wire.on_one_wire(Path(folder), note))
+        return uvloop.run(shared_link.measure_shared_link(Path(folder), note))
 
 
-def over_emulated_wires(memory_bytes: int, rounds: int, note: Note) -> emulated.Emulated:
+def run_emulated(memory_bytes: int, rounds: int, note: Note) -> emulated.EmulatedResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(emulated.emulated(memory_bytes, rounds, Path(folder), note))
+        return uvloop.run(emulated.measure_emulated(memory_bytes, rounds, Path(folder), note))
 
 
-def goals(memory_bytes: int, rounds: int, note: Note, only: Sequence[str]) -> Came:
+def run_goal_checks(memory_bytes: int, rounds: int, note: Note, only: Sequence[str]) -> PartResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        held = judged(memory_bytes, rounds, Path(folder), note, only)
-    return Came("goals", held.as_data(), [as_rich(held.table())], held.sections())
+        held = measure_goals(memory_bytes, rounds, Path(folder), note, only)
+    return PartResult("goals", held.as_data(), [as_rich(held.table())], held.sections())
 
 
-def moves(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Move]:
+def run_migrations(
+    memory_bytes: int, rounds: int, note: Callable[[str], None]
+) -> list[MigrationSample]:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(whole_migrations(memory_bytes, rounds, Path(folder), note))
+        return uvloop.run(measure_migrations(memory_bytes, rounds, Path(folder), note))
 
 
-def moves_table(title: str, found: list[Move]) -> rich.table.Table:
+def migrations_table(title: str, found: list[MigrationSample]) -> rich.table.Table:
     table = rich.table.Table(title=title, caption="median (min - max)")
     table.add_column("what")
     table.add_column("figure", justify="right")
@@ -169,23 +187,23 @@ def moves_table(title: str, found: list[Move]) -> rich.table.Table:
         "whole migration, s": [move.total_s for move in found],
     }
     for name, figures in rows.items():
-        table.add_row(name, in_words(figures))
+        table.add_row(name, format_spread(figures))
     return table
 
 
-def heartbeats(note: Callable[[str], None]) -> list[tuple[str, Beats]]:
+def run_heartbeats(note: Callable[[str], None]) -> list[tuple[str, HeartbeatStats]]:
     """Measure heartbeats during migrations, with a control that sends pages on the event loop."""
     load = full_load()
     found = []
     for name, agent in (("pages in threads", PRODUCT), ("pages on the loop", CONTROL)):
         note(f"heartbeats, {name}")
         with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-            beats = uvloop.run(beats_under(load, Path(folder), note, agent))
+            beats = uvloop.run(measure_heartbeats(load, Path(folder), note, agent))
         found.append((name, beats))
     return found
 
 
-def beats_table(found: list[tuple[str, Beats]]) -> rich.table.Table:
+def heartbeats_table(found: list[tuple[str, HeartbeatStats]]) -> rich.table.Table:
     table = rich.table.Table(title="Heartbeat gaps during back-to-back migrations")
     table.add_column("agents")
     for heading in ("migrations", "median s", "p99.9 s", "longest s"):
@@ -193,14 +211,14 @@ def beats_table(found: list[tuple[str, Beats]]) -> rich.table.Table:
     table.add_column("verdict")
     for name, beats in found:
         figures = (beats.median_s, beats.long_s, beats.longest_s)
-        words = [f"{figure:.3f}" for figure in figures]
-        table.add_row(name, str(beats.migrations), *words, beats.suffer or "not affected")
+        cells = [f"{figure:.3f}" for figure in figures]
+        table.add_row(name, str(beats.migrations), *cells, beats.problem or "not affected")
     return table
 
 
-def failovers(rounds: int, note: Callable[[str], None]) -> list[Failover]:
+def run_failovers(rounds: int, note: Callable[[str], None]) -> list[Failover]:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(failover.failovers(rounds, Path(folder), note))
+        return uvloop.run(failover.measure_failovers(rounds, Path(folder), note))
 
 
 def failover_table(found: list[Failover]) -> rich.table.Table:
@@ -219,20 +237,20 @@ def failover_table(found: list[Failover]) -> rich.table.Table:
     return table
 
 
-def at_rest(note: Callable[[str], None]) -> Rest:
+def run_scale(note: Callable[[str], None]) -> IdleResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(scale.at_rest(scale.FULL, Path(folder), note))
+        return uvloop.run(scale.measure_idle(scale.FULL, Path(folder), note))
 
 
-def rest_table(rest: Rest) -> rich.table.Table:
+def scale_table(rest: IdleResult) -> rich.table.Table:
     table = rich.table.Table(title="A large idle cluster", caption="median (min - max)")
     table.add_column("what")
     table.add_column("figure", justify="right")
-    for name, figure in scale.in_words(rest):
+    for name, figure in scale.table_rows(rest):
         table.add_row(name, figure)
     return table
 
 
-def volumes(rounds: int, note: Callable[[str], None]) -> guest_io.Storage:
+def run_guest_io(rounds: int, note: Callable[[str], None]) -> guest_io.GuestIoResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        return uvloop.run(guest_io.storage(rounds, Path(folder), note))
+        return uvloop.run(guest_io.measure_guest_io(rounds, Path(folder), note))

@@ -39,12 +39,12 @@ class Curve:
     measured: Sequence[tuple[float, float, float, float]]
 
 
-def time_line(lines: Sequence[Line]) -> str:
+def timeline(lines: Sequence[Line]) -> str:
     """Plot a timeline of preparation, rounds, blackout and the remaining time."""
     with _drawing(0.9 + 0.42 * len(lines)) as (axes, done):
         for row, line in enumerate(reversed(lines)):
             at = 0.0
-            for seconds, colour in _pieces(line.run):
+            for seconds, colour in _segments(line.run):
                 axes.barh(row, seconds, left=at, color=colour, edgecolor="white", linewidth=0.4)
                 at += seconds
         axes.set_yticks(range(len(lines)), [line.name for line in reversed(lines)])
@@ -83,8 +83,8 @@ def dirty_curve(lines: Sequence[Line]) -> str:
                 seconds, dirty = zip(*seen, strict=True)
                 axes.scatter(seconds, dirty, color=colour, s=16, label=line.name)
             curve = (line.run["predicted"] or {}).get("curve") or ()
-            if told := [(point[0], point[1] / MB) for point in curve if min(point) > 0]:
-                axes.plot(*zip(*told, strict=True), color=colour, linewidth=1)
+            if expected := [(point[0], point[1] / MB) for point in curve if min(point) > 0]:
+                axes.plot(*zip(*expected, strict=True), color=colour, linewidth=1)
         if axes.has_data():  # log axes need data, which an idle guest lacks
             axes.set_xscale("log")
             axes.set_yscale("log")
@@ -98,15 +98,15 @@ def predicted(lines: Sequence[Line]) -> str:
     """Plot measured against predicted total time, with one colour per name."""
     by_name: dict[str, list[tuple[float, float]]] = {}
     for line in lines:
-        told = (line.run["predicted"] or {}).get("total_s")
-        if told:
-            by_name.setdefault(line.name, []).append((told, line.run["whole_s"]))
+        expected = (line.run["predicted"] or {}).get("total_s")
+        if expected:
+            by_name.setdefault(line.name, []).append((expected, line.run["whole_s"]))
     with _drawing(3.4) as (axes, done):
         most = max((max(pair) for pairs in by_name.values() for pair in pairs), default=1.0)
         for number, (name, pairs) in enumerate(by_name.items()):
-            told_s, took_s = zip(*pairs, strict=True)
+            predicted_s, took_s = zip(*pairs, strict=True)
             colour = COLOURS[number % len(COLOURS)]
-            axes.scatter(told_s, took_s, color=colour, s=16, label=name)
+            axes.scatter(predicted_s, took_s, color=colour, s=16, label=name)
         axes.plot([0, most * 1.1], [0, most * 1.1], color="#999999", linewidth=0.8)
         axes.set_xlabel("predicted, seconds")
         axes.set_ylabel("measured, seconds")
@@ -114,7 +114,7 @@ def predicted(lines: Sequence[Line]) -> str:
     return done[0]
 
 
-def curves(lines: Sequence[Curve], across: str, up: str) -> str:
+def curves(lines: Sequence[Curve], x_label: str, y_label: str) -> str:
     """Plot measured points with error bars on their theoretical curves."""
     with _drawing(3.4) as (axes, done):
         for line, colour in zip(lines, COLOURS, strict=False):
@@ -135,18 +135,18 @@ def curves(lines: Sequence[Curve], across: str, up: str) -> str:
                     label=line.name,
                 )
         axes.set_ylim(bottom=0)
-        axes.set_xlabel(across)
-        axes.set_ylabel(up)
+        axes.set_xlabel(x_label)
+        axes.set_ylabel(y_label)
         _legend(axes)
     return done[0]
 
 
-def _pieces(run: Mapping[str, Any]) -> list[tuple[float, str]]:
+def _segments(run: Mapping[str, Any]) -> list[tuple[float, str]]:
     """Return the duration and colour of each timeline segment, in order."""
     rows = run["rounds"][:-1] if len(run["rounds"]) > 1 else run["rounds"]
     copying = [(row["seconds"], ROUND) for row in rows]
-    told = sum(seconds for seconds, _ in copying) + run["blackout_s"]
-    between = max(0.0, run["total_s"] - told)
+    expected = sum(seconds for seconds, _ in copying) + run["blackout_s"]
+    between = max(0.0, run["total_s"] - expected)
     return [
         (run["prepare_s"] or 0.0, PREPARE),
         *copying,

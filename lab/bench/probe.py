@@ -18,7 +18,7 @@ from lab.process.procfs import Process
 from lab.recording.worker_probe import cpu_s
 from protocol.io.clock import boottime
 
-BUSY_EVERY_S, IDLE_EVERY_S = 0.001, 0.005
+BUSY_INTERVAL_S, IDLE_INTERVAL_S = 0.001, 0.005
 MEMORY_EVERY, MEMORY_LATER_EVERY = 5, 20
 """Heartbeat samples per memory sample, before and after the target's memory is populated.
 
@@ -29,7 +29,7 @@ POPULATED_SHARE = 0.999
 
 
 @dataclass(slots=True)
-class Seen:
+class AgentSamples:
     """Samples of one agent.
 
     `over_bytes` is its peak memory excluding VM memory, with mapped files such as shared libraries.
@@ -66,12 +66,14 @@ class Probe:
     """Samples of (time, CPU seconds of both agents) since the target's memory was populated."""
 
     def __enter__(self) -> Self:
-        self._seen = {name: Seen(name, self.lab.node(name).process) for name in self._nodes}
-        for seen in self._seen.values():
-            seen.shared_from_bytes = resident(seen.process).get("RssShmem", 0)
+        self._samples = {
+            name: AgentSamples(name, self.lab.node(name).process) for name in self._nodes
+        }
+        for samples in self._samples.values():
+            samples.shared_from_bytes = resident(samples.process).get("RssShmem", 0)
         self.used = [(self.began_s, self._cpu_s())]
-        here = self._seen[self.source]
-        here.control = control_of(here.process) if self.busy else None
+        source = self._samples[self.source]
+        source.control = open_control_block(source.process) if self.busy else None
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="probe", daemon=True)
         self._thread.start()
@@ -80,9 +82,9 @@ class Probe:
     def __exit__(self, *exc: object) -> None:
         self._stop.set()
         self._thread.join()
-        for seen in self._seen.values():
-            if seen.control is not None:
-                seen.control.close()
+        for samples in self._samples.values():
+            if samples.control is not None:
+                samples.control.close()
 
     def cpu_used_s(self, until_s: float) -> float:
         """Return both agents' CPU time from when the target's memory was populated to `until_s`."""
@@ -97,19 +99,19 @@ class Probe:
         """The time from the guest's last observed write on the source to its first on the
         target.
         """
-        here, there = self._seen[self.source], self._seen[self.target]
-        if not self.busy or there.first_wrote_at is None or not here.wrote_at:
+        source, target = self._samples[self.source], self._samples[self.target]
+        if not self.busy or target.first_wrote_at is None or not source.wrote_at:
             return None
-        return max(0.0, there.first_wrote_at - here.wrote_at)
+        return max(0.0, target.first_wrote_at - source.wrote_at)
 
     @property
     def over_bytes(self) -> Mapping[str, int]:
-        here, there = self._seen[self.source], self._seen[self.target]
+        source, target = self._samples[self.source], self._samples[self.target]
         return {
-            "source": here.over_bytes,
-            "target": there.over_bytes,
-            "source, anonymous": here.anonymous_bytes,
-            "target, anonymous": there.anonymous_bytes,
+            "source": source.over_bytes,
+            "target": target.over_bytes,
+            "source, anonymous": source.anonymous_bytes,
+            "target, anonymous": target.anonymous_bytes,
         }
 
     @property
@@ -117,43 +119,52 @@ class Probe:
         return self.source, self.target
 
     def _cpu_s(self) -> float:
-        return sum(cpu_s(seen.process) for seen in self._seen.values())
+        return sum(cpu_s(samples.process) for samples in self._samples.values())
 
     def _watch(self) -> None:
-        turn, every_s = 0, BUSY_EVERY_S if self.busy else IDLE_EVERY_S
+        iteration, every_s = 0, BUSY_INTERVAL_S if self.busy else IDLE_INTERVAL_S
         while not self._stop.is_set():
             memory_every = MEMORY_EVERY if self.populated_s is None else MEMORY_LATER_EVERY
-            if not self.busy or turn % memory_every == 0:
-                self._look_at_memory()
+            if not self.busy or iteration % memory_every == 0:
+                self._sample_memory()
             if self.busy:
-                self._look_at_guest(turn)
-            turn += 1
+                self._sample_guest(iteration)
+            iteration += 1
             time.sleep(every_s)
 
-    def _look_at_memory(self) -> None:
-        for seen in self._seen.values():
-            rss = resident(seen.process)
+    def _sample_memory(self) -> None:
+        for samples in self._samples.values():
+            rss = resident(samples.process)
             if not rss:
                 continue
-            shared = max(0, rss["RssShmem"] - seen.shared_from_bytes)
-            own = seen.node == self.target
-            over = rss["RssAnon"] + rss["RssFile"] + (max(0, shared - self.memory_bytes) * own)
-            seen.over_bytes = max(seen.over_bytes, over)
-            seen.anonymous_bytes = max(seen.anonymous_bytes, rss["RssAnon"])
-            if own and self.populated_s is None and shared >= self.memory_bytes * POPULATED_SHARE:
+            shared = max(0, rss["RssShmem"] - samples.shared_from_bytes)
+            is_target = samples.node == self.target
+            over = (
+                rss["RssAnon"] + rss["RssFile"] + (max(0, shared - self.memory_bytes) * is_target)
+            )
+            samples.over_bytes = max(samples.over_bytes, over)
+            samples.anonymous_bytes = max(samples.anonymous_bytes, rss["RssAnon"])
+            if (
+                is_target
+                and self.populated_s is None
+                and shared >= self.memory_bytes * POPULATED_SHARE
+            ):
                 self.populated_s = boottime()
                 self.used.clear()
         self.used.append((boottime(), self._cpu_s()))
 
-    def _look_at_guest(self, turn: int) -> None:
-        here, there = self._seen[self.source], self._seen[self.target]
-        if there.control is None and turn % MEMORY_EVERY == 0:
-            there.control = control_of(there.process)
-        for seen in (here, there):
-            if seen.control is None or (written := seen.control.bytes_written) == seen.written:
+    def _sample_guest(self, iteration: int) -> None:
+        source, target = self._samples[self.source], self._samples[self.target]
+        if target.control is None and iteration % MEMORY_EVERY == 0:
+            target.control = open_control_block(target.process)
+        for samples in (source, target):
+            if (
+                samples.control is None
+                or (written := samples.control.bytes_written) == samples.written
+            ):
                 continue
-            seen.written, seen.wrote_at = written, written_at(seen.control)
-            seen.first_wrote_at = seen.first_wrote_at or seen.wrote_at
+            samples.written, samples.wrote_at = written, written_at(samples.control)
+            samples.first_wrote_at = samples.first_wrote_at or samples.wrote_at
 
 
 def spent_s(used: Sequence[tuple[float, float]], until_s: float) -> float:
@@ -180,7 +191,7 @@ def written_at(control: ControlBlock) -> float:
     return (control.changed_ns if stopped else control.beat_ns) / 1e9
 
 
-def control_of(process: Process) -> ControlBlock | None:
+def open_control_block(process: Process) -> ControlBlock | None:
     """Open the control block of the agent's only VM. Return None if it has no worker yet."""
     with contextlib.suppress(OSError):
         for entry in Path(f"/proc/{process.pid}/fd").iterdir():

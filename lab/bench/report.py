@@ -9,18 +9,18 @@ from datetime import UTC, datetime
 import rich.table
 
 from lab.bench import plots
-from lab.bench.figures import Spread
 from lab.bench.labels import label
-from lab.bench.migration.comparing import Compared, Found
-from lab.bench.moving import Measured
+from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
+from lab.bench.stats import Spread
 from lab.bench.templating import render
+from lab.bench.testbed import Measurement
 from lab.process.procfs import machine_memory_bytes
-from protocol.io.realtime import may_hasten
+from protocol.io.realtime import can_boost
 
-MARKED = ("held", "missed", "pass", "fail", "inconclusive")
+COLOURED_WORDS = ("held", "missed", "pass", "fail", "inconclusive")
 """A cell that starts with one of these words is coloured."""
 
-Figure = Callable[[Measured], float | None]
+Figure = Callable[[Measurement], float | None]
 COLUMNS: tuple[tuple[str, Figure, float], ...] = (
     ("total, s", lambda run: run.total_s, 1.0),
     ("prepare, s", lambda run: run.prepare_s, 1.0),
@@ -75,12 +75,12 @@ class Machine:
     began: str = field(default_factory=lambda: datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"))
 
     @classmethod
-    def this(cls) -> "Machine":
+    def current(cls) -> "Machine":
         gib = machine_memory_bytes() / (1 << 30)
         text = (
             f"{os.cpu_count()} processors, {gib:.0f} GiB, {platform.system()}"
             f" {platform.release().split('-')[0]}, Python {platform.python_version()},"
-            f" real-time priority {'allowed' if may_hasten() else 'not allowed'}"
+            f" real-time priority {'allowed' if can_boost() else 'not allowed'}"
         )
         return cls(text, os.getloadavg())
 
@@ -89,7 +89,7 @@ class Machine:
         return f"{self.began}: {self.text}; load average at start: {load}"
 
 
-def of_rich(table: rich.table.Table) -> Table:
+def from_rich(table: rich.table.Table) -> Table:
     """Convert a rich table to a report table."""
     columns = [str(column.header) for column in table.columns]
     rows = zip(*(map(str, column.cells) for column in table.columns), strict=True)
@@ -105,14 +105,14 @@ def as_rich(table: Table) -> rich.table.Table:
     for row in table.rows:
         if row not in missing:
             shown.add_row(*row)
-    notes = [table.caption, *(f"{name}: {why}" for name, why in missing)]
+    notes = [table.caption, *(f"{name}: {reason}" for name, reason in missing)]
     shown.caption = "\n".join(note for note in notes if note)
     return shown
 
 
-def brief(result: Compared) -> Table:
+def brief_table(result: ComparisonResult) -> Table:
     """Return a compact table for terminals, with ranges only in the main columns."""
-    table = table_of(result)
+    table = comparison_table(result)
     rows = [
         row if len(row) == 2 else [row[0], *(_brief(*pair) for pair in enumerate(row[1:], 1))]
         for row in table.rows
@@ -124,61 +124,65 @@ def _brief(column: int, cell: str) -> str:
     return cell if COLUMNS[column - 2][0] in WITH_SPREAD or column == 1 else cell.split(" (")[0]
 
 
-def table_of(result: Compared) -> Table:
+def comparison_table(result: ComparisonResult) -> Table:
     """Return a table with one row per case."""
     first = result.found[0]
-    heads = ["case", "vs. first", *(name for name, _, _ in COLUMNS)]
+    headings = ["case", "vs. first", *(name for name, _, _ in COLUMNS)]
     return Table(
-        result.comparison.about, heads, [_row(one, first) for one in result.found], CAPTION
+        result.comparison.about, headings, [_row(one, first) for one in result.found], CAPTION
     )
 
 
-def _row(found: Found, first: Found) -> list[str]:
+def _row(found: CaseResult, first: CaseResult) -> list[str]:
     if not found.runs or found.missing:
         return [label(found.case.name), f"not available: {found.missing}"]
     cells = [found.spread(figure) for _, figure, _ in COLUMNS]
     shown = [
-        "" if cell is None else str(cell.times(factor))
+        "" if cell is None else str(cell.scaled(factor))
         for cell, (_, _, factor) in zip(cells, COLUMNS, strict=True)
     ]
-    beside = found.beside(first)
-    return [label(found.case.name), "" if beside is None else str(beside), *shown]
+    relative = found.relative_to(first)
+    return [label(found.case.name), "" if relative is None else str(relative), *shown]
 
 
-def section_of(result: Compared) -> Section:
+def comparison_section(result: ComparisonResult) -> Section:
     """Return a comparison's section: its table, and plots of each case's median run."""
     has_runs = [found for found in result.found if found.runs]
-    lines = [plots.Line(label(found.case.name), _drawn(found.typical)) for found in has_runs]
+    lines = [plots.Line(label(found.case.name), _plot_data(found.median_run)) for found in has_runs]
     pictures = []
     if lines:
-        pictures.append((plots.time_line(lines), "Timeline of each case's median run."))
+        pictures.append((plots.timeline(lines), "Timeline of each case's median run."))
     several = [line for line in lines if len(line.run["rounds"]) > 1]
     if any(row["dirty_pages_at_end"] for line in several for row in line.run["rounds"]):
         pictures.append((plots.rounds(several), "Dirty memory at the end of each round."))
         about = "Unique bytes dirtied by round duration; lines are predictions."
         pictures.append((plots.dirty_curve(several), about))
-    told = [
-        plots.Line(label(found.case.name), _drawn(run))
+    predictions = [
+        plots.Line(label(found.case.name), _plot_data(run))
         for found in has_runs
         for run in found.runs
         if (run.predicted or {}).get("total_s")
     ]
-    if told:
-        pictures.append((plots.predicted(told), "Total time, predicted and measured."))
+    if predictions:
+        pictures.append((plots.predicted(predictions), "Total time, predicted and measured."))
     remarks = [*result.remarks, f"A VM of {result.memory_bytes >> 20} MiB."]
     if result.wire:
-        remarks.append(f"iperf3 baseline: {Spread.of(result.wire).times(1e-9)} GB/s.")
+        remarks.append(f"iperf3 baseline: {Spread.of(result.wire).scaled(1e-9)} GB/s.")
     return Section(
-        result.comparison.name, result.comparison.about, [table_of(result)], pictures, remarks
+        result.comparison.name,
+        result.comparison.about,
+        [comparison_table(result)],
+        pictures,
+        remarks,
     )
 
 
-def _drawn(run: Measured) -> dict[str, object]:
+def _plot_data(run: Measurement) -> dict[str, object]:
     names = ("total_s", "whole_s", "prepare_s", "blackout_s", "rounds", "predicted")
     return {name: getattr(run, name) for name in names}
 
 
-def page(
+def render_page(
     title: str,
     machine: Machine,
     command: str,
@@ -187,5 +191,10 @@ def page(
 ) -> str:
     """Render a self-contained HTML report. Another `template` must extend the default one."""
     return render(
-        template, title=title, machine=machine, command=command, sections=sections, marked=MARKED
+        template,
+        title=title,
+        machine=machine,
+        command=command,
+        sections=sections,
+        marked=COLOURED_WORDS,
     )

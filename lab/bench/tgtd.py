@@ -15,10 +15,10 @@ from protocol.iscsi.chap import Credentials
 TARGET = "iqn.2026-01.test:disks"
 TRIES = 20
 READY_S = 5.0
-LOOK_EVERY_S = 0.005
+POLL_INTERVAL_S = 0.005
 
 
-def program(name: str) -> str:
+def find_executable(name: str) -> str:
     """Return the path of `name`, also searching the sbin directories. Raise FileNotFoundError."""
     found = shutil.which(name, path=f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin")
     if found is None:
@@ -35,15 +35,15 @@ class Tgtd:
     environment: dict[str, str]
     control: int
 
-    def tell(self, *words: str) -> str:
+    def tgtadm(self, *args: str) -> str:
         """Run `tgtadm` with these arguments and return its output."""
-        command = [program("tgtadm"), "-C", str(self.control), "--lld", "iscsi", *words]
+        command = [find_executable("tgtadm"), "-C", str(self.control), "--lld", "iscsi", *args]
         done = subprocess.run(command, env=self.environment, capture_output=True, text=True)
         if done.returncode:
             raise RuntimeError(f"{' '.join(command)}: {done.stderr.strip()}")
         return done.stdout
 
-    def end(self) -> None:
+    def kill(self) -> None:
         """Kill tgtd, which ignores SIGTERM while it has targets."""
         self.process.kill()
         self.process.wait()
@@ -58,30 +58,30 @@ def free_ports(count: int) -> tuple[int, ...]:
     return ports
 
 
-def _begun(folder: Path, portals: int) -> Tgtd:
+def _start(folder: Path, portals: int) -> Tgtd:
     for attempt in range(TRIES):
         ports = free_ports(portals)
         control = 1 + (os.getpid() * 31 + attempt) % 30000
         environment = {**os.environ, "TGT_IPC_SOCKET": str(folder / f"ipc{attempt}")}
-        words = [program("tgtd"), "-f", "-C", str(control), "--iscsi"]
-        words.append(",".join(f"portal=127.0.0.1:{port}" for port in ports))
+        args = [find_executable("tgtd"), "-f", "-C", str(control), "--iscsi"]
+        args.append(",".join(f"portal=127.0.0.1:{port}" for port in ports))
         with (folder / f"tgtd{attempt}.log").open("wb") as log:
-            process = subprocess.Popen(words, env=environment, stdout=log, stderr=log)
+            process = subprocess.Popen(args, env=environment, stdout=log, stderr=log)
         tgtd = Tgtd(process, ports, environment, control)
-        if _listens(tgtd):
+        if _is_listening(tgtd):
             return tgtd
-        tgtd.end()
+        tgtd.kill()
     raise RuntimeError(f"tgtd did not listen in {TRIES} tries")
 
 
-def _listens(tgtd: Tgtd) -> bool:
+def _is_listening(tgtd: Tgtd) -> bool:
     """Return whether tgtd lists all its portals. It only logs a failed bind."""
     end = time.monotonic() + READY_S
     while time.monotonic() < end and tgtd.process.poll() is None:
         with suppress(RuntimeError):
-            shown = tgtd.tell("--op", "show", "--mode", "portal")
+            shown = tgtd.tgtadm("--op", "show", "--mode", "portal")
             return all(f":{port}," in shown for port in tgtd.ports)
-        time.sleep(LOOK_EVERY_S)
+        time.sleep(POLL_INTERVAL_S)
     return False
 
 
@@ -94,24 +94,24 @@ def tgtd(
     digests: str = "",
 ) -> Iterator[Tgtd]:
     """Run a target with LUNs of these sizes, numbered from 1 (LUN 0 is the controller)."""
-    running = _begun(folder, portals)
+    running = _start(folder, portals)
     try:
         target = ("--mode", "target", "--tid", "1")
-        running.tell("--op", "new", *target, "-T", TARGET)
+        running.tgtadm("--op", "new", *target, "-T", TARGET)
         for number, size in enumerate(lun_bytes, 1):
             path = folder / f"lun{number}"
             with path.open("wb") as file:
                 file.truncate(size)
             unit = ("--mode", "logicalunit", "--tid", "1", "--lun", str(number))
-            running.tell("--op", "new", *unit, "-b", str(path))
+            running.tgtadm("--op", "new", *unit, "-b", str(path))
         if digests:
             for name in ("HeaderDigest", "DataDigest"):
-                running.tell("--op", "update", *target, "--name", name, "--value", digests)
+                running.tgtadm("--op", "update", *target, "--name", name, "--value", digests)
         if credentials is not None:
             account = ("--mode", "account", "--user", credentials.name)
-            running.tell("--op", "new", *account, "--password", credentials.secret.decode())
-            running.tell("--op", "bind", *account, "--tid", "1")
-        running.tell("--op", "bind", *target, "-I", "ALL")
+            running.tgtadm("--op", "new", *account, "--password", credentials.secret.decode())
+            running.tgtadm("--op", "bind", *account, "--tid", "1")
+        running.tgtadm("--op", "bind", *target, "-I", "ALL")
         yield running
     finally:
-        running.end()
+        running.kill()

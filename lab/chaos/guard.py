@@ -13,7 +13,7 @@ from pathlib import Path
 from cli.io.runner import run
 from hvlab._root import child_environment
 from lab.home import Home
-from lab.process.reaper import clear
+from lab.process.reaper import reap_orphans
 
 
 @contextlib.contextmanager
@@ -21,17 +21,17 @@ def guarded(home: Home) -> Iterator[None]:
     """Run the watchdog during the block, so that labs registered with the reaper end with this
     process.
     """
-    words = [sys.executable, "-m", "lab.chaos.guard", str(home.root)]
+    argv = [sys.executable, "-m", "lab.chaos.guard", str(home.root)]
     # Use a new session, so that killing the runner's terminal does not kill the watchdog.
     with subprocess.Popen(
-        words, stdin=subprocess.PIPE, start_new_session=True, env=child_environment()
+        argv, stdin=subprocess.PIPE, start_new_session=True, env=child_environment()
     ):
         yield
 
 
 def main() -> None:
     sys.stdin.read()
-    run(clear(Home(Path(sys.argv[1]))))
+    run(reap_orphans(Home(Path(sys.argv[1]))))
 
 
 if __name__ == "__main__":

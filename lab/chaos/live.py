@@ -5,34 +5,34 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from cli.errors import Inconclusive, ShellError
+from cli.errors import CliError, Inconclusive
 from coordinator.requests import Request
-from lab.chaos.life import NOT_WELL
-from lab.chaos.live_looks import ASK_S, complaints, looked
-from lab.chaos.schedule import line_of, timed
-from lab.chaos.seen import Seen
-from lab.checker.finding import Contradiction
+from lab.chaos.live_state import REQUEST_TIMEOUT_S, fetch_snapshot, health_problems
+from lab.chaos.result import UNHEALTHY
+from lab.chaos.schedule import parse_schedule_line, with_fire_time
+from lab.chaos.snapshot import ClusterSnapshot
+from lab.checker.finding import Counterexample
+from lab.checker.online import SingleCopyMonitor
 from lab.checker.record import Line
-from lab.checker.watching import Watching
 from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.polling import Poll
-from lab.scenarios.history import Deed
+from lab.scenarios.history import ExecutedCommand
 from lab.scenarios.live.faults import LiveFaults
-from lab.scenarios.live.lab import CALM, DISK_BYTES, LEDGER
-from lab.scenarios.live.operations import put
-from lab.scenarios.orders import Stage, order_of
+from lab.scenarios.live.lab import DISK_BYTES, LEDGER_GUEST, LIGHT_GUEST
+from lab.scenarios.live.operations import send_request
+from lab.scenarios.requests import RequestContext, build_request
 from lab.scenarios.script import Script
 from protocol.io.clock import boottime
 from protocol.names import AttemptId
 
-LOOK_EVERY_S = 0.1
-WELL_WITHIN_S = 60.0
-SLOWLY = (("rate_bytes_per_s", 40_000_000),)
+POLL_INTERVAL_S = 0.1
+RECOVERY_TIMEOUT_S = 60.0
+SLOW_MIGRATION = (("rate_bytes_per_s", 40_000_000),)
 """Slows the first round to 0.4 s, long enough to inject a fault during it."""
 
 
-class Director(Protocol):
+class CommandSource(Protocol):
     """The source of the commands: a `ChaosGenerator`, or a `Replay` of a schedule."""
 
     is_over: bool
@@ -41,34 +41,34 @@ class Director(Protocol):
     @property
     def next_s(self) -> float: ...
 
-    def first(self) -> list[str]: ...
+    def initial_lines(self) -> list[str]: ...
 
-    def lines(self, at_s: float, seen: Seen) -> list[str]: ...
+    def due_lines(self, at_s: float, snapshot: ClusterSnapshot) -> list[str]: ...
 
-    def reached(self, at_s: float, seen: Seen) -> list[str]: ...
+    def step_lines(self, at_s: float, snapshot: ClusterSnapshot) -> list[str]: ...
 
 
-class Broken(LabError):
+class InvariantViolated(LabError):
     """An invariant was violated, which ends the run."""
 
     code = "broken"
 
 
-class Judge:
+class OnlineChecker:
     """Collects the lines of a record as they are written, and keeps the first violation of I1."""
 
     def __init__(self) -> None:
         self.lines: list[Line] = []
-        self.found: Contradiction | None = None
-        self._watching = Watching()
+        self.violation: Counterexample | None = None
+        self._monitor = SingleCopyMonitor()
 
     def write(self, line: Line) -> None:
         self.lines.append(line)
-        self.found = self.found or self._watching.see(line)
+        self.violation = self.violation or self._monitor.on_line(line)
 
     def check(self) -> None:
-        if self.found is not None:
-            raise Broken(self.found.text)
+        if self.violation is not None:
+            raise InvariantViolated(self.violation.text)
 
 
 class LiveChaos:
@@ -81,101 +81,103 @@ class LiveChaos:
         self,
         cluster: Cluster,
         script: Script,
-        director: Director,
-        judge: Judge,
+        source: CommandSource,
+        checker: OnlineChecker,
         note: Callable[[str], None],
     ) -> None:
         """`script` provides only the lab's configuration."""
-        self.cluster, self.director, self.judge, self.note = cluster, director, judge, note
+        self.cluster, self.source, self.checker, self.note = cluster, source, checker, note
         self.schedule: list[str] = []
-        self.deeds: list[Deed] = []
-        self.vague: list[str] = []
+        self.commands: list[ExecutedCommand] = []
+        self.unverified: list[str] = []
         """Faults that could not be verified to have taken effect."""
 
-        self._well_s: float | None = None
-        self._faults = LiveFaults(cluster, ASK_S)
+        self._healthy_at_s: float | None = None
+        self._faults = LiveFaults(cluster, REQUEST_TIMEOUT_S)
         self._began_s, self.began_wall_s = boottime(), time.time()
-        self._seen = Seen()
-        self._asking: set[asyncio.Task[None]] = set()
-        guest = LEDGER if script.volumes else CALM
-        what = (guest, lambda _mode: None, self._newest, SLOWLY)
-        self._stage = Stage(*what, script.volumes, DISK_BYTES)
+        self._snapshot = ClusterSnapshot()
+        self._requests: set[asyncio.Task[None]] = set()
+        guest = LEDGER_GUEST if script.volumes else LIGHT_GUEST
+        defaults = (guest, lambda _mode: None, self._newest_attempt, SLOW_MIGRATION)
+        self._request_context = RequestContext(*defaults, script.volumes, DISK_BYTES)
 
     @property
     def now_s(self) -> float:
         return boottime() - self._began_s
 
-    async def play(self) -> None:
+    async def run(self) -> None:
         try:
-            await self._do_all(self.director.first())
-            while not self.director.is_over:
-                self.judge.check()
-                await asyncio.sleep(LOOK_EVERY_S)
-                await self._direct()
-                await self._watch_peace()
+            await self._execute_all(self.source.initial_lines())
+            while not self.source.is_over:
+                self.checker.check()
+                await asyncio.sleep(POLL_INTERVAL_S)
+                await self._run_due_commands()
+                await self._track_recovery()
         finally:
-            for task in self._asking:
+            for task in self._requests:
                 task.cancel()
-            await asyncio.gather(*self._asking, return_exceptions=True)
-        await self._until_well()
+            await asyncio.gather(*self._requests, return_exceptions=True)
+        await self._wait_until_healthy()
 
-    async def _direct(self) -> None:
-        director, is_due = self.director, self.now_s >= self.director.next_s
-        self._seen = await looked(self.cluster, self._seen, whole=is_due)
-        await self._do_all(director.reached(self.now_s, self._seen))
+    async def _run_due_commands(self) -> None:
+        source, is_due = self.source, self.now_s >= self.source.next_s
+        self._snapshot = await fetch_snapshot(self.cluster, self._snapshot, full=is_due)
+        await self._execute_all(source.step_lines(self.now_s, self._snapshot))
         if is_due:
-            await self._do_all(director.lines(self.now_s, self._seen))
+            await self._execute_all(source.due_lines(self.now_s, self._snapshot))
 
-    async def _watch_peace(self) -> None:
+    async def _track_recovery(self) -> None:
         """Record when the cluster first becomes healthy after the last fault has healed."""
-        if self._well_s is None and self.now_s >= self.director.healed_s:
-            self._well_s = None if await complaints(self.cluster) else self.now_s
+        if self._healthy_at_s is None and self.now_s >= self.source.healed_s:
+            self._healthy_at_s = None if await health_problems(self.cluster) else self.now_s
 
-    async def _until_well(self) -> None:
-        async for _ in Poll(WELL_WITHIN_S, LOOK_EVERY_S):
-            problems = await complaints(self.cluster)
+    async def _wait_until_healthy(self) -> None:
+        async for _ in Poll(RECOVERY_TIMEOUT_S, POLL_INTERVAL_S):
+            problems = await health_problems(self.cluster)
             if not problems:
                 return
-            self.judge.check()
-        after = f"{NOT_WELL} {WELL_WITHIN_S:.0f} s after all faults had healed"
-        raise Broken(f"{after}: {'; '.join(problems)}")
+            self.checker.check()
+        after = f"{UNHEALTHY} {RECOVERY_TIMEOUT_S:.0f} s after all faults had healed"
+        raise InvariantViolated(f"{after}: {'; '.join(problems)}")
 
     @property
     def settled_s(self) -> float:
         """The time from healing the last fault until the cluster was healthy."""
-        return (self._well_s or self.now_s) - self.director.healed_s
+        return (self._healthy_at_s or self.now_s) - self.source.healed_s
 
     # ---- commands
 
-    async def _do_all(self, lines: Iterable[str]) -> None:
+    async def _execute_all(self, lines: Iterable[str]) -> None:
         for text in lines:
-            words = line_of(text).words
-            self.schedule.append(timed(text, self.now_s))
-            self.deeds.append(Deed(self.now_s, words))
-            self.note(f"{self.now_s:8.3f} {words}")
-            order = order_of(words.split(), self._stage)
-            if order is None:
-                await self._hurt(words)
+            command = parse_schedule_line(text).text
+            self.schedule.append(with_fire_time(text, self.now_s))
+            self.commands.append(ExecutedCommand(self.now_s, command))
+            self.note(f"{self.now_s:8.3f} {command}")
+            request = build_request(command.split(), self._request_context)
+            if request is None:
+                await self._inject(command)
             else:
-                task = asyncio.create_task(self._ask(words, order))
-                self._asking.add(task)
-                task.add_done_callback(self._asking.discard)
+                task = asyncio.create_task(self._send(command, request))
+                self._requests.add(task)
+                task.add_done_callback(self._requests.discard)
 
-    def _newest(self) -> AttemptId:
-        return AttemptId(0 if self._seen.move is None else self._seen.move.attempt)
+    def _newest_attempt(self) -> AttemptId:
+        return AttemptId(
+            0 if self._snapshot.migration is None else self._snapshot.migration.attempt
+        )
 
-    async def _hurt(self, words: str) -> None:
+    async def _inject(self, command: str) -> None:
         """Inject a fault. One that is no longer applicable is reported and skipped."""
         try:
-            await self._faults.do(words.split())
+            await self._faults.execute(command.split())
         except Inconclusive as exc:
-            self.vague.append(f"{words}: {exc}")
+            self.unverified.append(f"{command}: {exc}")
         except LabError as exc:
-            self.note(f"         {words} was skipped: {exc}")
+            self.note(f"         {command} was skipped: {exc}")
 
-    async def _ask(self, words: str, order: Request) -> None:
+    async def _send(self, command: str, request: Request) -> None:
         """Send an operator request. A refusal is reported, but is not a failure."""
         try:
-            await put(self.cluster.api, order)
-        except ShellError as exc:
-            self.note(f"         {words} was refused: {exc}")
+            await send_request(self.cluster.api, request)
+        except CliError as exc:
+            self.note(f"         {command} was refused: {exc}")

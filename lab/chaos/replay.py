@@ -1,8 +1,8 @@
 """Replay of a schedule on a live lab: the same commands at the same times or migration steps."""
 
-from lab.chaos.schedule import Schedule, line_of
-from lab.chaos.seen import Seen
-from lab.scenarios.conditions import Reached
+from lab.chaos.schedule import Schedule, parse_schedule_line
+from lab.chaos.snapshot import ClusterSnapshot
+from lab.scenarios.conditions import StepReached
 from lab.scenarios.triggers import Trigger
 
 
@@ -11,12 +11,12 @@ class Replay:
 
     def __init__(self, schedule: Schedule) -> None:
         self._timed: list[tuple[float, str]] = []
-        self._at_steps: dict[Reached, list[str]] = {}
+        self._at_steps: dict[StepReached, list[str]] = {}
         for text in schedule.lines:
-            match line_of(text).when:
+            match parse_schedule_line(text).when:
                 case float(when_s):
                     self._timed.append((when_s, text))
-                case Trigger((Reached() as step,)):
+                case Trigger((StepReached() as step,)):
                     self._at_steps.setdefault(step, []).append(text)
                 case _:
                     raise ValueError(f"cannot replay a line with this trigger: {text}")
@@ -27,16 +27,18 @@ class Replay:
     def next_s(self) -> float:
         return self._timed[0][0] if self._timed else 0.0
 
-    def first(self) -> list[str]:
-        return self.lines(0.0, Seen())
+    def initial_lines(self) -> list[str]:
+        return self.due_lines(0.0, ClusterSnapshot())
 
-    def lines(self, at_s: float, _seen: Seen) -> list[str]:
+    def due_lines(self, at_s: float, _snapshot: ClusterSnapshot) -> list[str]:
         due = [text for when_s, text in self._timed if when_s <= at_s]
         self._timed = self._timed[len(due) :]
         self.is_over = not self._timed
         return due
 
-    def reached(self, _at_s: float, seen: Seen) -> list[str]:
-        if seen.move is None:
+    def step_lines(self, _at_s: float, snapshot: ClusterSnapshot) -> list[str]:
+        if snapshot.migration is None:
             return []
-        return self._at_steps.pop(Reached(seen.move.attempt, seen.move.step), [])
+        return self._at_steps.pop(
+            StepReached(snapshot.migration.attempt, snapshot.migration.step), []
+        )

@@ -6,13 +6,13 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from lab.scenarios.history import healings
-from lab.scenarios.script import Line, Script, parse, read_line
+from lab.scenarios.history import undo_commands
+from lab.scenarios.script import Line, Script, parse, parse_line
 from protocol.names import QuorumMode
 
-SAID_BEFORE = ("with", "any-node", "anywhere", "expect")
+HEAD_KEYWORDS = ("with", "any-node", "anywhere", "expect")
 SEED = re.compile(r"\bseed [0-9]+")
-CAME = "  # came at "
+FIRED_AT = "  # came at "
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,18 +36,18 @@ class Schedule:
         return parse(self.text())
 
 
-def new_schedule(nodes: int, mode: QuorumMode, volumes: int, more: str) -> Schedule:
+def new_schedule(nodes: int, mode: QuorumMode, volumes: int, extra_settings: str) -> Schedule:
     """Return a schedule without commands for a lab with this configuration."""
     shared = f"volumes {volumes} " if volumes else ""
     return Schedule(
         (
             "# No VM runs twice, and the cluster is healthy once all faults have healed.",
-            f"with nodes {nodes} {shared}mode {mode.value} {more}",
+            f"with nodes {nodes} {shared}mode {mode.value} {extra_settings}",
         )
     )
 
 
-def read_schedule(text: str) -> Schedule:
+def parse_schedule(text: str) -> Schedule:
     """Parse a script into a schedule. Comment lines are dropped, except for the description."""
     head, lines = list[str](), list[str]()
     for number, raw in enumerate(text.splitlines()):
@@ -55,64 +55,64 @@ def read_schedule(text: str) -> Schedule:
         if not number and raw.startswith("#"):
             head.append(raw)
         elif words:
-            (head if words[0] in SAID_BEFORE else lines).append(raw.strip())
+            (head if words[0] in HEAD_KEYWORDS else lines).append(raw.strip())
     return Schedule(tuple(head), tuple(lines))
 
 
-def line_of(text: str, number: int = 1) -> Line:
+def parse_schedule_line(text: str, number: int = 1) -> Line:
     """Parse one line of a schedule."""
     when, rest = text.partition("#")[0].split(maxsplit=1)
-    return read_line(when, rest.strip(), number)
+    return parse_line(when, rest.strip(), number)
 
 
-def timed(text: str, at_s: float) -> str:
+def with_fire_time(text: str, at_s: float) -> str:
     """Append to a triggered line a comment with the time at which it fired.
 
     Timed lines are unchanged.
     """
-    return text if text[0].isdecimal() else f"{text}{CAME}{at_s:.6f} s"
+    return text if text[0].isdecimal() else f"{text}{FIRED_AT}{at_s:.6f} s"
 
 
-def at_times(lines: Iterable[str], slower: float = 1.0) -> Iterator[str]:
+def as_timed_lines(lines: Iterable[str], time_scale: float = 1.0) -> Iterator[str]:
     """Convert triggered lines to timed ones, using the times at which they fired.
 
     Earlier lines can then be removed even though that renumbers the attempts. All times are
     multiplied by `time_scale`.
     """
     for text in lines:
-        line, came = line_of(text), text.partition(CAME)[2].removesuffix(" s")
-        if came or isinstance(line.when, float):
-            when_s = float(came or text.split()[0]) * slower
-            yield f"{when_s:.6f} {line.words}"
+        line, fired_at = parse_schedule_line(text), text.partition(FIRED_AT)[2].removesuffix(" s")
+        if fired_at or isinstance(line.when, float):
+            when_s = float(fired_at or text.split()[0]) * time_scale
+            yield f"{when_s:.6f} {line.text}"
         else:
             yield text
 
 
-def in_groups(lines: Sequence[str]) -> Iterator[tuple[int, ...]]:
+def group_with_undo(lines: Sequence[str]) -> Iterator[tuple[int, ...]]:
     """Yield the indexes of lines that must be removed together: a fault and the command that heals
     it.
 
     A cluster cannot be expected to recover from a fault that is never healed.
     """
-    words = [line_of(line).words for line in lines]
+    words = [parse_schedule_line(line).text for line in lines]
     taken = set[int]()
-    for place, said in enumerate(words):
-        if place in taken:
+    for index, command in enumerate(words):
+        if index in taken:
             continue
-        ends = healings(said)
-        later = range(place + 1, len(words))
-        end = next((at for at in later if at not in taken and words[at] in ends), None)
-        group = (place,) if end is None else (place, end)
+        undos = undo_commands(command)
+        later = range(index + 1, len(words))
+        end = next((at for at in later if at not in taken and words[at] in undos), None)
+        group = (index,) if end is None else (index, end)
         taken.update(group)
         yield group
 
 
-def healed(lines: Sequence[str], at_s: float) -> Iterator[str]:
+def with_heal_commands(lines: Sequence[str], at_s: float) -> Iterator[str]:
     """Yield the lines, then commands at `at_s` that heal the faults that are still active.
 
     A failed run stops without healing them, but its replay must pass once the bug is fixed.
     """
     yield from lines
-    for group in in_groups(lines):
-        if len(group) == 1 and (ends := healings(line_of(lines[group[0]]).words)):
-            yield f"{at_s:.3f} {ends[0]}"
+    for group in group_with_undo(lines):
+        if len(group) == 1 and (undos := undo_commands(parse_schedule_line(lines[group[0]]).text)):
+            yield f"{at_s:.3f} {undos[0]}"

@@ -4,19 +4,25 @@ import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
 
-from lab.chaos.life import NOT_WELL, Life, cause
-from lab.chaos.schedule import Schedule, at_times, healed, in_groups, read_schedule
-from lab.scenarios.script_checks import mistake
+from lab.chaos.result import UNHEALTHY, ChaosResult, normalize_reason
+from lab.chaos.schedule import (
+    Schedule,
+    as_timed_lines,
+    group_with_undo,
+    parse_schedule,
+    with_heal_commands,
+)
+from lab.scenarios.script_checks import find_error
 
 T = TypeVar("T")
-HEALED_AFTER_S = 30.0
+HEAL_DELAY_S = 30.0
 """In a replay, faults that are still active are healed this long after the original failure."""
 
-TroubleOf = Callable[[Schedule], Awaitable[str]]
+Replayer = Callable[[Schedule], Awaitable[str]]
 """Replays a schedule and returns its failure text, which is empty if it passed."""
 
 
-async def least(
+async def minimize(
     items: Sequence[T], is_enough: Callable[[tuple[T, ...]], Awaitable[bool]]
 ) -> tuple[T, ...]:
     """Return a subset for which `is_enough` holds and from which no single item can be removed.
@@ -28,9 +34,9 @@ async def least(
     while len(enough) > 1:
         size = math.ceil(len(enough) / parts)
         for at in range(0, len(enough), size):
-            fewer = enough[:at] + enough[at + size :]
-            if await is_enough(fewer):
-                enough, parts = fewer, max(parts - 1, 2)
+            candidate = enough[:at] + enough[at + size :]
+            if await is_enough(candidate):
+                enough, parts = candidate, max(parts - 1, 2)
                 break
         else:
             if size == 1:
@@ -39,40 +45,40 @@ async def least(
     return enough
 
 
-def kind_of(trouble: str) -> str:
+def failure_kind(failure: str) -> str:
     """Return the key by which two failures count as the same."""
-    return NOT_WELL if trouble.startswith(NOT_WELL) else cause(trouble)
+    return UNHEALTHY if failure.startswith(UNHEALTHY) else normalize_reason(failure)
 
 
-async def smallest(
-    life: Life, trouble_of: TroubleOf, tries: int, chances: int = 1
+async def shrink_schedule(
+    result: ChaosResult, replay: Replayer, tries: int, seeds: int = 1
 ) -> Schedule | None:
     """Return the smallest schedule found in `tries` replays that fails in the same way as `result`.
 
     Return None if the full schedule does not reproduce the failure. Removing a line changes all
     later random draws, so a candidate is accepted if it fails with any of `seeds` seeds.
     """
-    kind, left, found = kind_of(life.trouble), tries, read_schedule(life.schedule)
-    found = found.with_lines(healed(found.lines, life.played_s + HEALED_AFTER_S))
+    kind, tries_left, found = failure_kind(result.failure), tries, parse_schedule(result.schedule)
+    found = found.with_lines(with_heal_commands(found.lines, result.duration_s + HEAL_DELAY_S))
 
     async def fails(lines: Iterable[str]) -> bool:
-        nonlocal found, left
-        fewer = found.with_lines(lines)
-        if mistake(fewer.script()) is not None:
+        nonlocal found, tries_left
+        candidate = found.with_lines(lines)
+        if find_error(candidate.script()) is not None:
             return False
-        for one in (fewer, *map(fewer.with_seed, range(chances - 1))):
-            left -= 1
-            if left >= 0 and kind_of(await trouble_of(one)) == kind:
-                found = one
+        for variant in (candidate, *map(candidate.with_seed, range(seeds - 1))):
+            tries_left -= 1
+            if tries_left >= 0 and failure_kind(await replay(variant)) == kind:
+                found = variant
                 return True
         return False
 
-    if not await fails(at_times(found.lines)) and not await fails(found.lines):
+    if not await fails(as_timed_lines(found.lines)) and not await fails(found.lines):
         return None
     lines = found.lines
 
     def of(groups: Iterable[tuple[int, ...]]) -> Iterable[str]:
-        return [lines[place] for place in sorted(place for group in groups for place in group)]
+        return [lines[index] for index in sorted(index for group in groups for index in group)]
 
-    await least([*in_groups(lines)], lambda groups: fails(of(groups)))
+    await minimize([*group_with_undo(lines)], lambda groups: fails(of(groups)))
     return found

@@ -5,11 +5,11 @@ from functools import reduce
 from operator import add
 from typing import Any
 
-from lab.chaos.intervals import Estimate, percentile, rate, share
-from lab.chaos.life import Life, Tally
+from lab.chaos.intervals import Estimate, percentile, proportion, rate
+from lab.chaos.result import ChaosResult, RunStats
 from lab.scenarios.aliases import OLD_VERBS
-from lab.scenarios.conditions import Unit, said
-from lab.scenarios.played import worst
+from lab.scenarios.conditions import Unit, format_metric
+from lab.scenarios.results import worst_verdict
 from protocol.names import Outcome
 from protocol.units import plural
 
@@ -18,74 +18,76 @@ CAUSES_SHOWN = 10
 HOUR_S = 3600.0
 
 
-def figures(lives: Sequence[Life]) -> dict[str, Any]:
+def summarize(results: Sequence[ChaosResult]) -> dict[str, Any]:
     """Return the data for `--json`.
 
     Each estimate is a list of value, lower bound and upper bound.
     """
-    tally = reduce(add, (life.tally for life in lives), Tally())
-    hours = sum(life.played_s for life in lives if not life.trouble) / HOUR_S
-    began = tally.outcomes.total()
+    stats = reduce(add, (result.stats for result in results), RunStats())
+    hours = sum(result.duration_s for result in results if not result.failure) / HOUR_S
+    started = stats.outcomes.total()
     times = {
-        "blackout_s": tally.blackouts_s,
-        "repair_s": tally.repairs_s,
-        "settled_s": tally.settled_s,
+        "blackout_s": stats.blackouts_s,
+        "repair_s": stats.failovers_s,
+        "settled_s": stats.settled_s,
     }
     return {
-        "verdict": worst(life.verdict for life in lives).value,
-        "lives": len(lives),
-        "minutes": round(sum(life.played_s for life in lives) / 60, 1),
-        "deeds": dict(tally.deeds.most_common()),
-        "migrations": began,
-        "migrations_per_hour": _data(rate(began, hours)),
-        "completed": _data(share(tally.outcomes[Outcome.COMPLETED.value], began)),
+        "verdict": worst_verdict(result.verdict for result in results).value,
+        "lives": len(results),
+        "minutes": round(sum(result.duration_s for result in results) / 60, 1),
+        "deeds": dict(stats.commands.most_common()),
+        "migrations": started,
+        "migrations_per_hour": _as_list(rate(started, hours)),
+        "completed": _as_list(proportion(stats.outcomes[Outcome.COMPLETED.value], started)),
         "aborted": {
-            cause: {"count": count, "share": _data(share(count, began))}
-            for cause, count in tally.causes.most_common()
+            cause: {"count": count, "share": _as_list(proportion(count, started))}
+            for cause, count in stats.causes.most_common()
         },
-        "failovers": len(tally.repairs_s),
-        "failovers_per_hour": _data(rate(len(tally.repairs_s), hours)),
+        "failovers": len(stats.failovers_s),
+        "failovers_per_hour": _as_list(rate(len(stats.failovers_s), hours)),
         **{
-            name: {f"p{q * 100:g}": _data(percentile(values, q)) for q in PERCENTILES}
+            name: {f"p{q * 100:g}": _as_list(percentile(values, q)) for q in PERCENTILES}
             for name, values in times.items()
         },
-        "broken": [{"seed": life.seed, "what": life.trouble} for life in lives if life.trouble],
+        "broken": [
+            {"seed": result.seed, "what": result.failure} for result in results if result.failure
+        ],
         "inconclusive": [
-            {"seed": life.seed, "why": life.inconclusive_reason}
-            for life in lives
-            if life.inconclusive_reason
+            {"seed": result.seed, "why": result.inconclusive_reason}
+            for result in results
+            if result.inconclusive_reason
         ],
     }
 
 
-def _data(estimate: Estimate | None) -> list[float | None] | None:
+def _as_list(estimate: Estimate | None) -> list[float | None] | None:
     if estimate is None:
         return None
     return [estimate.value, estimate.low, estimate.high]
 
 
-def told(data: dict[str, Any]) -> list[str]:
+def format_summary(data: dict[str, Any]) -> list[str]:
     """Format the result of `summarize` for a terminal."""
-    deeds = ", ".join(
+    commands = ", ".join(
         f"{OLD_VERBS.get(name, name)} {count}" for name, count in data["deeds"].items()
     )
     lines = [
-        f"{plural(data['lives'], 'run')}, {data['minutes']:g} min in total: {deeds}",
-        f"migrations  {data['migrations']}, {_count(data['migrations_per_hour'])} per hour, "
-        f"completed {_share(data['completed'])}",
+        f"{plural(data['lives'], 'run')}, {data['minutes']:g} min in total: {commands}",
+        f"migrations  {data['migrations']}, {_format_rate(data['migrations_per_hour'])} per hour, "
+        f"completed {_format_percent(data['completed'])}",
     ]
     aborted = list(data["aborted"].items())
     lines += [
-        f"  {one['count']:>6} {_share(one['share'])}: {cause}"
+        f"  {one['count']:>6} {_format_percent(one['share'])}: {cause}"
         for cause, one in aborted[:CAUSES_SHOWN]
     ]
     if rest := sum(one["count"] for _, one in aborted[CAUSES_SHOWN:]):
         lines.append(f"  {rest:>6} for other reasons, see --json")
     lines += [
-        f"failovers   {data['failovers']}, {_count(data['failovers_per_hour'])} per hour",
-        f"blackout    {_times(data['blackout_s'])}",
-        f"restart     {_times(data['repair_s'])}",
-        f"recovery    {_times(data['settled_s'])} after the last fault healed",
+        f"failovers   {data['failovers']}, {_format_rate(data['failovers_per_hour'])} per hour",
+        f"blackout    {_format_percentiles(data['blackout_s'])}",
+        f"restart     {_format_percentiles(data['repair_s'])}",
+        f"recovery    {_format_percentiles(data['settled_s'])} after the last fault healed",
     ]
     lines += [f"failed: seed {one['seed']}: {one['what']}" for one in data["broken"]]
     lines += [f"inconclusive: seed {one['seed']}: {one['why']}" for one in data["inconclusive"]]
@@ -96,27 +98,27 @@ def told(data: dict[str, Any]) -> list[str]:
     ]
 
 
-def _count(found: list[float | None] | None) -> str:
-    return _estimate(found, lambda value: f"{value:.1f}")
+def _format_rate(found: list[float | None] | None) -> str:
+    return _format_estimate(found, lambda value: f"{value:.1f}")
 
 
-def _share(found: list[float | None] | None) -> str:
-    return _estimate(found, lambda value: f"{value * 100:.1f} %")
+def _format_percent(found: list[float | None] | None) -> str:
+    return _format_estimate(found, lambda value: f"{value * 100:.1f} %")
 
 
-def _times(found: dict[str, list[float | None] | None]) -> str:
+def _format_percentiles(found: dict[str, list[float | None] | None]) -> str:
     if not any(found.values()):
         return "nothing to measure"
     times = (
-        f"{name} {_estimate(one, lambda value: said(value, Unit.TIME))}"
+        f"{name} {_format_estimate(one, lambda value: format_metric(value, Unit.TIME))}"
         for name, one in found.items()
     )
     return ", ".join(times)
 
 
-def _estimate(found: list[float | None] | None, write: Callable[[float], str]) -> str:
+def _format_estimate(found: list[float | None] | None, formatter: Callable[[float], str]) -> str:
     """Format an estimate as `3.1 (2.9 to 3.4)`, with `?` for a bound that needs more samples."""
     if found is None:
         return "?"
-    value, low, high = ("?" if one is None else write(one) for one in found)
+    value, low, high = ("?" if one is None else formatter(one) for one in found)
     return f"{value} ({low} to {high})"

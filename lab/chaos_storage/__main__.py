@@ -7,11 +7,11 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import DONE, FAILED, Interrupted, ShellError
+from cli.errors import EXIT_FAILED, EXIT_OK, CliError, Interrupted
 from cli.io.runner import INTERRUPTED
 from lab.cluster import ANY_PORT
 from lab.commands.chaos import STORAGE_ROUNDS, run_storage
-from lab.commands.labs import noting
+from lab.commands.labs import progress_printer
 from lab.errors import LabError
 from lab.home import Home
 
@@ -22,14 +22,14 @@ def main(
     as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
 ) -> None:
     """Inject storage faults, then check that the disks hold every acknowledged write."""
-    note = noting(as_json=False)  # progress goes to stderr, also with --json
+    note = progress_printer(as_json=False)  # progress goes to stderr, also with --json
     folder = Path(tempfile.mkdtemp(prefix="hvlab-chaos-"))
     try:
         code = run_storage(seed, rounds, Home(folder / "home"), ANY_PORT, note, as_json)
-    except (LabError, ShellError) as exc:
+    except (LabError, CliError) as exc:
         note(f"hvlab: {exc}")
-        code = INTERRUPTED if isinstance(exc, Interrupted) else FAILED
-    if code == DONE:
+        code = INTERRUPTED if isinstance(exc, Interrupted) else EXIT_FAILED
+    if code == EXIT_OK:
         shutil.rmtree(folder, ignore_errors=True)
     else:
         note(f"logs: {folder}")

@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from lab.checker.finding import Contradiction, Unjudged, against
+from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Access, Event, Guest, Record
 
 DELETED = 9031
@@ -26,7 +26,7 @@ DELETED = 9031
 
 
 @dataclass(frozen=True, slots=True)
-class Stay:
+class Zone:
     """The zone of one value: the block held it by `came_s`, and still at `left_s` or later.
 
     `came` and `left` are the accesses that show this. The value was being written from `since_s` to
@@ -44,83 +44,87 @@ class Stay:
     """The value was written more than once."""
 
     @property
-    def is_long(self) -> bool:
+    def is_forward(self) -> bool:
         """Whether the block certainly held the value for an interval, and not only for an
         instant.
         """
         return self.came_s < self.left_s
 
 
-def reads_find_the_last_write(record: Record) -> Iterator[Contradiction]:
+def check_linearizability(record: Record) -> Iterator[Counterexample]:
     """Check every block, except those to which an earlier value was written again."""
-    accesses = record.of(Access)
+    accesses = record.lines_of(Access)
     if not accesses:
-        raise Unjudged("the record has no disk accesses")
-    replaced_s = replacements(accesses)
-    missed = {line.vm for line in accesses if line.missed} | hidden(record)
-    deleted = [event for event in record.of(Event) if event.id == DELETED]
+        raise NotCheckable("the record has no disk accesses")
+    replaced_s = replacement_times(accesses)
+    missed = {line.vm for line in accesses if line.missed} | vms_with_unseen_copies(record)
+    deleted = [event for event in record.lines_of(Event) if event.id == DELETED]
     blocks: defaultdict[tuple[str, int, int], list[Access]] = defaultdict(list)
     for line in accesses:
         # A new VM with the name of a deleted one has a different disk.
         disk = sum(event.vm == line.vm and event.at < line.began_s for event in deleted)
         blocks[line.vm, disk, line.block].append(line)
-    judged = 0
+    checked = 0
     for (vm, _, block), seen in blocks.items():
-        stays = [*stays_of(seen, replaced_s, is_whole=vm not in missed)]
-        if has_returned(stays):
+        zones = [*find_zones(seen, replaced_s, is_complete=vm not in missed)]
+        if has_rewritten_value(zones):
             continue
-        judged += 1
+        checked += 1
         where = f"block {block} of {vm}"
-        for one in stays:
+        for one in zones:
             if one.came_s < one.since_s:
                 text = f"{where} held {one.value or 'zeros'} before that value was written"
-                yield against(text, one.came, one.left)
-        for one, other in contradicting(stays):
+                yield counterexample(text, one.came, one.left)
+        for one, other in find_conflicts(zones):
             text = (
                 f"{where} holds {one.value or 'zeros'} again after it was overwritten with "
                 f"{other.value or 'zeros'}"
             )
-            yield against(text, one.came, other.came, other.left, one.left)
-    if not judged:
-        raise Unjudged("every block had an earlier value written to it again")
+            yield counterexample(text, one.came, other.came, other.left, one.left)
+    if not checked:
+        raise NotCheckable("every block had an earlier value written to it again")
 
 
-def hidden(record: Record) -> set[str]:
+def vms_with_unseen_copies(record: Record) -> set[str]:
     """Return the VMs with a gap in their observed epochs: a short-lived copy may have written
     unobserved.
     """
     ran: defaultdict[str, set[int]] = defaultdict(set)
-    for guest in record.of(Guest):
+    for guest in record.lines_of(Guest):
         if guest.does == "runs":
             ran[guest.vm].add(guest.epoch)
     return {vm for vm, epochs in ran.items() if max(epochs) - min(epochs) >= len(epochs)}
 
 
-def replacements(accesses: Iterable[Access]) -> dict[str, float]:
+def replacement_times(accesses: Iterable[Access]) -> dict[str, float]:
     """Return for each copy when another copy of its VM first completed an access, if that was after
     its own last request, and else infinity.
     """
-    asked_s: dict[str, float] = {}
+    last_request_s: dict[str, float] = {}
     copies: dict[str, str] = {}
-    heard_s: defaultdict[str, dict[str, float]] = defaultdict(dict)
+    first_reply_s: defaultdict[str, dict[str, float]] = defaultdict(dict)
     for line in accesses:
         copies[line.copy] = line.vm
-        asked_s[line.copy] = max(asked_s.get(line.copy, line.began_s), line.began_s)
+        last_request_s[line.copy] = max(last_request_s.get(line.copy, line.began_s), line.began_s)
         if line.ended_s is not None:
-            heard = heard_s[line.vm]
-            heard[line.copy] = min(heard.get(line.copy, line.ended_s), line.ended_s)
+            replies = first_reply_s[line.vm]
+            replies[line.copy] = min(replies.get(line.copy, line.ended_s), line.ended_s)
     return {
         copy: min(
-            (at_s for other, at_s in heard_s[vm].items() if other != copy and at_s > asked_s[copy]),
+            (
+                at_s
+                for other, at_s in first_reply_s[vm].items()
+                if other != copy and at_s > last_request_s[copy]
+            ),
             default=math.inf,
         )
         for copy, vm in copies.items()
     }
 
 
-def stays_of(
-    accesses: Iterable[Access], replaced_s: Mapping[str, float], is_whole: bool = True
-) -> Iterator[Stay]:
+def find_zones(
+    accesses: Iterable[Access], replaced_s: Mapping[str, float], is_complete: bool = True
+) -> Iterator[Zone]:
     """Yield the zone of each value of a block.
 
     A value without an observed write is the initial one. If writes were missed (`is_complete` is
@@ -134,57 +138,57 @@ def stays_of(
         elif line.ended_s is not None:
             reads[line.value].append(line)
     for value in dict.fromkeys([*writes, *reads]):
-        asked, seen = writes[value], reads[value]
-        done = [line for line in asked if line.ended_s is not None]
+        requested, seen = writes[value], reads[value]
+        done = [line for line in requested if line.ended_s is not None]
         ends_s = [
             replaced_s.get(line.copy, math.inf) if line.ended_s is None else line.ended_s
-            for line in asked
+            for line in requested
         ]
-        if not done and asked and seen:
+        if not done and requested and seen:
             # One of the unacknowledged writes took effect, but it is unknown which.
-            done = [replace(min(asked, key=_began), ended_s=max(ends_s))]
-        if asked and not done:
+            done = [replace(min(requested, key=_began), ended_s=max(ends_s))]
+        if requested and not done:
             continue
         came, left = min([*done, *seen], key=_ended), max([*done, *seen], key=_began)
-        yield Stay(
+        yield Zone(
             value,
-            came_s=_ended(came) if done or not is_whole else -math.inf,
+            came_s=_ended(came) if done or not is_complete else -math.inf,
             left_s=left.began_s,
             came=came,
             left=left,
-            since_s=min(map(_began, asked), default=-math.inf),
+            since_s=min(map(_began, requested), default=-math.inf),
             until_s=max(ends_s, default=-math.inf),
-            is_repeated=len(asked) > 1,
+            is_repeated=len(requested) > 1,
         )
 
 
-def has_returned(stays: Iterable[Stay]) -> bool:
+def has_rewritten_value(zones: Iterable[Zone]) -> bool:
     """Return whether a value was written again after or during the write of another one."""
     any_s = repeated_s = -math.inf
-    for stay in sorted(stays, key=lambda stay: stay.since_s):
-        if stay.since_s <= (any_s if stay.is_repeated else repeated_s) > -math.inf:
+    for zone in sorted(zones, key=lambda zone: zone.since_s):
+        if zone.since_s <= (any_s if zone.is_repeated else repeated_s) > -math.inf:
             return True
-        any_s = max(any_s, stay.until_s)
-        if stay.is_repeated:
-            repeated_s = max(repeated_s, stay.until_s)
+        any_s = max(any_s, zone.until_s)
+        if zone.is_repeated:
+            repeated_s = max(repeated_s, zone.until_s)
     return False
 
 
-def contradicting(stays: Sequence[Stay]) -> Iterator[tuple[Stay, Stay]]:
+def find_conflicts(zones: Sequence[Zone]) -> Iterator[tuple[Zone, Zone]]:
     """Yield pairs of zones of which each began before the other ended, so that neither can be
     first.
 
     The accesses are linearizable if there is no such pair.
     """
-    long = sorted((stay for stay in stays if stay.is_long), key=lambda stay: stay.came_s)
-    for before, after in pairwise(long):
+    forward = sorted((zone for zone in zones if zone.is_forward), key=lambda zone: zone.came_s)
+    for before, after in pairwise(forward):
         if after.came_s < before.left_s:
             yield before, after
-    since_s = [stay.came_s for stay in long]
-    for stay in stays:
-        at = 0 if stay.is_long else bisect_left(since_s, stay.left_s)
-        if at and stay.came_s < long[at - 1].left_s:
-            yield long[at - 1], stay
+    since_s = [zone.came_s for zone in forward]
+    for zone in zones:
+        at = 0 if zone.is_forward else bisect_left(since_s, zone.left_s)
+        if at and zone.came_s < forward[at - 1].left_s:
+            yield forward[at - 1], zone
 
 
 def _began(line: Access) -> float:

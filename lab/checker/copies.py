@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from lab.checker.finding import Contradiction, Unjudged, against
+from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Guest, Record
 
 
@@ -24,23 +24,23 @@ class Run:
         return self.first.copy
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         return f"on {self.first.node} at epoch {self.first.epoch}"
 
 
-def runs_of(copies: Iterable[Sequence[Guest]]) -> list[Run]:
+def find_runs(copies: Iterable[Sequence[Guest]]) -> list[Run]:
     """Return the runs of one VM's copies, sorted by start. Later lines may extend a run."""
     runs: list[Run] = []
     for copy in copies:
         run: Run | None = None
         for line in copy:
-            before, run = run, followed(run, line)
+            before, run = run, advance_run(run, line)
             if run is not None and run is not before:
                 runs.append(run)
     return sorted(runs, key=lambda run: run.began_s)
 
 
-def followed(run: Run | None, line: Guest) -> Run | None:
+def advance_run(run: Run | None, line: Guest) -> Run | None:
     """Apply a line to a copy's latest run. Return a new run, or the same one, possibly extended."""
     if line.does == "runs" and (run is None or run.began_s != line.since_s):
         run = Run(line, line, line.since_s, line.since_s)
@@ -50,40 +50,40 @@ def followed(run: Run | None, line: Guest) -> Run | None:
     return run
 
 
-def at_once(vm: str, first: Run, second: Run) -> Contradiction | None:
+def find_overlap(vm: str, first: Run, second: Run) -> Counterexample | None:
     """Return a violation if two runs of different copies overlap.
 
     `first` must be the earlier one.
     """
     if first.copy == second.copy or second.began_s >= first.ended_s:
         return None
-    both_s = min(second.ended_s, first.ended_s) - second.began_s
-    text = f"{vm} runs {first.place} and {second.place} at once, for {both_s:.3f} s"
-    return against(text, first.first, first.last, second.first, second.last)
+    overlap_s = min(second.ended_s, first.ended_s) - second.began_s
+    text = f"{vm} runs {first.location} and {second.location} at once, for {overlap_s:.3f} s"
+    return counterexample(text, first.first, first.last, second.first, second.last)
 
 
 def copies_by_vm(record: Record) -> dict[str, list[list[Guest]]]:
     """Return the lines of each copy of each VM. Raises NotCheckable if there are none."""
     if not record.copies:
-        raise Unjudged("the record has no guests")
+        raise NotCheckable("the record has no guests")
     return record.copies
 
 
-def one_copy_runs(record: Record) -> Iterator[Contradiction]:
+def check_single_copy(record: Record) -> Iterator[Counterexample]:
     """I1: no copy starts while another one runs. Each pair of copies is reported once."""
     for vm, copies in copies_by_vm(record).items():
-        told = set[tuple[str, str]]()
+        reported = set[tuple[str, str]]()
         longest: Run | None = None
-        for run in runs_of(copies):
-            if longest is not None and (found := at_once(vm, longest, run)) is not None:
-                if (longest.copy, run.copy) not in told:
+        for run in find_runs(copies):
+            if longest is not None and (found := find_overlap(vm, longest, run)) is not None:
+                if (longest.copy, run.copy) not in reported:
                     yield found
-                told.add((longest.copy, run.copy))
+                reported.add((longest.copy, run.copy))
             if longest is None or run.ended_s > longest.ended_s:
                 longest = run
 
 
-def others_cannot_run(record: Record) -> Iterator[Contradiction]:
+def check_no_start_within_lease(record: Record) -> Iterator[Counterexample]:
     """I17: when a copy starts, every other copy has stopped or its last observed lease has expired.
 
     A copy whose process is merely suspended could resume within its lease.
@@ -94,9 +94,9 @@ def others_cannot_run(record: Record) -> Iterator[Contradiction]:
             for other in copies:
                 if began is None or other is seen:
                     continue
-                last = _at(other, began.since_s)
+                last = _state_at(other, began.since_s)
                 if last is not None and last.does == "runs" and last.until_s > began.since_s:
-                    yield against(
+                    yield counterexample(
                         f"{vm} starts on {began.node} while it could still run on {last.node} for "
                         f"{last.until_s - began.since_s:.3f} s",
                         last,
@@ -104,7 +104,7 @@ def others_cannot_run(record: Record) -> Iterator[Contradiction]:
                     )
 
 
-def _at(lines: list[Guest], when_s: float) -> Guest | None:
+def _state_at(lines: list[Guest], when_s: float) -> Guest | None:
     """Return the line for a copy's state at that time.
 
     For a running copy, use only lines written by then.
@@ -115,29 +115,29 @@ def _at(lines: list[Guest], when_s: float) -> Guest | None:
     return next((line for line in reversed(known) if line.at <= when_s), None)
 
 
-def entries_stay(record: Record) -> Iterator[Contradiction]:
+def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
     """I4: every new copy of a ledger guest finds all entries that were acknowledged before.
 
     A ledger counts an entry once the disk has acknowledged it, strictly in order, so comparing
     counts is enough.
     """
-    books = [line for line in record.of(Guest) if line.entries is not None]
-    if not books:
-        raise Unjudged("the record has no ledger guests")
-    most: dict[str, Guest] = {}
+    ledger_lines = [line for line in record.lines_of(Guest) if line.entries is not None]
+    if not ledger_lines:
+        raise NotCheckable("the record has no ledger guests")
+    highest: dict[str, Guest] = {}
     begun = set[str]()
-    for line in books:
-        entries, known = line.entries or 0, most.get(line.vm)
+    for line in ledger_lines:
+        entries, known = line.entries or 0, highest.get(line.vm)
         if not entries or line.does != "runs":
             continue  # it is still reading its disk, or its memory is still being transferred
-        counted = 0 if known is None else known.entries or 0
-        if known is not None and entries < counted and line.copy not in begun:
-            yield against(
+        acknowledged = 0 if known is None else known.entries or 0
+        if known is not None and entries < acknowledged and line.copy not in begun:
+            yield counterexample(
                 f"{line.vm} finds the ledger at entry {entries} on {line.node}, but entry "
-                f"{counted} was acknowledged on {known.node}",
+                f"{acknowledged} was acknowledged on {known.node}",
                 known,
                 line,
             )
         begun.add(line.copy)
-        if entries >= counted:
-            most[line.vm] = line
+        if entries >= acknowledged:
+            highest[line.vm] = line

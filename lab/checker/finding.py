@@ -14,17 +14,17 @@ class Verdict(enum.Enum):
     NOT_JUDGED = "not judged"
 
 
-class Unjudged(Exception):
+class NotCheckable(Exception):
     """The record lacks the evidence for this invariant. The message says what is missing."""
 
 
 @dataclass(frozen=True, slots=True)
-class Contradiction:
+class Counterexample:
     """A violation: its description, and the numbers of the record lines that show it."""
 
     text: str
     lines: tuple[int, ...]
 
 
-def against(text: str, *lines: Line) -> Contradiction:
-    return Contradiction(text, tuple(sorted({line.number for line in lines})))
+def counterexample(text: str, *lines: Line) -> Counterexample:
+    return Counterexample(text, tuple(sorted({line.number for line in lines})))

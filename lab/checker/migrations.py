@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from lab.checker.finding import Contradiction, Unjudged, against
+from lab.checker.finding import Counterexample, NotCheckable, counterexample
 from lab.checker.record import Attempt, Event, Guest, Record
 
 COMMITTED, ABORTED = (20418,), (21502, 9040)
@@ -14,7 +14,7 @@ REMOVED = 1135
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class Migration:
     """One attempt: the first line that shows its decision, and its last line."""
 
     decided: Attempt | None
@@ -25,21 +25,25 @@ class Move:
         return self.last.decision == "committed"
 
 
-def moves_of(record: Record) -> list[Move]:
+def find_migrations(record: Record) -> list[Migration]:
     """Return the attempts that started, in order of appearance.
 
     Raises NotCheckable if there are none.
     """
-    found: dict[int, Move] = {}
-    for line in record.of(Attempt):
+    found: dict[int, Migration] = {}
+    for line in record.lines_of(Attempt):
         before = found.get(line.attempt)
         decided = None if before is None else before.decided
         if decided is None and line.decision != "open":
             decided = line
-        found[line.attempt] = Move(decided, line)
-    begun = [move for move in found.values() if move.last.ended_s != move.last.began_s]
+        found[line.attempt] = Migration(decided, line)
+    begun = [
+        migration
+        for migration in found.values()
+        if migration.last.ended_s != migration.last.began_s
+    ]
     if not begun:
-        raise Unjudged("the record has no migrations")
+        raise NotCheckable("the record has no migrations")
     return begun
 
 
@@ -48,31 +52,31 @@ def copies_on(record: Record, vm: str, node: str) -> list[list[Guest]]:
     return [copy for copy in record.copies.get(vm, ()) if copy[0].node == node]
 
 
-def made_for(record: Record, move: Move) -> Sequence[Guest]:
+def target_copy(record: Record, migration: Migration) -> Sequence[Guest]:
     """Return the lines of the copy that the target created for this attempt, if any.
 
     A copy that starts there after the attempt has ended does not count, even if the end was
     recorded later.
     """
-    until_s = (move.decided or move.last).at
-    if move.last.ended_s is not None:
-        until_s = min(until_s, move.last.ended_s)
-    for copy in copies_on(record, move.last.vm, move.last.target):
-        if move.last.began_s <= copy[0].since_s <= until_s:
+    until_s = (migration.decided or migration.last).at
+    if migration.last.ended_s is not None:
+        until_s = min(until_s, migration.last.ended_s)
+    for copy in copies_on(record, migration.last.vm, migration.last.target):
+        if migration.last.began_s <= copy[0].since_s <= until_s:
             return copy
     return ()
 
 
-def moved_from(record: Record, move: Move) -> Sequence[Guest]:
+def source_copy(record: Record, migration: Migration) -> Sequence[Guest]:
     """Return the lines of the copy that was on the source when the attempt started, if any."""
-    began_s = move.last.began_s
-    for copy in copies_on(record, move.last.vm, move.last.source):
+    began_s = migration.last.began_s
+    for copy in copies_on(record, migration.last.vm, migration.last.source):
         if copy[0].since_s < began_s and (copy[-1].does != "gone" or copy[-1].since_s > began_s):
             return copy
     return ()
 
 
-def was_sent_away(record: Record, last: Attempt, node: str) -> bool:
+def was_removed(record: Record, last: Attempt, node: str) -> bool:
     """Return whether the node was removed from the cluster before the migration ended.
 
     Such a node cannot learn the outcome, and cleans up only when it rejoins. A view may be recorded
@@ -84,119 +88,132 @@ def was_sent_away(record: Record, last: Attempt, node: str) -> bool:
     views = (record.view_at(ended_s), record.view_at(late_s))
     return any(view is not None and node not in view.members for view in views) or any(
         event.id == REMOVED and event.node == node and last.began_s <= event.at <= late_s
-        for event in record.of(Event)
+        for event in record.lines_of(Event)
     )
 
 
-def memory_is_the_same(record: Record) -> Iterator[Contradiction]:
+def check_memory_verified(record: Record) -> Iterator[Counterexample]:
     """I5: memory that was verified at switchover was identical on source and target."""
-    compared = [move.last for move in moves_of(record) if move.last.verified is not None]
+    compared = [
+        migration.last
+        for migration in find_migrations(record)
+        if migration.last.verified is not None
+    ]
     if not compared:
-        raise Unjudged("no migration verified its memory")
+        raise NotCheckable("no migration verified its memory")
     for line in compared:
         if line.decision == "committed" and not line.verified:
-            yield against(
+            yield counterexample(
                 f"{line.vm} was handed over although its memory failed verification", line
             )
 
 
-def nothing_is_left(record: Record) -> Iterator[Contradiction]:
+def check_abort_cleanup(record: Record) -> Iterator[Counterexample]:
     """I6: an aborted attempt runs nothing on its target and leaves nothing there."""
     late_s = record.lab.late_s
-    aborted = [move for move in moves_of(record) if move.last.decision == "aborted"]
+    aborted = [
+        migration for migration in find_migrations(record) if migration.last.decision == "aborted"
+    ]
     if not aborted:
-        raise Unjudged("no migration was aborted")
-    for move in aborted:
-        ended_s = move.last.ended_s
-        if was_sent_away(record, move.last, move.last.target):
+        raise NotCheckable("no migration was aborted")
+    for migration in aborted:
+        ended_s = migration.last.ended_s
+        if was_removed(record, migration.last, migration.last.target):
             continue
-        for line in made_for(record, move):
+        for line in target_copy(record, migration):
             if line.does == "runs":
-                yield against(f"{line.vm} runs on the target of an aborted migration", line)
+                yield counterexample(f"{line.vm} runs on the target of an aborted migration", line)
                 break
             if ended_s is not None and line.does != "gone" and line.at > ended_s + late_s:
                 text = f"{line.vm} is still on the target of a migration that has ended"
-                yield against(text, move.last, line)
+                yield counterexample(text, migration.last, line)
                 break
 
 
-def decided_once(record: Record) -> Iterator[Contradiction]:
+def check_decided_once(record: Record) -> Iterator[Counterexample]:
     """I9: an attempt is decided once, and its row, the event log and the source agree."""
-    said = [event for event in record.of(Event) if event.id in (*COMMITTED, *ABORTED)]
-    for move in moves_of(record):
-        if move.decided is None:
+    outcome_events = [
+        event for event in record.lines_of(Event) if event.id in (*COMMITTED, *ABORTED)
+    ]
+    for migration in find_migrations(record):
+        if migration.decided is None:
             continue
-        name = f"migration {move.last.attempt} of {move.last.vm}"
-        rows = [line for line in record.of(Attempt) if line.attempt == move.last.attempt]
-        for line in rows[rows.index(move.decided) :]:
-            if line.decision != move.decided.decision:
-                text = f"{name} changed from {move.decided.decision} to {line.decision}"
-                yield against(text, move.decided, line)
+        name = f"migration {migration.last.attempt} of {migration.last.vm}"
+        rows = [line for line in record.lines_of(Attempt) if line.attempt == migration.last.attempt]
+        for line in rows[rows.index(migration.decided) :]:
+            if line.decision != migration.decided.decision:
+                text = f"{name} changed from {migration.decided.decision} to {line.decision}"
+                yield counterexample(text, migration.decided, line)
                 break
-        for event in said:
-            if event.attempt == move.last.attempt and (
-                (event.id in COMMITTED) != (move.decided.decision == "committed")
+        for event in outcome_events:
+            if event.attempt == migration.last.attempt and (
+                (event.id in COMMITTED) != (migration.decided.decision == "committed")
             ):
                 text = (
-                    f"{name} was {move.decided.decision}, but event {event.id} reports the opposite"
+                    f"{name} was {migration.decided.decision}, but event {event.id} reports the "
+                    "opposite"
                 )
-                yield against(text, move.decided, event)
-        yield from _runs_on(record, move, name)
+                yield counterexample(text, migration.decided, event)
+        yield from _check_source_stopped(record, migration, name)
 
 
-def _runs_on(record: Record, move: Move, name: str) -> Iterator[Contradiction]:
+def _check_source_stopped(
+    record: Record, migration: Migration, name: str
+) -> Iterator[Counterexample]:
     """Find a source that resumes its guest after the migration was committed."""
-    if not move.is_committed or move.decided is None:
+    if not migration.is_committed or migration.decided is None:
         return
-    for line in moved_from(record, move):
-        if line.does == "runs" and line.since_s > move.decided.at:
-            yield against(
-                f"{name} was committed, but the guest resumed on the source", move.decided, line
+    for line in source_copy(record, migration):
+        if line.does == "runs" and line.since_s > migration.decided.at:
+            yield counterexample(
+                f"{name} was committed, but the guest resumed on the source",
+                migration.decided,
+                line,
             )
             break
 
 
-def source_is_free(record: Record) -> Iterator[Contradiction]:
+def check_guest_released(record: Record) -> Iterator[Counterexample]:
     """I10: after a migration has ended, its guest is no longer paused or throttled for it."""
     late_s = record.lab.late_s
-    moves = moves_of(record)
-    for move in moves:
-        ended_s = move.last.ended_s
-        if ended_s is None or was_sent_away(record, move.last, move.last.source):
+    migrations = find_migrations(record)
+    for migration in migrations:
+        ended_s = migration.last.ended_s
+        if ended_s is None or was_removed(record, migration.last, migration.last.source):
             continue
-        later = [m.last.began_s for m in moves if m.last.vm == move.last.vm]
-        next_s = min((s for s in later if s > move.last.began_s), default=float("inf"))
-        for line in moved_from(record, move):
+        later = [m.last.began_s for m in migrations if m.last.vm == migration.last.vm]
+        next_s = min((s for s in later if s > migration.last.began_s), default=float("inf"))
+        for line in source_copy(record, migration):
             is_over = ended_s + late_s < line.at < next_s and line.does != "gone"
             if is_over and (line.held or line.slowed):
-                what = "paused" if line.held else f"throttled by {line.slowed:.0%}"
-                text = f"{line.vm} is still {what} for a migration that has ended"
-                yield against(text, move.last, line)
+                state = "paused" if line.held else f"throttled by {line.slowed:.0%}"
+                text = f"{line.vm} is still {state} for a migration that has ended"
+                yield counterexample(text, migration.last, line)
                 break
 
 
-def work_goes_on(record: Record) -> Iterator[Contradiction]:
+def check_guest_continues(record: Record) -> Iterator[Counterexample]:
     """I16: the guest on the target of a committed migration continues from the source's step
     count.
     """
-    moves = [move for move in moves_of(record) if move.is_committed]
-    if not moves:
-        raise Unjudged("no migration was committed")
-    for move in moves:
-        runs = (line for line in made_for(record, move) if line.does == "runs")
-        there = next((line for line in runs if line.steps is not None), None)
-        if there is None or there.steps is None:
+    migrations = [migration for migration in find_migrations(record) if migration.is_committed]
+    if not migrations:
+        raise NotCheckable("no migration was committed")
+    for migration in migrations:
+        runs = (line for line in target_copy(record, migration) if line.does == "runs")
+        on_target = next((line for line in runs if line.steps is not None), None)
+        if on_target is None or on_target.steps is None:
             continue
         before = [
             (line.steps, line.number, line)
-            for line in moved_from(record, move)
-            if line.steps is not None and line.at <= there.at
+            for line in source_copy(record, migration)
+            if line.steps is not None and line.at <= on_target.at
         ]
-        steps, _, most = max(before, default=(0, 0, there))
-        if there.steps < steps:
-            yield against(
-                f"{move.last.vm} reached step {steps} on {most.node} but continues from step "
-                f"{there.steps} on {there.node}",
-                most,
-                there,
+        steps, _, on_source = max(before, default=(0, 0, on_target))
+        if on_target.steps < steps:
+            yield counterexample(
+                f"{migration.last.vm} reached step {steps} on {on_source.node} but continues from "
+                f"step {on_target.steps} on {on_target.node}",
+                on_source,
+                on_target,
             )

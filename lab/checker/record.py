@@ -236,7 +236,7 @@ KINDS: dict[str, TypeAdapter[Line]] = {kind.what: TypeAdapter(kind) for kind in 
 L = TypeVar("L", bound=Line)
 
 
-class NoRecord(ValueError):
+class InvalidRecord(ValueError):
     """The input is not a valid record. The message names the line and the error."""
 
 
@@ -245,27 +245,27 @@ class Record:
 
     def __init__(self, lines: Iterable[Line]) -> None:
         self.lines = tuple(lines)
-        self._of: defaultdict[type[Line], list[Any]] = defaultdict(list)
+        self._by_type: defaultdict[type[Line], list[Any]] = defaultdict(list)
         copies: defaultdict[str, defaultdict[str, list[Guest]]]
         copies = defaultdict(lambda: defaultdict(list))
         for line in self.lines:
-            self._of[type(line)].append(line)
+            self._by_type[type(line)].append(line)
             if isinstance(line, Guest):
                 copies[line.vm][line.copy].append(line)
         self.copies = {vm: list(seen.values()) for vm, seen in copies.items()}
         """For each VM, the lines of each of its copies."""
 
-    def of(self, kind: type[L]) -> Sequence[L]:
-        return self._of[kind]
+    def lines_of(self, kind: type[L]) -> Sequence[L]:
+        return self._by_type[kind]
 
     @property
     def lab(self) -> Lab:
         """The `lab` line, or defaults if there is none, as in a plain event log."""
-        return next(iter(self.of(Lab)), Lab(at=0.0))
+        return next(iter(self.lines_of(Lab)), Lab(at=0.0))
 
     def view_at(self, when_s: float) -> View | None:
         """Return the newest view that was known to be committed at that time."""
-        held = [view for view in self.of(View) if view.holds and view.at <= when_s]
+        held = [view for view in self.lines_of(View) if view.holds and view.at <= when_s]
         return held[-1] if held else None
 
     def before(self, number: int) -> "Record":
@@ -279,44 +279,46 @@ def read_record(text: Iterable[str]) -> Record:
     Raises InvalidRecord for an invalid line, but ignores a truncated last line.
     """
     lines, torn = [], None
-    for number, words in enumerate(text, start=1):
+    for number, raw in enumerate(text, start=1):
         if torn is not None:
             raise torn
-        if not words.strip():
+        if not raw.strip():
             continue
         try:
-            lines.append(_line(words, number))
-        except NoRecord as exc:
-            if words.endswith("\n"):
+            lines.append(_parse_line(raw, number))
+        except InvalidRecord as exc:
+            if raw.endswith("\n"):
                 raise
             torn = exc
     if not lines:
-        raise NoRecord("it is empty")
+        raise InvalidRecord("it is empty")
     return Record(lines)
 
 
-def _line(words: str, number: int) -> Line:
+def _parse_line(raw: str, number: int) -> Line:
     try:
-        data = json.loads(words)
+        data = json.loads(raw)
     except ValueError as exc:
-        raise NoRecord(f"line {number} is not valid JSON") from exc
+        raise InvalidRecord(f"line {number} is not valid JSON") from exc
     if not isinstance(data, dict):
-        raise NoRecord(f"line {number} is not a JSON object")
+        raise InvalidRecord(f"line {number} is not a JSON object")
     what = data.get("what", Event.what)
     if what not in KINDS:
-        raise NoRecord(
+        raise InvalidRecord(
             f"line {number} has the unknown type {what!r}: expected one of {', '.join(KINDS)}"
         )
     try:
         return KINDS[what].validate_python({**data, "number": number})
     except ValidationError as exc:
-        wrong = exc.errors()[0]
-        where = ".".join(map(str, wrong["loc"]))
-        raise NoRecord(f"line {number}, {where}: {wrong['msg']}") from exc
+        error = exc.errors()[0]
+        where = ".".join(map(str, error["loc"]))
+        raise InvalidRecord(f"line {number}, {where}: {error['msg']}") from exc
 
 
-def as_text(line: Line) -> str:
+def serialize_line(line: Line) -> str:
     """Serialize a line as JSON, with its newline."""
-    known = ((one.name, getattr(line, one.name)) for one in dataclasses.fields(line))
+    known = (
+        (line_field.name, getattr(line, line_field.name)) for line_field in dataclasses.fields(line)
+    )
     data = {name: value for name, value in known if name != "number" and value is not None}
     return json.dumps({"what": line.what, **data}, separators=(",", ":")) + "\n"

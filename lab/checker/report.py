@@ -3,72 +3,75 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from lab.checker.finding import Contradiction, Verdict
-from lab.checker.judge import Finding, Judgement
+from lab.checker.finding import Counterexample, Verdict
+from lab.checker.invariants import CheckResult, Finding
 
 VERDICT_LABELS = {
     Verdict.KEPT: "holds",
     Verdict.BROKEN: "violated",
     Verdict.NOT_JUDGED: "not checked",
 }
-PROOFS_SHOWN = 5
+COUNTEREXAMPLES_SHOWN = 5
 """The number of counterexamples printed per invariant. The first is usually the most useful."""
 
 
-def told(judgement: Judgement, text: Sequence[str]) -> Iterator[str]:
+def format_report(result: CheckResult, text: Sequence[str]) -> Iterator[str]:
     """Yield the text report: a line per invariant, the counterexamples, then the verdict.
 
     `text` holds the raw lines of the record.
     """
-    for one in judgement.findings:
-        why = f": {one.why}" if one.why else ""
-        label = VERDICT_LABELS[one.verdict]
-        yield f"{one.invariant.id:<4} {label:<11} {one.invariant.promise}{why}"
+    for finding in result.findings:
+        reason = f": {finding.reason}" if finding.reason else ""
+        label = VERDICT_LABELS[finding.verdict]
+        yield f"{finding.invariant.id:<4} {label:<11} {finding.invariant.title}{reason}"
     yield ""
-    broken = [one for one in judgement.findings if one.verdict is Verdict.BROKEN]
-    for one in broken:
-        yield from _proofs(one, text)
-    if broken:
-        yield f"Violated: {', '.join(one.invariant.id for one in broken)}."
-    elif judgement.doubt:
-        yield f"Inconclusive: {judgement.doubt}."
+    violated = [finding for finding in result.findings if finding.verdict is Verdict.BROKEN]
+    for finding in violated:
+        yield from _format_counterexamples(finding, text)
+    if violated:
+        yield f"Violated: {', '.join(finding.invariant.id for finding in violated)}."
+    elif result.inconclusive_reason:
+        yield f"Inconclusive: {result.inconclusive_reason}."
     else:
-        kept = sum(one.verdict is Verdict.KEPT for one in judgement.findings)
-        yield f"No violations. Invariants checked: {kept}."
+        checked = sum(finding.verdict is Verdict.KEPT for finding in result.findings)
+        yield f"No violations. Invariants checked: {checked}."
 
 
-def _proofs(finding: Finding, text: Sequence[str]) -> Iterator[str]:
-    for proof in finding.contradictions[:PROOFS_SHOWN]:
-        yield f"{finding.invariant.id}: {proof.text}"
-        yield from (f"  line {number}: {words}" for number, words in _lines(proof, text).items())
+def _format_counterexamples(finding: Finding, text: Sequence[str]) -> Iterator[str]:
+    for example in finding.counterexamples[:COUNTEREXAMPLES_SHOWN]:
+        yield f"{finding.invariant.id}: {example.text}"
+        yield from (
+            f"  line {number}: {raw}" for number, raw in _quoted_lines(example, text).items()
+        )
         yield ""
-    if len(finding.contradictions) > PROOFS_SHOWN:
+    if len(finding.counterexamples) > COUNTEREXAMPLES_SHOWN:
         yield (
-            f"{finding.invariant.id}: {len(finding.contradictions)} violations in total; see --json"
+            f"{finding.invariant.id}: {len(finding.counterexamples)} violations in total; see "
+            "--json"
         )
 
 
-def _lines(proof: Contradiction, text: Sequence[str]) -> dict[int, str]:
-    return {number: text[number - 1].rstrip() for number in proof.lines}
+def _quoted_lines(example: Counterexample, text: Sequence[str]) -> dict[int, str]:
+    return {number: text[number - 1].rstrip() for number in example.lines}
 
 
-def as_data(judgement: Judgement, text: Sequence[str]) -> dict[str, Any]:
+def as_data(result: CheckResult, text: Sequence[str]) -> dict[str, Any]:
     """Return the data for `--json`. `verdict` is kept, broken or inconclusive."""
-    verdict = "inconclusive" if judgement.doubt else "kept"
+    verdict = "inconclusive" if result.inconclusive_reason else "kept"
     return {
-        "verdict": "broken" if judgement.is_broken else verdict,
-        "doubt": judgement.doubt,
+        "verdict": "broken" if result.is_violated else verdict,
+        "doubt": result.inconclusive_reason,
         "invariants": [
             {
-                "id": one.invariant.id,
-                "promise": one.invariant.promise,
-                "verdict": one.verdict.value,
-                "why": one.why,
+                "id": finding.invariant.id,
+                "promise": finding.invariant.title,
+                "verdict": finding.verdict.value,
+                "why": finding.reason,
                 "contradictions": [
-                    {"text": proof.text, "lines": _lines(proof, text)}
-                    for proof in one.contradictions
+                    {"text": example.text, "lines": _quoted_lines(example, text)}
+                    for example in finding.counterexamples
                 ],
             }
-            for one in judgement.findings
+            for finding in result.findings
         ],
     }

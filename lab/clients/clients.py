@@ -13,32 +13,32 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from agent.guests.requests import Heard
-from lab.clients.words import ANSWER_BYTES_MAX, LINES, Words
+from agent.guests.requests import ReceivedTotals
+from lab.clients.dialects import ANSWER_BYTES_MAX, LINES, Dialect
 
-ASK_EVERY_S = 0.01
+THINK_TIME_S = 0.01
 """A client's think time after a reply.
 
 It is short, so that requests are in flight throughout a blackout.
 """
 
-ASKED_PER_S_MAX = 5000
+REQUESTS_PER_S_MAX = 5000
 """With many clients the think time grows, so that they measure the guest without overloading it."""
 
-SILENCE_MAX_S = 10.0
-CONNECT_MAX_S = 5.0
-_REPEATED = slice(100, 104)
+REPLY_TIMEOUT_S = 10.0
+CONNECT_TIMEOUT_S = 5.0
+_TOTAL_RETRANS = slice(100, 104)
 """The bytes of TCP_INFO that hold `tcpi_total_retrans`."""
 
 
-class Asker(Protocol):
+class ServiceClient(Protocol):
     """A client that `run_load` can drive. `timeout_s` is how long it waits for a reply."""
 
     sock: socket.socket
     timeout_s: float
-    asked_at: float
+    sent_at: float
     gap_s: float
-    trouble: str
+    error: str
 
     @property
     def answers(self) -> int: ...
@@ -46,12 +46,12 @@ class Asker(Protocol):
     @property
     def lost(self) -> int: ...
 
-    def ask(self, now: float) -> None: ...
+    def send(self, now: float) -> None: ...
 
-    def hear(self, now: float) -> bool:
+    def receive(self, now: float) -> bool:
         """Read from the socket. Return whether the awaited reply has arrived."""
 
-    def wait(self, now: float) -> None:
+    def on_timeout(self, now: float) -> None:
         """Account for a request that has timed out."""
 
 
@@ -60,64 +60,64 @@ class Client:
     """One TCP connection: the totals that the guest must report for it, and its longest wait."""
 
     sock: socket.socket
-    words: Words = LINES
-    known: Heard = field(default_factory=Heard)
-    timeout_s: float = SILENCE_MAX_S
-    asked_at: float = 0.0
+    dialect: Dialect = LINES
+    expected: ReceivedTotals = field(default_factory=ReceivedTotals)
+    timeout_s: float = REPLY_TIMEOUT_S
+    sent_at: float = 0.0
     gap_s: float = 0.0
-    said: bytes = b""
-    trouble: str = ""
+    received: bytes = b""
+    error: str = ""
     answers: int = 0
     lost: int = 0
 
     @property
-    def repeated(self) -> int:
+    def retransmits(self) -> int:
         """The number of TCP segments retransmitted on this connection."""
-        info = self.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _REPEATED.stop)
-        return int.from_bytes(info[_REPEATED], sys.byteorder)
+        info = self.sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TOTAL_RETRANS.stop)
+        return int.from_bytes(info[_TOTAL_RETRANS], sys.byteorder)
 
-    def ask(self, now: float) -> None:
-        request = self.words.question % (self.known.requests + 1)
-        self.known, self.asked_at = self.known.and_then(request), now
+    def send(self, now: float) -> None:
+        request = self.dialect.request % (self.expected.requests + 1)
+        self.expected, self.sent_at = self.expected.with_request(request), now
         with contextlib.suppress(OSError):  # `receive` will report the error
             self.sock.send(request)
 
-    def hear(self, now: float) -> bool:
+    def receive(self, now: float) -> bool:
         """Read from the socket and return whether the reply is complete and correct.
 
         Sets `error` on failure.
         """
         try:
-            said = self.sock.recv(ANSWER_BYTES_MAX)
+            data = self.sock.recv(ANSWER_BYTES_MAX)
         except BlockingIOError:
             return False
         except OSError as error:
-            self.trouble = f"connection lost: {error.strerror}"
+            self.error = f"connection lost: {error.strerror}"
             return False
-        if not said:
-            self.trouble = "the guest closed the connection"
+        if not data:
+            self.error = "the guest closed the connection"
             return False
-        self.said += said
+        self.received += data
         try:
-            heard = self.words.heard(self.said)
+            reported = self.dialect.parse_reply(self.received)
         except ValueError:
-            heard = Heard()
-        if heard is None:
+            reported = ReceivedTotals()
+        if reported is None:
             return False
-        if heard != self.known:
-            self.trouble = f"received {self.said[-80:]!r}, expected {self.known}"
+        if reported != self.expected:
+            self.error = f"received {self.received[-80:]!r}, expected {self.expected}"
             return False
-        self.gap_s, self.said = max(self.gap_s, now - self.asked_at), b""
+        self.gap_s, self.received = max(self.gap_s, now - self.sent_at), b""
         self.answers += 1
         return True
 
-    def wait(self, now: float) -> None:
-        self.gap_s = max(self.gap_s, now - self.asked_at)
-        self.trouble = f"no reply for {self.timeout_s:g} s"
+    def on_timeout(self, now: float) -> None:
+        self.gap_s = max(self.gap_s, now - self.sent_at)
+        self.error = f"no reply for {self.timeout_s:g} s"
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class LoadResult:
     """The results of all clients.
 
     `gaps_s` has each client's longest wait for a reply, in ascending order. `lost` counts missing
@@ -126,16 +126,16 @@ class Seen:
 
     answers: int
     gaps_s: tuple[float, ...]
-    troubles: tuple[str, ...] = field(default=())
+    errors: tuple[str, ...] = field(default=())
     lost: int = 0
 
-    def gap_s(self, share: float) -> float:
+    def gap_s(self, quantile: float) -> float:
         """Return the given quantile of the clients' longest waits."""
-        return self.gaps_s[min(len(self.gaps_s) - 1, int(share * len(self.gaps_s)))]
+        return self.gaps_s[min(len(self.gaps_s) - 1, int(quantile * len(self.gaps_s)))]
 
 
-def connected(
-    address: str, count: int, port: int = LINES.port, words: Words = LINES
+def open_tcp_clients(
+    address: str, count: int, port: int = LINES.port, words: Dialect = LINES
 ) -> tuple[Client, ...]:
     """Open `count` connections, or raise OSError.
 
@@ -146,7 +146,7 @@ def connected(
     clients: list[Client] = []
     try:
         for _ in range(count):
-            sock = socket.create_connection((address, port), CONNECT_MAX_S)
+            sock = socket.create_connection((address, port), CONNECT_TIMEOUT_S)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setblocking(False)
             clients.append(Client(sock, words))
@@ -156,24 +156,24 @@ def connected(
     return tuple(clients)
 
 
-def close(clients: Sequence[Asker]) -> None:
+def close(clients: Sequence[ServiceClient]) -> None:
     for client in clients:
         client.sock.close()
 
 
-def keep_asking(
-    clients: Sequence[Asker], seconds: float, enough: threading.Event | None = None
-) -> Seen:
+def run_load(
+    clients: Sequence[ServiceClient], seconds: float, stop: threading.Event | None = None
+) -> LoadResult:
     """Send requests for `seconds` or until `stop` is set, then wait for the outstanding replies."""
-    begun = time.monotonic()
-    enough = enough or threading.Event()
-    think_s = max(ASK_EVERY_S, len(clients) / ASKED_PER_S_MAX)
+    started = time.monotonic()
+    stop = stop or threading.Event()
+    think_s = max(THINK_TIME_S, len(clients) / REQUESTS_PER_S_MAX)
     numbers = itertools.count()
     due = [
-        (begun + think_s * nth / len(clients), next(numbers), one)
+        (started + think_s * nth / len(clients), next(numbers), one)
         for nth, one in enumerate(clients)
     ]
-    waiting: dict[Asker, None] = {}
+    waiting: dict[ServiceClient, None] = {}
     """An ordered set, with the longest-waiting client first."""
 
     with selectors.DefaultSelector() as selector:
@@ -183,25 +183,25 @@ def keep_asking(
             now = time.monotonic()
             while due and due[0][0] <= now:
                 client = heapq.heappop(due)[2]
-                if now < begun + seconds and not enough.is_set() and not client.trouble:
-                    client.ask(now)
+                if now < started + seconds and not stop.is_set() and not client.error:
+                    client.send(now)
                     waiting[client] = None
-            while waiting and now > (client := next(iter(waiting))).asked_at + client.timeout_s:
-                client.wait(now)
+            while waiting and now > (client := next(iter(waiting))).sent_at + client.timeout_s:
+                client.on_timeout(now)
                 del waiting[client]
                 heapq.heappush(due, (now, next(numbers), client))
-            rest_s = max(0.0, due[0][0] - now) if due else ASK_EVERY_S
-            for key, _ in selector.select(min(rest_s, ASK_EVERY_S)):
+            sleep_s = max(0.0, due[0][0] - now) if due else THINK_TIME_S
+            for key, _ in selector.select(min(sleep_s, THINK_TIME_S)):
                 now, client = time.monotonic(), key.data
-                if client.hear(now) and client in waiting:
+                if client.receive(now) and client in waiting:
                     del waiting[client]
                     heapq.heappush(due, (now + think_s, next(numbers), client))
-                if client.trouble:
+                if client.error:
                     waiting.pop(client, None)
                     selector.unregister(client.sock)
-    return Seen(
+    return LoadResult(
         sum(one.answers for one in clients),
         tuple(sorted(one.gap_s for one in clients)),
-        tuple(one.trouble for one in clients if one.trouble),
+        tuple(one.error for one in clients if one.error),
         sum(one.lost for one in clients),
     )

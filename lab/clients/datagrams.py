@@ -8,7 +8,7 @@ import re
 import socket
 from dataclasses import dataclass
 
-ASK_AGAIN_S = 0.05
+RETRY_INTERVAL_S = 0.05
 _ANSWER = re.compile(rb"[0-9]+ datagram ([0-9]+) of this client")
 
 
@@ -17,51 +17,51 @@ class DatagramClient:
     """Counts datagrams sent and answered, and tracks the longest time without a reply."""
 
     sock: socket.socket
-    timeout_s: float = ASK_AGAIN_S
-    asked: int = 0
+    timeout_s: float = RETRY_INTERVAL_S
+    sent: int = 0
     answers: int = 0
-    asked_at: float = 0.0
+    sent_at: float = 0.0
     silent_since: float | None = None
     gap_s: float = 0.0
-    trouble: str = ""
+    error: str = ""
 
     @property
     def lost(self) -> int:
-        return self.asked - self.answers
+        return self.sent - self.answers
 
-    def ask(self, now: float) -> None:
-        self.asked, self.asked_at = self.asked + 1, now
+    def send(self, now: float) -> None:
+        self.sent, self.sent_at = self.sent + 1, now
         if self.silent_since is None:
             self.silent_since = now
         with contextlib.suppress(OSError):  # counts as lost
-            self.sock.send(b"datagram %d of this client" % self.asked)
+            self.sock.send(b"datagram %d of this client" % self.sent)
 
-    def hear(self, now: float) -> bool:
+    def receive(self, now: float) -> bool:
         """Read one reply.
 
         A late reply counts, but only a reply to the latest request returns True.
         """
         try:
-            said = self.sock.recv(4096)
+            data = self.sock.recv(4096)
         except OSError:  # nothing is listening, which counts as a missing reply
             return False
-        words = _ANSWER.fullmatch(said)
-        if words is None or int(words[1]) > self.asked:
-            self.trouble = f"received {said[:80]!r}, which matches no request"
+        match = _ANSWER.fullmatch(data)
+        if match is None or int(match[1]) > self.sent:
+            self.error = f"received {data[:80]!r}, which matches no request"
             return False
-        self._count(now)
+        self._update_gap(now)
         self.silent_since, self.answers = None, self.answers + 1
-        return int(words[1]) == self.asked
+        return int(match[1]) == self.sent
 
-    def wait(self, now: float) -> None:
-        self._count(now)
+    def on_timeout(self, now: float) -> None:
+        self._update_gap(now)
 
-    def _count(self, now: float) -> None:
+    def _update_gap(self, now: float) -> None:
         if self.silent_since is not None:
             self.gap_s = max(self.gap_s, now - self.silent_since)
 
 
-def sending(address: str, count: int, port: int) -> tuple[DatagramClient, ...]:
+def open_udp_clients(address: str, count: int, port: int) -> tuple[DatagramClient, ...]:
     """Open `count` clients. Call it in a namespace that can reach the guest."""
     clients = []
     for _ in range(count):

@@ -11,14 +11,14 @@ from typing import Any
 
 import typer
 
-from cli.errors import DONE, BadWords, ShellError
+from cli.errors import EXIT_OK, CliError, UsageError
 from cli.io.runner import Program, invoke
 from cli.session import Json, examples
-from lab.commands.labs import KeepingDesk, print_data
+from lab.commands.labs import ReapingRunner, print_json
 from lab.errors import LabError
-from lab.process.fork_server import nursery
+from lab.process.fork_server import use_fork_server
 
-KNOWN = (ShellError, LabError)
+KNOWN_ERRORS = (CliError, LabError)
 
 
 def batch(as_json: Json = False) -> None:
@@ -31,24 +31,24 @@ def batch(as_json: Json = False) -> None:
     """
     from lab.__main__ import program  # deferred to avoid an import cycle
 
-    codes = [DONE]
+    codes = [EXIT_OK]
     with contextlib.ExitStack() as process:
-        runner = KeepingDesk(process)
-        for words in _lines():
-            if words[0] == "up":
+        runner = ReapingRunner(process)
+        for args in _read_commands():
+            if args[0] == "up":
                 process.enter_context(
-                    nursery()
+                    use_fork_server()
                 )  # shared by all later labs; it starts in the background
             if as_json:
-                code, answer = _answered(program, words, runner)
-                print_data({"exit": code, "answer": answer})
+                code, answer = _run_json(program, args, runner)
+                print_json({"exit": code, "answer": answer})
             else:
-                code = invoke(program, words, runner, KNOWN)
+                code = invoke(program, args, runner, KNOWN_ERRORS)
             codes.append(code)
-    raise typer.Exit(next((code for code in codes if code != DONE), DONE))
+    raise typer.Exit(next((code for code in codes if code != EXIT_OK), EXIT_OK))
 
 
-def _lines() -> Iterator[list[str]]:
+def _read_commands() -> Iterator[list[str]]:
     """Yield the arguments of each non-empty input line."""
     while True:
         for number in (signal.SIGTERM, signal.SIGHUP):  # the previous command may have changed them
@@ -57,21 +57,21 @@ def _lines() -> Iterator[list[str]]:
         if not line:
             return
         try:
-            words = shlex.split(line, comments=True)
+            args = shlex.split(line, comments=True)
         except ValueError as exc:
-            raise BadWords(f"cannot parse {line.strip()!r}: {exc}") from exc
-        if words:
-            yield words
+            raise UsageError(f"cannot parse {line.strip()!r}: {exc}") from exc
+        if args:
+            yield args
 
 
-def _answered(program: Program, words: Sequence[str], runner: KeepingDesk) -> tuple[int, Any]:
+def _run_json(program: Program, args: Sequence[str], runner: ReapingRunner) -> tuple[int, Any]:
     """Run a command with --json.
 
     Return its exit code and output, which is a list if it has several lines.
     """
     out = io.StringIO()
     with contextlib.redirect_stdout(out):
-        code = invoke(program, [*words, "--json"], runner, KNOWN)
+        code = invoke(program, [*args, "--json"], runner, KNOWN_ERRORS)
     answers = [json.loads(line) for line in out.getvalue().splitlines()]
     return code, answers[0] if len(answers) == 1 else answers
 

@@ -44,12 +44,12 @@ def bench(
     as_json: Json = False,
 ) -> None:
     """Benchmark migration, failover and storage. Compares with QEMU if it is installed."""
-    from lab.bench import running  # deferred: slow to import
+    from lab.bench import runner  # deferred: slow to import
 
     if listed:
-        running.show_list()
+        runner.show_list()
         return
-    running.run(names or [], rounds, memory, html_file, json_file, as_json=as_json, only=only)
+    runner.run(names or [], rounds, memory, html_file, json_file, as_json=as_json, only=only)
 
 
 def add_to(app: typer.Typer) -> None:

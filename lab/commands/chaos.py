@@ -9,21 +9,21 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.errors import DONE, BadWords
+from cli.errors import EXIT_OK, UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import ending_in_order, home, noting, print_data
+from lab.commands.labs import cancel_on_signals, home, print_json, progress_printer
 from lab.home import Home
 
 if TYPE_CHECKING:
-    from lab.chaos.labs import Ground
-    from lab.chaos.life import Life
+    from lab.chaos.live_runs import LiveEnvironment
+    from lab.chaos.result import ChaosResult
     from lab.fabric.layout import Fabric
 
-SEEDS = 1_000_000
+SEED_RANGE = 1_000_000
 """Without --seed, the seed is drawn from this range."""
 
-MINUTES = 10.0
+DEFAULT_MINUTES = 10.0
 STORAGE_ROUNDS = 200
 
 
@@ -39,7 +39,7 @@ def chaos(
         typer.Option(
             min=0.05,
             help="Duration in minutes. In simulation, the total simulated time over all seeds. "
-            f"Default: {MINUTES:g}.",
+            f"Default: {DEFAULT_MINUTES:g}.",
         ),
     ] = None,
     fabric: Annotated[
@@ -102,11 +102,11 @@ def chaos(
     Exit codes: 0 all invariants held, 1 one was violated, 4 a fault may not have taken effect.
     """
     from lab.chaos import campaign  # deferred: slow to import
-    from lab.chaos.summary import figures, told
-    from lab.scenarios.played import EXIT_CODES, worst
-    from lab.scenarios.playing import SIMULATED, fabric_of
+    from lab.chaos.summary import format_summary, summarize
+    from lab.scenarios.execution import SIMULATED, find_fabric
+    from lab.scenarios.results import EXIT_CODES, worst_verdict
 
-    note = noting(as_json)
+    note = progress_printer(as_json)
     if storage:
         unsupported = {
             "--minutes": minutes,
@@ -116,69 +116,77 @@ def chaos(
             "--parallel/--at-once": at_once,
         }
         if given := [flag for flag, value in unsupported.items() if value is not None]:
-            raise BadWords(
+            raise UsageError(
                 f"--storage cannot be combined with {', '.join(given)}:"
                 " it takes --rounds, --seed, --fabric and --json"
             )
-        if (real := fabric_of("loopback" if fabric is None else fabric)) is None:
-            raise BadWords(
+        if (real := find_fabric("loopback" if fabric is None else fabric)) is None:
+            raise UsageError(
                 "--storage needs real processes: use --fabric loopback, or hvlab sim --storage"
             )
         if seed is None:
-            note(f"seed {(seed := secrets.randbelow(SEEDS))}")
+            note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")
         raise typer.Exit(run_storage(seed, rounds or STORAGE_ROUNDS, home(), real, note, as_json))
     if rounds is not None:
-        raise BadWords("--rounds needs --storage: add it, or use --minutes")
-    minutes, save = minutes or MINUTES, save or Path()
+        raise UsageError("--rounds needs --storage: add it, or use --minutes")
+    minutes, save = minutes or DEFAULT_MINUTES, save or Path()
     if not save.is_dir():
-        raise BadWords(f"folder {save} does not exist: pass an existing folder to --save")
-    made_by = fabric_of(SIMULATED if fabric is None else fabric)
-    schedule = None if replay is None else campaign.schedule_of(replay, is_real=made_by is not None)
+        raise UsageError(f"folder {save} does not exist: pass an existing folder to --save")
+    backend = find_fabric(SIMULATED if fabric is None else fabric)
+    schedule = (
+        None if replay is None else campaign.load_schedule(replay, is_live=backend is not None)
+    )
     if seed is None and schedule is None:
-        note(f"seed {(seed := secrets.randbelow(SEEDS))}")
+        note(f"seed {(seed := secrets.randbelow(SEED_RANGE))}")
     with contextlib.ExitStack() as stack:
-        ground = None if made_by is None else stack.enter_context(grounded(home(), made_by, note))
+        environment = (
+            None if backend is None else stack.enter_context(lab_environment(home(), backend, note))
+        )
         if schedule is not None:
-            lives = [campaign.again(schedule, seed, ground)]
-        elif ground is not None:
-            lives = run(ending_in_order(campaign.on_labs(seed or 0, minutes, ground, at_once or 1)))
+            runs = [campaign.replay_schedule(schedule, seed, environment)]
+        elif environment is not None:
+            runs = run(
+                cancel_on_signals(
+                    campaign.run_live_campaign(seed or 0, minutes, environment, at_once or 1)
+                )
+            )
         else:
-            lives = simulated(seed or 0, minutes, at_once, as_json)
-        data = figures(lives)
-        if lives[-1].trouble:
-            data["saved"] = str(saved(lives[-1], ground, tries, save, note))
+            runs = run_simulated(seed or 0, minutes, at_once, as_json)
+        data = summarize(runs)
+        if runs[-1].failure:
+            data["saved"] = str(save_failure(runs[-1], environment, tries, save, note))
     if as_json:
-        print_data(data)
+        print_json(data)
     else:
-        typer.echo("\n".join(told(data)))
-    if (code := EXIT_CODES[worst(life.verdict for life in lives)]) != DONE:
+        typer.echo("\n".join(format_summary(data)))
+    if (code := EXIT_CODES[worst_verdict(chaos_run.verdict for chaos_run in runs)]) != EXIT_OK:
         raise typer.Exit(code)
 
 
 def run_storage(
     seed: int,
     rounds: int,
-    where: Home,
+    lab_home: Home,
     fabric: "Fabric",
     note: Callable[[str], None],
     as_json: bool,
 ) -> int:
     """Run the storage rounds on a lab in `where`, print the result and return the exit code."""
-    from lab.chaos.storage.rounds import play, summary_lines
-    from lab.scenarios.played import EXIT_CODES
+    from lab.chaos.storage.rounds import run_storage_chaos, summary_lines
+    from lab.scenarios.results import EXIT_CODES
 
-    with grounded(where, fabric, note) as ground:
-        outcome = run(ending_in_order(play(seed, rounds, ground)))
+    with lab_environment(lab_home, fabric, note) as environment:
+        outcome = run(cancel_on_signals(run_storage_chaos(seed, rounds, environment)))
     if as_json:
-        print_data(outcome.data)
+        print_json(outcome.data)
     else:
         typer.echo("\n".join(summary_lines(outcome.data)))
     return EXIT_CODES[outcome.verdict]
 
 
-def saved(
-    life: "Life",
-    ground: "Ground | None",
+def save_failure(
+    chaos_run: "ChaosResult",
+    environment: "LiveEnvironment | None",
     tries: int | None,
     folder: Path,
     note: Callable[[str], None],
@@ -186,34 +194,40 @@ def saved(
     """Shrink the failing run, save it as a scenario, and return the file's path."""
     from lab.chaos import campaign
 
-    schedule, words = run(ending_in_order(campaign.shrunk(life, ground, tries)))
-    path = campaign.save(folder, life, schedule)
-    note(f"{path}: {words}")
+    schedule, summary = run(
+        cancel_on_signals(campaign.shrink_failure(chaos_run, environment, tries))
+    )
+    path = campaign.save_schedule(folder, chaos_run, schedule)
+    note(f"{path}: {summary}")
     return path
 
 
-def simulated(seed: int, minutes: float, processes: int | None, as_json: bool) -> "list[Life]":
+def run_simulated(
+    seed: int, minutes: float, processes: int | None, as_json: bool
+) -> "list[ChaosResult]":
     """Run the simulated seeds with a progress bar, since there may be thousands."""
     from rich.console import Console
 
     from lab.chaos import campaign
-    from lab.simulation.runners.display import shown
+    from lab.simulation.runners.display import collect_reports
 
     at_once = processes or len(os.sched_getaffinity(0))
-    count, lives = campaign.in_simulated_time(seed, minutes, at_once)
-    aloud = Console(stderr=True, quiet=as_json)
-    return shown(campaign.until_broken(lives), count, "hvlab chaos", aloud)
+    count, runs = campaign.run_simulated_campaign(seed, minutes, at_once)
+    stderr = Console(stderr=True, quiet=as_json)
+    return collect_reports(campaign.until_failure(runs), count, "hvlab chaos", stderr)
 
 
 @contextlib.contextmanager
-def grounded(where: Home, made_by: "Fabric", note: Callable[[str], None]) -> "Iterator[Ground]":
+def lab_environment(
+    lab_home: Home, backend: "Fabric", note: Callable[[str], None]
+) -> "Iterator[LiveEnvironment]":
     """Yield an environment whose labs are stopped when this process ends, even if it is killed."""
     from lab.chaos.guard import guarded
-    from lab.chaos.labs import Ground
-    from lab.process.reaper import keeping
+    from lab.chaos.live_runs import LiveEnvironment
+    from lab.process.reaper import reaping
 
-    with guarded(where), keeping(where) as keeper:
-        yield Ground(where, made_by, keeper.keep, note, ending_in_order)
+    with guarded(lab_home), reaping(lab_home) as reaper:
+        yield LiveEnvironment(lab_home, backend, reaper.register, note, cancel_on_signals)
 
 
 def add_to(app: typer.Typer) -> None:

@@ -8,22 +8,22 @@ from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.io.client import Client as Api
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.clients.reaching import Reach, reach
-from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
+from lab.clients.access import VmAccess, find_access
+from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
 from lab.errors import LabError
 from lab.home import LabRecord
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.clients.clients import Asker
+    from lab.clients.clients import ServiceClient
 
 CONNECTIONS_MAX = 1000
-TROUBLES_SHOWN = 3
-ADDRESS = "{}"
+MAX_ERRORS_SHOWN = 3
+ADDRESS_PLACEHOLDER = "{}"
 Data = dict[str, Any]
 
 
@@ -62,22 +62,24 @@ def client(
     Migrate the VM meanwhile to see that connections survive, and to compare the gap with the
     migration's blackout.
     """
-    record = go_to_lab(name)
+    record = enter_lab(name)
     if argv:
-        way = run(reach(record, find_api(name), vm))
-        become(way.host, [word.replace(ADDRESS, way.address) for word in argv])
-    note = noting(as_json)
-    seen = run(ask(record, find_api(name), vm, connections, seconds, protocol, note))
+        access = run(find_access(record, find_api(name), vm))
+        exec_in_namespace(
+            access.host, [arg.replace(ADDRESS_PLACEHOLDER, access.address) for arg in argv]
+        )
+    note = progress_printer(as_json)
+    result = run(run_clients(record, find_api(name), vm, connections, seconds, protocol, note))
     if as_json:
-        print_data(seen)
+        print_json(result)
     else:
-        typer.echo("\n".join(told(seen)))
-    raise typer.Exit(DONE if seen["answers"] and not seen["troubles"] else FAILED)
+        typer.echo("\n".join(summary_lines(result)))
+    raise typer.Exit(EXIT_OK if result["answers"] and not result["troubles"] else EXIT_FAILED)
 
 
-def become(host: str, argv: list[str]) -> NoReturn:
+def exec_in_namespace(host: str, argv: list[str]) -> NoReturn:
     """Replace this process with `argv`, in the network namespace `host`."""
-    from lab.netns.entering import enter
+    from lab.netns.namespaces import enter
 
     enter(host)
     try:
@@ -86,7 +88,7 @@ def become(host: str, argv: list[str]) -> NoReturn:
         raise LabError(f"cannot run {argv[0]!r}: {error.strerror}") from error
 
 
-async def ask(
+async def run_clients(
     record: LabRecord,
     url: str,
     vm: str,
@@ -96,76 +98,84 @@ async def ask(
     note: Callable[[str], None] = lambda line: None,
 ) -> Data:
     """Run the clients. Return their results and the VM's migrations during that time."""
-    from lab.clients.clients import close, keep_asking
-    from lab.netns.entering import inside
+    from lab.clients.clients import close, run_load
+    from lab.netns.namespaces import run_in_namespace
 
-    way = await reach(record, url, vm)
-    api = Api(url, patience_s=10.0)
+    access = await find_access(record, url, vm)
+    api = Api(url, timeout_s=10.0)
     earlier = {row["attempt"] for row in await api.get("/attempts", vm=vm)}
     try:
         clients = await asyncio.to_thread(
-            inside, way.host, lambda: _clients(protocol, way, connections)
+            run_in_namespace, access.host, lambda: _open_clients(protocol, access, connections)
         )
     except OSError as error:
         raise LabError(
-            f"cannot connect to VM {vm!r} at {way.address} ({error.strerror or error}): check "
+            f"cannot connect to VM {vm!r} at {access.address} ({error.strerror or error}): check "
             f"that it is Online with hvlab vm show {vm}"
         ) from error
     note(f"Sending requests to {vm} for {seconds:g} s. Migrate it now.")
     try:
-        seen = await asyncio.to_thread(keep_asking, clients, seconds)
+        result = await asyncio.to_thread(run_load, clients, seconds)
     finally:
         close(clients)
     rows = [row for row in await api.get("/attempts", vm=vm) if row["attempt"] not in earlier]
     return {
         "vm": vm,
-        "address": way.address,
-        "proxied": way.is_proxied,
+        "address": access.address,
+        "proxied": access.is_proxied,
         "protocol": protocol.value,
         "connections": connections,
-        "answers": seen.answers,
-        "lost": seen.lost,
-        "gap": {"p50_s": seen.gap_s(0.5), "p99_s": seen.gap_s(0.99), "max_s": seen.gap_s(1.0)},
+        "answers": result.answers,
+        "lost": result.lost,
+        "gap": {
+            "p50_s": result.gap_s(0.5),
+            "p99_s": result.gap_s(0.99),
+            "max_s": result.gap_s(1.0),
+        },
         "migrations": [
             {key: row[key] for key in ("attempt", "outcome", "blackout_s")} for row in rows
         ],
-        "troubles": list(seen.troubles),
+        "troubles": list(result.errors),
     }
 
 
-def _clients(protocol: Protocol, way: Reach, count: int) -> "Sequence[Asker]":
-    from lab.clients.clients import connected
-    from lab.clients.datagrams import sending
-    from lab.clients.words import LINES, WEB
+def _open_clients(protocol: Protocol, access: VmAccess, count: int) -> "Sequence[ServiceClient]":
+    from lab.clients.clients import open_tcp_clients
+    from lab.clients.datagrams import open_udp_clients
+    from lab.clients.dialects import LINES, WEB
     from lab.relay.plan import client_port
 
-    words = WEB if protocol is Protocol.HTTP else LINES
-    port = client_port(words.port) if way.is_proxied else words.port
+    dialect = WEB if protocol is Protocol.HTTP else LINES
+    port = client_port(dialect.port) if access.is_proxied else dialect.port
     if protocol is Protocol.UDP:
-        return sending(way.address, count, port)
-    return connected(way.address, count, port, words)
+        return open_udp_clients(access.address, count, port)
+    return open_tcp_clients(access.address, count, port, dialect)
 
 
-def told(seen: Data) -> list[str]:
-    gap, troubles = seen["gap"], seen["troubles"]
+def summary_lines(result: Data) -> list[str]:
+    gap, errors = result["gap"], result["troubles"]
     lines = [
-        f"{plural(seen['connections'], 'client')} got "
-        f"{plural(seen['answers'], 'reply', 'replies')} from {seen['vm']} at {seen['address']}; "
-        f"{len(troubles) or 'none'} had errors.",
+        f"{plural(result['connections'], 'client')} got "
+        f"{plural(result['answers'], 'reply', 'replies')} from {result['vm']} at "
+        f"{result['address']}; {len(errors) or 'none'} had errors.",
         f"Longest wait for a reply, by client: median {gap['p50_s'] * 1000:.0f} ms, 99th "
         f"percentile {gap['p99_s'] * 1000:.0f} ms, maximum {gap['max_s'] * 1000:.0f} ms.",
     ]
-    if seen["protocol"] == Protocol.UDP:
-        lines.append(f"{plural(seen['lost'], 'datagram')} got no reply in time, which UDP allows.")
-    if seen["proxied"]:
+    if result["protocol"] == Protocol.UDP:
+        lines.append(
+            f"{plural(result['lost'], 'datagram')} got no reply in time, which UDP allows."
+        )
+    if result["proxied"]:
         lines.append(
             "Proxied: the lab's relay forwarded these connections to the VM. On the netns "
             "fabric, the connections themselves migrate."
         )
-    for row in seen["migrations"]:
-        stood = "" if row["blackout_s"] is None else f", blackout {row['blackout_s'] * 1000:.0f} ms"
-        lines.append(f"Migration {row['attempt']}: {row['outcome'] or 'in progress'}{stood}.")
-    return lines + [f"Error: {trouble}." for trouble in troubles[:TROUBLES_SHOWN]]
+    for row in result["migrations"]:
+        blackout = (
+            "" if row["blackout_s"] is None else f", blackout {row['blackout_s'] * 1000:.0f} ms"
+        )
+        lines.append(f"Migration {row['attempt']}: {row['outcome'] or 'in progress'}{blackout}.")
+    return lines + [f"Error: {error}." for error in errors[:MAX_ERRORS_SHOWN]]
 
 
 def add_to(app: typer.Typer) -> None:

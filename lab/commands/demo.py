@@ -16,9 +16,9 @@ def demo(
     Migrates VMs, kills the target of a migration, then kills a node so that its VMs fail over. Each
     step checks its own result.
     """
-    from lab.demo.play import play
+    from lab.demo.steps import run_demo
 
-    raise typer.Exit(play(keep=keep, as_json=as_json))
+    raise typer.Exit(run_demo(keep=keep, as_json=as_json))
 
 
 def add_to(app: typer.Typer) -> None:

@@ -6,7 +6,7 @@ import typer
 
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import LabName, go_to_lab, print_data
+from lab.commands.labs import LabName, enter_lab, print_json
 from lab.home import LabRecord
 from lab.process.procfs import Process
 from protocol.units import plural
@@ -19,7 +19,7 @@ Target = Annotated[
 ]
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
 San = Annotated[str, typer.Argument(metavar="san", help="The SAN, whose paths are affected.")]
-Wired = Annotated[
+LinkTarget = Annotated[
     str,
     typer.Argument(
         metavar="NODE|coordinator|san",
@@ -30,7 +30,7 @@ Peer = Annotated[
     str | None,
     typer.Option("--peer", help="Only traffic to and from this host. Default: all hosts."),
 ]
-WayOfWire = Annotated[
+DirectionOption = Annotated[
     str,
     typer.Option(
         "--direction",
@@ -39,7 +39,7 @@ WayOfWire = Annotated[
         help="Direction of the traffic, as seen from the target.",
     ),
 ]
-Kind = Annotated[
+ClassOption = Annotated[
     str | None,
     typer.Option(
         "--class", help="Only this traffic class, such as heartbeat. Default: all traffic."
@@ -48,10 +48,10 @@ Kind = Annotated[
 Port = Annotated[
     int | None, typer.Option("--port", min=1, max=65535, help="Only traffic from or to this port.")
 ]
-OfNode = Annotated[
+NodeOption = Annotated[
     str | None, typer.Option("--node", help="With san: only this node's paths. Default: all nodes.")
 ]
-OnNetwork = Annotated[
+NetworkOption = Annotated[
     str | None, typer.Option("--network", help="Only this network. Default: all networks.")
 ]
 AgentOnly = Annotated[
@@ -67,32 +67,34 @@ fault = typer.Typer(
 )
 
 
-DONE_WORDS = {
+PROCESS_RESULTS = {
     "kill": "was killed",
     "pause": "is paused",
     "resume": "was resumed",
     "restart": "was restarted",
 }
 
-WIRE_WORDS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
+LINK_RESULTS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
 
 
-def do(word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False) -> None:
-    record = go_to_lab(name)
-    from lab.containers.deeds import deeds_on  # deferred: slow to import
-    from lab.faults.process_ops import named
+def process_fault(
+    word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False
+) -> None:
+    record = enter_lab(name)
+    from lab.containers.process_ops import operations_for  # deferred: slow to import
+    from lab.faults.process_ops import resolve_name
 
     async def hit() -> tuple[str, tuple[Process, ...]]:
-        one = await named(record, target)
-        return one, await deeds_on(record)[word](record, one, agent_only)
+        one = await resolve_name(record, target)
+        return one, await operations_for(record)[word](record, one, agent_only)
 
-    target, reached = run(hit())
-    pids = [process.pid for process in reached]
+    target, processes = run(hit())
+    pids = [process.pid for process in processes]
     data: dict[str, Any] = {"fault": word, "target": target, "lab": record.name, "pids": pids}
     if as_json:
-        print_data(data)
+        print_json(data)
     else:
-        typer.echo(f"{target} {DONE_WORDS[word]} (pid {', '.join(map(str, pids))}).")
+        typer.echo(f"{target} {PROCESS_RESULTS[word]} (pid {', '.join(map(str, pids))}).")
 
 
 @fault.command("kill", epilog=examples("hvlab fault kill node2", "hvlab fault kill coordinator"))
@@ -103,7 +105,7 @@ def kill_command(
 
     A node consists of its agent, fork server and guest processes.
     """
-    do("kill", target, name, as_json, agent_only)
+    process_fault("kill", target, name, as_json, agent_only)
 
 
 @fault.command("pause", epilog=examples("hvlab fault pause node2 --agent-only"))
@@ -111,26 +113,26 @@ def pause_command(
     target: Target, agent_only: AgentOnly = False, name: LabName = None, as_json: Json = False
 ) -> None:
     """Freeze a node, a coordinator or the SAN with SIGSTOP. Undo with unpause."""
-    do("pause", target, name, as_json, agent_only)
+    process_fault("pause", target, name, as_json, agent_only)
 
 
 @fault.command("pause-agent", epilog=examples("hvlab fault pause-agent node2"))
 def pause_agent_command(target: Node, name: LabName = None, as_json: Json = False) -> None:
     """Freeze a node's agent with SIGSTOP, but not its guests. Same as pause --agent-only."""
-    do("pause", target, name, as_json, agent_only=True)
+    process_fault("pause", target, name, as_json, agent_only=True)
 
 
 @fault.command("unpause", epilog=examples("hvlab fault unpause node2"))
 @fault.command("resume", epilog=examples("hvlab fault unpause node2"), hidden=True)
 def resume_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
     """Resume a paused process with SIGCONT. Alias: resume."""
-    do("resume", target, name, as_json)
+    process_fault("resume", target, name, as_json)
 
 
 @fault.command("restart", epilog=examples("hvlab fault restart node2"))
 def restart_command(target: Target, name: LabName = None, as_json: Json = False) -> None:
     """Restart a killed process with its previous state."""
-    do("restart", target, name, as_json)
+    process_fault("restart", target, name, as_json)
 
 
 @fault.command(
@@ -142,12 +144,12 @@ def restart_command(target: Target, name: LabName = None, as_json: Json = False)
     ),
 )
 def cut_command(
-    target: Wired,
-    node: OfNode = None,
-    network: OnNetwork = None,
+    target: LinkTarget,
+    node: NodeOption = None,
+    network: NetworkOption = None,
     peer: Peer = None,
-    way: WayOfWire = "both",
-    kind: Kind = None,
+    way: DirectionOption = "both",
+    kind: ClassOption = None,
     port: Port = None,
     name: LabName = None,
     as_json: Json = False,
@@ -157,11 +159,11 @@ def cut_command(
     Cutting a host's links needs the netns fabric, or loopback with hvlab up --relay.
     """
     if target == "san":
-        only_wires("cut", peer, kind, port)
-        paths(target, "cut", node, network, name, as_json)
+        reject_link_options("cut", peer, kind, port)
+        san_path_fault(target, "cut", node, network, name, as_json)
     else:
-        only_paths(node)
-        wires("cut", target, network, peer, way, kind, port, 1.0, name, as_json)
+        reject_path_options(node)
+        link_fault("cut", target, network, peer, way, kind, port, 1.0, name, as_json)
 
 
 @fault.command("isolate", epilog=examples("hvlab fault isolate node1"))
@@ -188,17 +190,17 @@ PACKET_LOSS_EXAMPLES = examples("hvlab fault packet-loss node1 --network csv --f
 @fault.command("packet-loss", epilog=PACKET_LOSS_EXAMPLES)
 @fault.command("lose", epilog=PACKET_LOSS_EXAMPLES, hidden=True)
 def lose_command(
-    target: Wired,
+    target: LinkTarget,
     share: Annotated[
         str,
         typer.Option(
             "--fraction", "--share", help="Fraction of packets to drop, such as 20% or 0.2."
         ),
     ],
-    network: OnNetwork = None,
+    network: NetworkOption = None,
     peer: Peer = None,
-    way: WayOfWire = "both",
-    kind: Kind = None,
+    way: DirectionOption = "both",
+    kind: ClassOption = None,
     port: Port = None,
     name: LabName = None,
     as_json: Json = False,
@@ -208,55 +210,55 @@ def lose_command(
     TCP connections see the loss as delay. Needs the netns fabric, or loopback with hvlab up
     --relay.
     """
-    from lab.topology.words import wire_share  # deferred: slow to import
+    from lab.topology.values import parse_fraction  # deferred: slow to import
 
     try:
-        lost = wire_share(share)
+        lost = parse_fraction(share)
     except ValueError as exc:
         raise typer.BadParameter(str(exc)) from exc
     if not lost:
         raise typer.BadParameter("--fraction 0 drops nothing: choose a larger value, such as 20%")
-    wires("lose", target, network, peer, way, kind, port, lost, name, as_json)
+    link_fault("lose", target, network, peer, way, kind, port, lost, name, as_json)
 
 
 @fault.command(
     "heal", epilog=examples("hvlab fault heal san --node node2", "hvlab fault heal node1")
 )
 def heal_command(
-    target: Wired,
-    node: OfNode = None,
-    network: OnNetwork = None,
+    target: LinkTarget,
+    node: NodeOption = None,
+    network: NetworkOption = None,
     peer: Peer = None,
-    way: WayOfWire = "both",
-    kind: Kind = None,
+    way: DirectionOption = "both",
+    kind: ClassOption = None,
     port: Port = None,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
     """Remove the link and SAN path faults that match the options."""
     if target == "san":
-        only_wires("heal", peer, kind, port)
-        paths(target, "heal", node, network, name, as_json)
+        reject_link_options("heal", peer, kind, port)
+        san_path_fault(target, "heal", node, network, name, as_json)
     else:
-        only_paths(node)
-        wires("heal", target, network, peer, way, kind, port, 1.0, name, as_json)
+        reject_path_options(node)
+        link_fault("heal", target, network, peer, way, kind, port, 1.0, name, as_json)
 
 
-def only_wires(word: str, peer: str | None, kind: str | None, port: int | None) -> None:
+def reject_link_options(word: str, peer: str | None, kind: str | None, port: int | None) -> None:
     if peer or kind or port:
         raise typer.BadParameter(
             f"fault {word} san applies to whole paths: omit --peer, --class and --port"
         )
 
 
-def only_paths(node: str | None) -> None:
+def reject_path_options(node: str | None) -> None:
     if node is not None:
         raise typer.BadParameter(
             "--node applies only to the SAN: use --peer to name the other end of a link"
         )
 
 
-def wires(
+def link_fault(
     word: str,
     target: str,
     network: str | None,
@@ -275,21 +277,21 @@ def wires(
     """
     from lab.wires import faults as network_faults
 
-    record = go_to_lab(name)
-    meant = network_faults.wanted(
+    record = enter_lab(name)
+    requested = network_faults.build_cuts(
         record, target, network=network, peer=peer, way=way, kind=kind, port=port, share=share
     )
     if slower is not None:
-        meant = network_faults.slowed(record, meant, *slower)
-    do_it = network_faults.heal if word == "heal" else network_faults.cut
-    now = do_it(record, meant)
+        requested = network_faults.build_slowdowns(record, requested, *slower)
+    apply = network_faults.heal if word == "heal" else network_faults.cut
+    active = apply(record, requested)
     if as_json:
         data = {"fault": word, "target": target, "lab": record.name}
-        print_data({**data, "cuts": network_faults.public(now)})
+        print_json({**data, "cuts": network_faults.cuts_as_data(active)})
         return
-    typer.echo(f"{WIRE_WORDS[word]}: {'; '.join(map(network_faults.described, meant))}.")
-    for one in now if word == "heal" else ():
-        typer.echo(f"Still active: {network_faults.described(one)}.")
+    typer.echo(f"{LINK_RESULTS[word]}: {'; '.join(map(network_faults.describe_cut, requested))}.")
+    for one in active if word == "heal" else ():
+        typer.echo(f"Still active: {network_faults.describe_cut(one)}.")
 
 
 @fault.command(
@@ -300,7 +302,7 @@ def wires(
     ),
 )
 def slow_command(
-    target: Wired,
+    target: LinkTarget,
     delay: Annotated[
         str | None,
         typer.Option(
@@ -310,18 +312,18 @@ def slow_command(
     rate: Annotated[
         str | None, typer.Option("--rate", help="Bandwidth limit, such as 100Mbit/s.")
     ] = None,
-    network: OnNetwork = None,
+    network: NetworkOption = None,
     peer: Peer = None,
-    way: WayOfWire = "both",
-    kind: Kind = None,
+    way: DirectionOption = "both",
+    kind: ClassOption = None,
     port: Port = None,
     name: LabName = None,
     as_json: Json = False,
 ) -> None:
     """Limit or delay a host's links until healed, or delay every command to the SAN."""
-    slower = _slower(rate, delay)
+    slower = _parse_slowdown(rate, delay)
     if target == "san":
-        only_wires("slow", peer, kind, port)
+        reject_link_options("slow", peer, kind, port)
         if delay is None or rate or network:
             raise typer.BadParameter(
                 "fault slow san needs --delay, and takes neither --rate nor --network"
@@ -330,17 +332,17 @@ def slow_command(
         return
     if not any(slower):
         raise typer.BadParameter("pass --rate (such as 100Mbit/s), --delay (such as 20ms) or both")
-    wires("slow", target, network, peer, way, kind, port, 1.0, name, as_json, slower)
+    link_fault("slow", target, network, peer, way, kind, port, 1.0, name, as_json, slower)
 
 
-def _slower(rate: str | None, delay: str | None) -> tuple[int, float]:
+def _parse_slowdown(rate: str | None, delay: str | None) -> tuple[int, float]:
     """Parse into (bytes per second, seconds). A delay without a unit is in seconds."""
-    from lab.topology.words import wire_rate, wire_span  # deferred: slow to import
+    from lab.topology.values import parse_delay, parse_link_rate  # deferred: slow to import
 
     if delay and delay.replace(".", "", 1).isdigit():
         delay += "s"
     try:
-        return wire_rate(rate) if rate else 0, wire_span(delay) if delay else 0.0
+        return parse_link_rate(rate) if rate else 0, parse_delay(delay) if delay else 0.0
     except ValueError as exc:
         raise typer.BadParameter(str(exc)) from exc
 
@@ -348,16 +350,16 @@ def _slower(rate: str | None, delay: str | None) -> tuple[int, float]:
 def slow_san(delay_s: float, name: str | None, as_json: bool) -> None:
     from lab.faults import san_admin  # deferred: slow to import
 
-    record = _with_san("san", name)
+    record = _lab_with_san("san", name)
     run(san_admin.slow(record, delay_s))
     data = {"fault": "slow", "target": "san", "lab": record.name, "delay_s": delay_s}
     if as_json:
-        print_data(data)
+        print_json(data)
     else:
         typer.echo(f"Every command to the SAN is now delayed by {delay_s:g} s.")
 
 
-def paths(
+def san_path_fault(
     target: str,
     word: str,
     node: str | None,
@@ -367,26 +369,27 @@ def paths(
 ) -> None:
     from lab.faults import san_admin
 
-    record = _with_san(target, name)
-    whose = san_admin.sources(record, node, network)
+    record = _lab_with_san(target, name)
+    sources = san_admin.source_addresses(record, node, network)
     closed = 0
     if word == "cut":
         closed = run(san_admin.cut(record, node, network))
     else:
         run(san_admin.heal(record, node, network))
-    data = {"fault": word, "target": target, "lab": record.name, "from": whose}
+    data = {"fault": word, "target": target, "lab": record.name, "from": sources}
     if as_json:
-        print_data({**data, "closed": closed} if word == "cut" else data)
+        print_json({**data, "closed": closed} if word == "cut" else data)
     elif word == "cut":
         typer.echo(
-            f"Cut {plural(len(whose), 'path')} to the SAN and reset {plural(closed, 'connection')}."
+            f"Cut {plural(len(sources), 'path')} to the SAN and reset "
+            f"{plural(closed, 'connection')}."
         )
     else:
-        typer.echo(f"Restored {plural(len(whose), 'path')} to the SAN.")
+        typer.echo(f"Restored {plural(len(sources), 'path')} to the SAN.")
 
 
-def _with_san(target: str, name: str | None) -> LabRecord:
-    record = go_to_lab(name)
+def _lab_with_san(target: str, name: str | None) -> LabRecord:
+    record = enter_lab(name)
     if target != "san":
         raise typer.BadParameter(f"invalid target {target!r} for a path fault: expected san")
     _ = record.san  # raises if the lab has no SAN

@@ -7,18 +7,18 @@ from typing import Annotated, Any
 import rich.table
 import typer
 
-from cli.errors import BadWords
+from cli.errors import UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.faults import fault
-from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
+from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
 from lab.faults.catalog import CATALOG, FaultType, find
 from lab.home import LabRecord
 
-USUAL = "5s"
+DEFAULT_DURATION = "5s"
 
 
-def listing(
+def list_faults(
     context: typer.Context,
     listed: Annotated[
         bool, typer.Option("--list", help="List the faults and where each can be injected.")
@@ -42,14 +42,14 @@ def listing(
         rows[entry.alias or name] = {  # programs rely on the older names as keys
             "name": name,
             "does": entry.summary,
-            "hits": live.hits.value,
+            "hits": live.target_kind.value,
             "needs": live.needs,
             "fabrics": fabrics,
         }
         summary = entry.summary + (f" Alias: {entry.alias}." if entry.alias else "")
-        table.add_row(name, live.hits.value, summary, live.needs, ", ".join(fabrics))
+        table.add_row(name, live.target_kind.value, summary, live.needs, ", ".join(fabrics))
     if as_json:
-        print_data({"faults": rows, "roles": ROLES})
+        print_json({"faults": rows, "roles": ROLES})
         return
     others = _table("fault", "effect", "use")
     for name, entry in CATALOG.items():
@@ -59,8 +59,8 @@ def listing(
     console.print("Faults for hvlab fault inject:", table)
     console.print("\nOther faults:", others)
     console.print("\nA target is a name or one of these roles:")
-    for role, words in ROLES.items():
-        console.print(f"  {role:<9} {words}", highlight=False)
+    for role, description in ROLES.items():
+        console.print(f"  {role:<9} {description}", highlight=False)
 
 
 def _table(*headings: str) -> rich.table.Table:
@@ -88,7 +88,7 @@ def inject(
     ] = "random",
     lasts: Annotated[
         str, typer.Option("--for", metavar="TIME", help="How long the fault lasts, at most 10s.")
-    ] = USUAL,
+    ] = DEFAULT_DURATION,
     seed: Annotated[
         int | None, typer.Option(help="Seed for choosing among matching targets. Default: random.")
     ] = None,
@@ -99,17 +99,19 @@ def inject(
 
     Ctrl-C heals it at once. Exits with 4 if the effect or the healing could not be verified.
     """
-    from lab.topology.words import wire_span
+    from lab.topology.values import parse_delay
 
     standard_name = _live_fault_name(name)
     try:
-        lasts_s = wire_span(lasts)
+        duration_s = parse_delay(lasts)
     except ValueError as exc:
-        raise BadWords(str(exc)) from exc
-    record, url = go_to_lab(lab), find_api(lab)
-    proofs = run(_inject(record, url, standard_name, role, lasts_s, random.Random(seed), as_json))
+        raise UsageError(str(exc)) from exc
+    record, url = enter_lab(lab), find_api(lab)
+    proofs = run(
+        _inject(record, url, standard_name, role, duration_s, random.Random(seed), as_json)
+    )
     if as_json:
-        print_data({"fault": name, "lab": record.name, "for_s": lasts_s, "proofs": proofs})
+        print_json({"fault": name, "lab": record.name, "for_s": duration_s, "proofs": proofs})
 
 
 def _live_fault_name(name: str) -> str:
@@ -119,9 +121,9 @@ def _live_fault_name(name: str) -> str:
 
     found = find(name)
     if found is None:
-        raise BadWords(f"unknown fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
+        raise UsageError(f"unknown fault {name!r}: {did_you_mean(name, LIVE_FAULTS)}")
     if found.name not in LIVE_FAULTS:
-        raise BadWords(f"fault inject does not support {name!r}: use {_other_use(found)}")
+        raise UsageError(f"fault inject does not support {name!r}: use {_other_use(found)}")
     return found.name
 
 
@@ -130,27 +132,27 @@ async def _inject(
     url: str,
     name: str,
     role: str,
-    lasts_s: float,
-    draw: random.Random,
+    duration_s: float,
+    rng: random.Random,
     as_json: bool,
 ) -> dict[str, str]:
     """Inject the fault, wait, and heal it. Return the evidence of its effect for each target."""
     from contextlib import AsyncExitStack
 
     from cli.io.client import Client
-    from lab.faults.interface import struck
-    from lab.faults.live import LIVE_FAULTS, made
-    from lab.faults.roles import victims
+    from lab.faults.interface import injected
+    from lab.faults.live import LIVE_FAULTS, create_fault
+    from lab.faults.roles import resolve_targets
 
-    note = noting(as_json)
+    note = progress_printer(as_json)
     api = Client(url)
-    hit = await victims(record, LIVE_FAULTS[name].role or role, api, draw)
-    faults = [made(record, name, victim) for victim in hit]
-    async with AsyncExitStack() as hurting:
+    targets = await resolve_targets(record, LIVE_FAULTS[name].role or role, api, rng)
+    faults = [create_fault(record, name, victim) for victim in targets]
+    async with AsyncExitStack() as stack:
         for fault in faults:
-            await hurting.enter_async_context(struck(fault))
-            note(f"Injected {name} into {fault.victim} for {lasts_s:g} s.")
-        await asyncio.sleep(lasts_s)
+            await stack.enter_async_context(injected(fault))
+            note(f"Injected {name} into {fault.victim} for {duration_s:g} s.")
+        await asyncio.sleep(duration_s)
         proofs = {fault.victim: await fault.verify() for fault in faults}
     for victim, proof in proofs.items():
         note(f"{victim}: {proof}; healed.")
@@ -169,13 +171,13 @@ def clock(
 
     The node must have a clock key in the topology.
     """
-    from lab.faults.clock_control import turn
+    from lab.faults.clock_control import set_rate
 
-    record = go_to_lab(name)
-    before = turn(record, node, rate)
+    record = enter_lab(name)
+    before = set_rate(record, node, rate)
     if as_json:
         data = {"fault": "clock", "target": node, "lab": record.name}
-        print_data({**data, "rate": rate, "before": before})
+        print_json({**data, "rate": rate, "before": before})
     else:
         typer.echo(
             f"The clock of {node} now runs at {rate:g} times this machine's (was {before:g})."
@@ -184,7 +186,7 @@ def clock(
 
 def add_to(_app: typer.Typer) -> None:
     """Register these commands in the existing `hvlab fault` group."""
-    fault.callback(invoke_without_command=True)(listing)
+    fault.callback(invoke_without_command=True)(list_faults)
     fault.command(epilog=examples("hvlab fault clock node2 --rate 0.99"))(clock)
     epilog = examples(
         "hvlab fault inject pause-agent owner --for 3s",

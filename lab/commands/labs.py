@@ -26,13 +26,13 @@ from lab.home import Home, LabRecord
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.process.reaper import Keeper
+    from lab.process.reaper import Reaper
 
 LabName = Annotated[
     str | None,
     typer.Option("--name", metavar="LAB", help="Name of the lab. Default: the only running lab."),
 ]
-LOOK_EVERY_S = 0.1
+POLL_INTERVAL_S = 0.1
 HVLAB = (sys.executable, "-m", "lab")
 
 
@@ -40,7 +40,7 @@ def home() -> Home:
     return Home.from_env(os.environ)
 
 
-def go_to_lab(name: str | None) -> LabRecord:
+def enter_lab(name: str | None) -> LabRecord:
     """Return the lab's record. For a rootless lab, also move this process into its namespaces."""
     record = home().lab(name)
     if record.fabric == "netns":
@@ -52,7 +52,7 @@ def go_to_lab(name: str | None) -> LabRecord:
 
 def find_api(name: str | None) -> str:
     """Return the URL of a lab's API."""
-    record = go_to_lab(name)
+    record = enter_lab(name)
     if not record.is_running():
         raise LabError(
             f"lab {record.name!r} is no longer running: remove it with hvlab down --name "
@@ -67,28 +67,28 @@ def find_api(name: str | None) -> str:
     return str(run(any_api(record)))
 
 
-class KeepingDesk(LiveRunner):
+class ReapingRunner(LiveRunner):
     """A runner whose labs are stopped when its process ends."""
 
     def __init__(self, process: contextlib.ExitStack) -> None:
         super().__init__(find_api)
         self._process = process
-        self._keeper: Keeper | None = None
+        self._reaper: Reaper | None = None
 
-    def keep(self, lab: str) -> None:
+    def register(self, lab: str) -> None:
         """Register a lab for cleanup. Call this before starting the lab."""
-        if self._keeper is None:
-            from lab.process.reaper import keeping
+        if self._reaper is None:
+            from lab.process.reaper import reaping
 
-            self._keeper = self._process.enter_context(keeping(home()))
-        self._keeper.keep(lab)
+            self._reaper = self._process.enter_context(reaping(home()))
+        self._reaper.register(lab)
 
 
-def print_data(data: Any) -> None:
+def print_json(data: Any) -> None:
     typer.echo(json.dumps(data))
 
 
-def noting(as_json: bool) -> Callable[[str], None]:
+def progress_printer(as_json: bool) -> Callable[[str], None]:
     """Return a function that prints progress to stderr, or nothing with --json."""
     console = rich.console.Console(stderr=True)
 
@@ -99,7 +99,7 @@ def noting(as_json: bool) -> Callable[[str], None]:
     return note
 
 
-async def ending_in_order(work: Coroutine[Any, Any, Any]) -> Any:
+async def cancel_on_signals(work: Coroutine[Any, Any, Any]) -> Any:
     """Run `work`, cancelling it on SIGTERM and SIGHUP as on Ctrl-C, so that it can clean up."""
     loop, task = asyncio.get_running_loop(), asyncio.ensure_future(work)
     before = {sig: signal.getsignal(sig) for sig in (signal.SIGTERM, signal.SIGHUP)}
@@ -153,40 +153,40 @@ def up(
     as_json: Json = False,
 ) -> None:
     """Start a lab: launch its nodes, form the cluster and create its VMs."""
-    from lab.process.fork_server import nursery
+    from lab.process.fork_server import use_fork_server
     from lab.topology.topology import find_topology
 
-    wanted = find_topology(topology)
+    spec = find_topology(topology)
     if name is not None:
-        wanted = wanted.called(name)
+        spec = spec.with_name(name)
     if relay:
-        wanted = wanted.with_relay()
+        spec = spec.with_relay()
     if bare:
-        wanted = wanted.with_bare_nodes()
+        spec = spec.with_bare_nodes()
     if rootless:
         if fabric not in (None, "netns"):
             raise typer.BadParameter(
                 f"--rootless works only with the netns fabric, not with {fabric}"
             )
-        from lab.netns.rootless import begin
+        from lab.netns.rootless import create_user_namespace
 
-        begin()
-    note, made_by = noting(as_json), fabric or ("netns" if rootless else "loopback")
-    if isinstance(runner := ctx.find_root().obj, KeepingDesk):
-        runner.keep(wanted.name)
+        create_user_namespace()
+    note, fabric_name = progress_printer(as_json), fabric or ("netns" if rootless else "loopback")
+    if isinstance(runner := ctx.find_root().obj, ReapingRunner):
+        runner.register(spec.name)
     # The fork server starts while the rest is imported. It serves loopback only: a process that
     # enters a namespace must be started on its own.
-    with nursery() if made_by == "loopback" else contextlib.nullcontext():
+    with use_fork_server() if fabric_name == "loopback" else contextlib.nullcontext():
         from lab.deploy.form_cluster import bring_up
 
-        record: LabRecord = run(ending_in_order(bring_up(wanted, home(), made_by, note)))
+        record: LabRecord = run(cancel_on_signals(bring_up(spec, home(), fabric_name, note)))
     if as_json:
-        print_data(record.public())
+        print_json(record.public())
         return
-    look = "hvlab status" if wanted.members else f"hvlab sconfig {next(iter(wanted.nodes))}"
+    next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
     typer.echo(
         f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
-        f"{'Inspect it' if wanted.members else 'Begin'} with {look}; stop it with hvlab down."
+        f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; stop it with hvlab down."
     )
 
 
@@ -202,12 +202,12 @@ def down(
         raise typer.BadParameter("--all and --name are mutually exclusive")
     from lab.deploy.supervisor import stop_lab
 
-    records = home().labs() if everything else (go_to_lab(name),)
-    note = noting(as_json)
+    records = home().labs() if everything else (enter_lab(name),)
+    note = progress_printer(as_json)
     # A process can enter the namespaces of only one rootless lab and cannot leave them, so each is
     # stopped by a child process.
-    apart = [record for record in records if everything and is_elsewhere(record)]
-    for record in apart:
+    rootless_labs = [record for record in records if everything and is_in_other_namespace(record)]
+    for record in rootless_labs:
         note(f"{record.name}: stopping it from inside its namespaces")
         subprocess.run(
             [*HVLAB, "down", "--name", record.name, "--json"],
@@ -217,68 +217,68 @@ def down(
         )
 
     async def end() -> None:
-        for record in (one for one in records if one not in apart):
+        for record in (one for one in records if one not in rootless_labs):
             note(f"{record.name}: stopping {plural(len(record.processes), 'process', 'processes')}")
             await stop_lab(record)
 
     run(end())
     ended = [record.name for record in records]
-    cleared = left_behind() if everything else []
+    cleared = clear_stale_networks() if everything else []
     if as_json:
-        print_data({"ended": ended, **({"cleared": cleared} if cleared else {})})
+        print_json({"ended": ended, **({"cleared": cleared} if cleared else {})})
         return
     for line in cleared:
         note(line)
-    ended_words = f"Stopped: {', '.join(ended)}." if ended else "There are no labs."
-    typer.echo(ended_words)
+    summary = f"Stopped: {', '.join(ended)}." if ended else "There are no labs."
+    typer.echo(summary)
 
 
-def is_elsewhere(record: LabRecord) -> bool:
+def is_in_other_namespace(record: LabRecord) -> bool:
     if record.fabric != "netns":
         return False
-    from lab.netns.rootless import is_apart
+    from lab.netns.rootless import is_in_other_user_namespace
 
-    return is_apart(record)
+    return is_in_other_user_namespace(record)
 
 
-def left_behind() -> list[str]:
+def clear_stale_networks() -> list[str]:
     """Remove the networks that interrupted starts left behind. Return a message for each."""
     from lab.fabric.registry import FABRICS
 
     return [line for fabric in FABRICS.values() for line in fabric().clear(home())]
 
 
-def told(path: Path, name: str, lines: int, as_json: bool) -> int:
+def print_log_tail(path: Path, name: str, lines: int, as_json: bool) -> int:
     """Print the last complete lines of a log, and return the offset after them."""
     content = path.read_bytes() if path.exists() else b""
-    whole = content[: content.rfind(b"\n") + 1]
-    for line in whole.decode(errors="replace").splitlines()[-lines:] if lines else ():
-        _tell(name, line, as_json)
-    return len(whole)
+    complete = content[: content.rfind(b"\n") + 1]
+    for line in complete.decode(errors="replace").splitlines()[-lines:] if lines else ():
+        _print_log_line(name, line, as_json)
+    return len(complete)
 
 
-def _tell(name: str, line: str, as_json: bool) -> None:
+def _print_log_line(name: str, line: str, as_json: bool) -> None:
     if as_json:
-        print_data({"program": name, "line": line})
+        print_json({"program": name, "line": line})
     else:
         typer.echo(f"{name}: {line}")
 
 
-async def follow_logs(record: LabRecord, read: dict[str, int], as_json: bool) -> None:
+async def follow_logs(record: LabRecord, offsets: dict[str, int], as_json: bool) -> None:
     """Print new log lines until the lab stops."""
     while record.is_running():
-        for name, at in read.items():
+        for name, at in offsets.items():
             path = record.log_path(name)
             if not path.exists() or path.stat().st_size == at:
                 continue
             with path.open("rb") as file:
                 file.seek(at)
                 content = file.read()
-            whole = content[: content.rfind(b"\n") + 1]
-            read[name] = at + len(whole)
-            for line in whole.decode(errors="replace").splitlines():
-                _tell(name, line, as_json)
-        await asyncio.sleep(LOOK_EVERY_S)
+            complete = content[: content.rfind(b"\n") + 1]
+            offsets[name] = at + len(complete)
+            for line in complete.decode(errors="replace").splitlines():
+                _print_log_line(name, line, as_json)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def logs(
@@ -307,9 +307,9 @@ def logs(
         if target not in names:
             record.node(target)  # raises an error that lists the nodes
         names = [target]
-    read = {one: told(record.log_path(one), one, lines, as_json) for one in names}
+    offsets = {one: print_log_tail(record.log_path(one), one, lines, as_json) for one in names}
     if follow:
-        run(follow_logs(record, read, as_json))
+        run(follow_logs(record, offsets, as_json))
 
 
 def schema() -> None:

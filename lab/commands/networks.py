@@ -6,16 +6,16 @@ import rich.console
 import typer
 
 from cli.commands.networks import network as group
-from cli.errors import DONE, FAILED, INCONCLUSIVE
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.render.tables import table
 from cli.session import Json, examples
-from lab.commands.labs import LabName, go_to_lab, noting, print_data
+from lab.commands.labs import LabName, enter_lab, print_json, progress_printer
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.wires.probe import Row
+    from lab.wires.probe import LinkMeasurement
 
-OnNetwork = Annotated[
+NetworkOption = Annotated[
     str | None,
     typer.Option(
         "--network",
@@ -23,7 +23,7 @@ OnNetwork = Annotated[
         "delay or loss.",
     ),
 ]
-OfClass = Annotated[
+ClassOption = Annotated[
     str | None,
     typer.Option(
         "--class",
@@ -33,7 +33,10 @@ OfClass = Annotated[
 
 
 def probe(
-    network: OnNetwork = None, kind: OfClass = None, name: LabName = None, as_json: Json = False
+    network: NetworkOption = None,
+    kind: ClassOption = None,
+    name: LabName = None,
+    as_json: Json = False,
 ) -> None:
     """Measure rate, delay and loss between nodes, and compare with the configured values.
 
@@ -41,13 +44,13 @@ def probe(
     """
     from lab.wires import probe as network_probe  # deferred: slow to import
 
-    record = go_to_lab(name)
-    chosen = network_probe.probes(record, network, kind)
-    note = noting(as_json)
+    record = enter_lab(name)
+    chosen = network_probe.select_probes(record, network, kind)
+    note = progress_printer(as_json)
     note(f"{record.name}: measuring {plural(len(chosen), 'path')}, one at a time")
     rows = list(network_probe.measure(record, chosen))
     if as_json:
-        print_data({"lab": record.name, "ways": [row.public() for row in rows]})
+        print_json({"lab": record.name, "ways": [row.as_data() for row in rows]})
     elif rows:
         _show(rows)
     else:
@@ -55,11 +58,11 @@ def probe(
             "No link has a configured rate, delay or loss. Pass --network to measure one anyway."
         )
     if any(row.late for row in rows):
-        raise typer.Exit(INCONCLUSIVE)
-    raise typer.Exit(DONE if all(all(row.as_set.values()) for row in rows) else FAILED)
+        raise typer.Exit(EXIT_INCONCLUSIVE)
+    raise typer.Exit(EXIT_OK if all(all(row.as_set.values()) for row in rows) else EXIT_FAILED)
 
 
-def _show(rows: "list[Row]") -> None:
+def _show(rows: "list[LinkMeasurement]") -> None:
     columns = ("network", "from", "to", ">Mbit/s", ">ms", ">lost", ">MB out, in", "verdict")
     cells = [_cells(row) for row in rows]
     console = rich.console.Console()
@@ -69,23 +72,25 @@ def _show(rows: "list[Row]") -> None:
         typer.echo(f"Not valid: the machine had too little CPU time for {' and '.join(late)}.")
 
 
-def _cells(row: "Row") -> list[str]:
-    was_set, measured = row.probe.was_set, row.measured
-    off = [name for name, good in row.as_set.items() if not good]
-    verdict = f"{', '.join(off)} not as configured" if off else "as configured"
+def _cells(row: "LinkMeasurement") -> list[str]:
+    configured, measured = row.probe.impairment, row.measured
+    mismatched = [name for name, good in row.as_set.items() if not good]
+    verdict = f"{', '.join(mismatched)} not as configured" if mismatched else "as configured"
     counted = [size for size in (row.sent_bytes, row.received_bytes) if size is not None]
     return [
         *(row.way.network, row.way.sender, row.way.receiver),
-        _beside(_mbit(measured.rate_bytes_per_s), _mbit(was_set.rate_bytes_per_s)),
-        _beside(_ms(measured.delay_s), _ms(was_set.delay_s)),
-        _beside(f"{measured.loss:.1%}", "cut" if was_set.cut else f"{was_set.loss:.1%}"),
+        _with_configured(_mbit(measured.rate_bytes_per_s), _mbit(configured.rate_bytes_per_s)),
+        _with_configured(_ms(measured.delay_s), _ms(configured.delay_s)),
+        _with_configured(
+            f"{measured.loss:.1%}", "cut" if configured.cut else f"{configured.loss:.1%}"
+        ),
         ", ".join(f"{size / 1e6:.1f}" for size in counted) or "-",
         "not valid" if row.late else verdict,
     ]
 
 
-def _beside(measured: str, was_set: str) -> str:
-    return f"{measured} ({was_set})"
+def _with_configured(measured: str, configured: str) -> str:
+    return f"{measured} ({configured})"
 
 
 def _mbit(bytes_per_s: float | None) -> str:

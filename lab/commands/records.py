@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.errors import DONE, FAILED, INCONCLUSIVE, BadWords
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK, UsageError
 from cli.io.client import Client
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import LabName, find_api, go_to_lab, noting, print_data
+from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
 from lab.home import LabRecord
 
 if TYPE_CHECKING:
@@ -32,25 +32,25 @@ def record(
 
     Inject faults meanwhile, then check the file with hvlab check.
     """
-    lab = go_to_lab(name)
+    lab = enter_lab(name)
     api = find_api(name)
     from lab.recording.file import new_record  # deferred: slow to import
 
     with new_record(file) as write:
-        noting(as_json)(f"Recording {lab.name} to {file}. Press Ctrl-C to stop.")
+        progress_printer(as_json)(f"Recording {lab.name} to {file}. Press Ctrl-C to stop.")
         run(_record(lab, api, write))
     if as_json:
-        print_data({"lab": lab.name, "file": str(file)})
+        print_json({"lab": lab.name, "file": str(file)})
     else:
         typer.echo(f"Recorded. Check it with hvlab check {file}")
 
 
 async def _record(lab: LabRecord, url: str, write: "Callable[[Line], None]") -> None:
     """Record until the lab stops or a SIGINT, SIGTERM or SIGHUP arrives."""
-    from lab.recording.live import Recorder
+    from lab.recording.live import LiveRecorder
 
     api = Client(url)
-    recorder = Recorder(lab, api, write)
+    recorder = LiveRecorder(lab, api, write)
     loop = asyncio.get_running_loop()
     for sig in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         loop.add_signal_handler(sig, recorder.stop.set)
@@ -72,25 +72,25 @@ def check(
     Exit codes: 0 no invariant is violated, 1 one is violated, 4 the record shows too little to
     decide.
     """
-    from lab.checker.judge import judged  # deferred: slow to import
-    from lab.checker.record import NoRecord, read_record
-    from lab.checker.report import as_data, told
+    from lab.checker.invariants import check_record  # deferred: slow to import
+    from lab.checker.record import InvalidRecord, read_record
+    from lab.checker.report import as_data, format_report
 
     try:
         with file.open(encoding="utf-8") as lines:
             text = list(lines)
-        judgement = judged(read_record(text))
+        result = check_record(read_record(text))
     except (OSError, UnicodeDecodeError) as exc:
         reason = exc.strerror if isinstance(exc, OSError) else "not UTF-8 text"
-        raise BadWords(f"cannot read {file}: {reason}") from exc
-    except NoRecord as exc:
-        raise BadWords(f"{file} is not a valid record: {exc}") from exc
+        raise UsageError(f"cannot read {file}: {reason}") from exc
+    except InvalidRecord as exc:
+        raise UsageError(f"{file} is not a valid record: {exc}") from exc
     if as_json:
-        print_data(as_data(judgement, text))
+        print_json(as_data(result, text))
     else:
-        typer.echo("\n".join(told(judgement, text)))
-    doubtful = INCONCLUSIVE if judgement.doubt else DONE
-    raise typer.Exit(FAILED if judgement.is_broken else doubtful)
+        typer.echo("\n".join(format_report(result, text)))
+    code_if_valid = EXIT_INCONCLUSIVE if result.inconclusive_reason else EXIT_OK
+    raise typer.Exit(EXIT_FAILED if result.is_violated else code_if_valid)
 
 
 def add_to(app: typer.Typer) -> None:

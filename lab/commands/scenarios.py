@@ -11,15 +11,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cli.errors import DONE, BadWords
+from cli.errors import EXIT_OK, UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import ending_in_order, home, noting, print_data
+from lab.commands.labs import cancel_on_signals, home, print_json, progress_printer
 from protocol.units import plural
 
 if TYPE_CHECKING:
-    from lab.scenarios.played import Played
-    from lab.simulation.cluster import Watched
+    from lab.scenarios.results import ScenarioResult
+    from lab.simulation.cluster import ClusterHook
 
 
 def play(
@@ -61,26 +61,26 @@ def play(
 
     Exit codes: 0 all passed, 1 one failed, 4 one was inconclusive.
     """
-    from lab.recording.simulated import recorded
-    from lab.scenarios.played import EXIT_CODES, as_junit, worst
+    from lab.recording.simulated import recording
+    from lab.scenarios.results import EXIT_CODES, as_junit, worst_verdict
 
     if record is not None and (fabric != "simulated" or len(scripts) > 1):
-        raise BadWords(
+        raise UsageError(
             "--record needs a single script on the simulated fabric: use hvlab record for real labs"
         )
 
     check_folders(junit, html)
-    reports: list[tuple[Path, Callable[[Sequence[Played]], str]]] = []
+    reports: list[tuple[Path, Callable[[Sequence[ScenarioResult]], str]]] = []
     if junit is not None:
         reports.append((junit, as_junit))
     if html is not None:
         from lab.bench.report import Machine
-        from lab.scenarios.report import report
+        from lab.scenarios.report import render_report
 
-        reports.append((html, partial(report, Machine.this(), shlex.join(sys.argv))))
+        reports.append((html, partial(render_report, Machine.current(), shlex.join(sys.argv))))
     played = []
-    with recorded(record) as watched:
-        with contextlib.closing(each_played(scripts, fabric, seed, as_json, watched)) as playing:
+    with recording(record) as watched:
+        with contextlib.closing(run_scripts(scripts, fabric, seed, as_json, watched)) as playing:
             for one in playing:
                 played.append(one)
                 for (
@@ -90,13 +90,13 @@ def play(
                     reports
                 ):  # after each scenario, so that an interrupted run leaves partial reports
                     file.write_text(told(played), encoding="utf-8")
-    verdict = worst(one.verdict for one in played)
+    verdict = worst_verdict(one.verdict for one in played)
     if as_json:
-        data = [one.data() for one in played]
-        print_data({"fabric": fabric, "verdict": verdict.value, "played": data})
+        data = [one.to_json() for one in played]
+        print_json({"fabric": fabric, "verdict": verdict.value, "played": data})
     else:
         typer.echo(summary(played))
-    if (code := EXIT_CODES[verdict]) != DONE:
+    if (code := EXIT_CODES[verdict]) != EXIT_OK:
         raise typer.Exit(code)
 
 
@@ -104,61 +104,65 @@ def check_folders(*files: Path | None) -> None:
     """Raise UsageError for a report path that is a folder or lies in a missing one."""
     for file in files:
         if file is not None and (file.is_dir() or not file.absolute().parent.is_dir()):
-            raise BadWords(f"cannot write {file}: expected a file name in an existing folder")
+            raise UsageError(f"cannot write {file}: expected a file name in an existing folder")
 
 
-def each_played(
-    scripts: Sequence[Path], fabric: str, seed: int | None, as_json: bool, watched: "Watched"
-) -> "Generator[Played, None, None]":
+def run_scripts(
+    scripts: Sequence[Path], fabric: str, seed: int | None, as_json: bool, watched: "ClusterHook"
+) -> "Generator[ScenarioResult, None, None]":
     """Run the scripts in order, yielding each result.
 
     All are validated before the first one runs.
     """
     from lab.fabric.layout import COMPOSE
-    from lab.process.reaper import keeping
-    from lab.scenarios import playing  # deferred: slow to import
+    from lab.process.reaper import reaping
+    from lab.scenarios import execution as playing  # deferred: slow to import
 
-    made_by, note = playing.fabric_of(fabric), noting(as_json)
+    backend, note = playing.find_fabric(fabric), progress_printer(as_json)
     for path in scripts:
-        playing.read(path)
-    tales: Iterable[playing.Told] = (playing.simulated(path, seed, watched) for path in scripts)
-    if made_by is not None:
+        playing.load_script(path)
+    simulations: Iterable[playing.SimulatedRun] = (
+        playing.run_simulated(path, seed, watched) for path in scripts
+    )
+    if backend is not None:
         note(f"Running {plural(len(scripts), 'scenario')} in simulated time first")
-        tales = list(tales)
-        for told in tales:
-            playing.refuse_what_no_lab_can(told, made_by)
+        simulations = list(simulations)
+        for told in simulations:
+            playing.require_live_support(told, backend)
     with contextlib.ExitStack() as process:
         if fabric == COMPOSE:
             from lab.containers.engine import ready_engine
 
             process.enter_context(ready_engine(note))
-        keeper = None if made_by is None else process.enter_context(keeping(home()))
-        for told in tales:
-            note(f"{told.path}: {told.script.promise}")
-            if made_by is None or keeper is None:
-                note(told.played.log.rstrip())
-                one = told.played
+        reaper = None if backend is None else process.enter_context(reaping(home()))
+        for told in simulations:
+            note(f"{told.path}: {told.script.description}")
+            if backend is None or reaper is None:
+                note(told.result.log.rstrip())
+                one = told.result
             else:
-                keeper.keep(name := playing.new_name())
-                on_lab = playing.judged_on(told, home(), made_by, note, name)
-                one = run(ending_in_order(on_lab))
-            for judged in one.judged:
-                note(f"{judged.verdict.value:>12} {judged.words}: {judged.found}")
+                reaper.register(name := playing.new_lab_name())
+                on_lab = playing.run_and_check_live(told, home(), backend, note, name)
+                one = run(cancel_on_signals(on_lab))
+            for judged in one.expectations:
+                note(f"{judged.verdict.value:>12} {judged.text}: {judged.observed}")
             note("")
             yield one
 
 
-def summary(played: "Sequence[Played]") -> str:
+def summary(played: "Sequence[ScenarioResult]") -> str:
     """Return a line for each unmet expectation, then the totals by verdict."""
-    off = [
-        f"{judged.verdict.value}: {one.name}: {judged.words}: {judged.found}"
+    failures = [
+        f"{judged.verdict.value}: {one.name}: {judged.text}: {judged.observed}"
         for one in played
-        for judged in one.judged
-        if judged.is_off
+        for judged in one.expectations
+        if judged.is_unmet
     ]
     counts = Counter(one.verdict.value for one in played)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
-    return "\n".join([*off, f"{plural(len(played), 'scenario')} on {played[0].fabric}: {told}"])
+    return "\n".join(
+        [*failures, f"{plural(len(played), 'scenario')} on {played[0].fabric}: {told}"]
+    )
 
 
 def add_to(app: typer.Typer) -> None:

@@ -9,12 +9,12 @@ from typing import Annotated
 import rich.console
 import typer
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.session import Json, examples
-from lab.commands.labs import print_data
+from lab.commands.labs import print_json
 from lab.commands.scenarios import check_folders
 
-SEEDS = 1000
+DEFAULT_SEEDS = 1000
 
 
 def sim(
@@ -77,20 +77,20 @@ def sim(
             raise typer.BadParameter(
                 "--matrix cannot be combined with --seeds, --storage, --rare or --exhaustive"
             )
-        raise typer.Exit(DONE if _matrix(seed, html, as_json) else FAILED)
+        raise typer.Exit(EXIT_OK if _run_matrix(seed, html, as_json) else EXIT_FAILED)
     if storage and rare:
         raise typer.BadParameter("--storage and --rare are mutually exclusive")
     console = rich.console.Console(stderr=as_json)
-    well = not tables or _tables(console)
+    exhaustive_ok = not tables or _run_exhaustive(console)
     kind = "storage" if storage else "rare" if rare else ""
-    kept = _seeds(seed, seeds, kind, record, console) and well
+    passed = _run_seeds(seed, seeds, kind, record, console) and exhaustive_ok
     if as_json:
-        played = seeds or (SEEDS if seed is None else 1)
-        print_data({"first": seed or 0, "seeds": played, "ok": kept})
-    raise typer.Exit(DONE if kept else FAILED)
+        played = seeds or (DEFAULT_SEEDS if seed is None else 1)
+        print_json({"first": seed or 0, "seeds": played, "ok": passed})
+    raise typer.Exit(EXIT_OK if passed else EXIT_FAILED)
 
 
-def _seeds(
+def _run_seeds(
     seed: int | None,
     count: int | None,
     kind: str,
@@ -98,39 +98,39 @@ def _seeds(
     console: rich.console.Console,
 ) -> bool:
     """Replay one seed in detail, or run a range of seeds. Return whether all passed."""
-    from lab.recording.simulated import recorded
+    from lab.recording.simulated import recording
     from lab.simulation.runners import rare_seeds, seeds, storage_seeds
 
     played = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, seeds)
     if seed is not None and count is None:
-        with recorded(record) as watched:
+        with recording(record) as watched:
             return bool(played.replay(seed, console, watched))
-    first, many = seed or 0, count or SEEDS
-    return bool(played.simulate(range(first, first + many), console=console))
+    first, total = seed or 0, count or DEFAULT_SEEDS
+    return bool(played.simulate(range(first, first + total), console=console))
 
 
-def _tables(console: rich.console.Console) -> bool:
-    from lab.matrix.running import is_well, play_matrix
-    from lab.simulation.runners.tables import play_shapes
+def _run_exhaustive(console: rich.console.Console) -> bool:
+    from lab.matrix.running import all_passed, run_matrix
+    from lab.simulation.runners.tables import run_partitions
 
-    return all([play_shapes(2, console), is_well(play_matrix(console=console))])
+    return all([run_partitions(2, console), all_passed(run_matrix(console=console))])
 
 
-def _matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
+def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     """Run the fault matrix and write the requested reports. Return whether it passed."""
     check_folders(html)
     from lab.bench.report import Machine
     from lab.matrix import report
-    from lab.matrix.running import is_well, play_matrix
+    from lab.matrix.running import all_passed, run_matrix
 
-    machine, began = Machine.this(), time.monotonic()
-    played = play_matrix(seed, console=rich.console.Console(stderr=as_json))
+    machine, began = Machine.current(), time.monotonic()
+    played = run_matrix(seed, console=rich.console.Console(stderr=as_json))
     if html is not None:
-        told = report.html(machine, shlex.join(sys.argv), played, time.monotonic() - began)
-        html.write_text(told, encoding="utf-8")
+        page = report.html(machine, shlex.join(sys.argv), played, time.monotonic() - began)
+        html.write_text(page, encoding="utf-8")
     if as_json:
-        print_data(report.as_data(played))
-    return is_well(played)
+        print_json(report.to_json(played))
+    return all_passed(played)
 
 
 def add_to(app: typer.Typer) -> None:

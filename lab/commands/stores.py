@@ -7,7 +7,7 @@ import typer
 
 from cli.commands.cluster import cluster
 from cli.session import Json, examples
-from lab.commands.labs import LabName, home, print_data
+from lab.commands.labs import LabName, home, print_json
 from lab.errors import LabError
 from protocol.errors import ClusterError
 
@@ -26,10 +26,10 @@ def state_dir(name: str | None) -> Path:
     return record.state_dir / record.coordinators[0].name
 
 
-def told(template: str, found: Any, file: Path, as_json: bool) -> None:
+def report(template: str, found: Any, file: Path, as_json: bool) -> None:
     data = {"cluster": found.cluster, "term": found.term, "revision": found.revision}
     if as_json:
-        print_data({**data, "file": str(file)})
+        print_json({**data, "file": str(file)})
     else:
         typer.echo(
             template.format(cluster=f"cluster {found.cluster} (term {found.term})", file=file)
@@ -44,7 +44,7 @@ def backup(file: File, name: LabName = None, as_json: Json = False) -> None:
         found = stores.backup(state_dir(name), file)
     except ClusterError as exc:
         raise LabError(str(exc)) from exc
-    told("Backed up {cluster} to {file}.", found, file, as_json)
+    report("Backed up {cluster} to {file}.", found, file, as_json)
 
 
 def restore(
@@ -69,7 +69,7 @@ def restore(
         found = stores.restore(state_dir(name), file, force=force)
     except ClusterError as exc:
         raise LabError(str(exc)) from exc
-    told("Restored {cluster} from {file}.", found, file, as_json)
+    report("Restored {cluster} from {file}.", found, file, as_json)
 
 
 def add_to(_app: typer.Typer) -> None:

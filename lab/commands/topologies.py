@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from cli.io.runner import LiveRunner, run
-from cli.session import ApiUrl, Call, Json, examples
-from lab.commands.labs import find_api, noting, print_data
+from cli.session import ApiUrl, CommonOptions, Json, examples
+from lab.commands.labs import find_api, print_json, progress_printer
 from protocol.processors import PROCESSORS
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
-family = typer.Typer(
+group = typer.Typer(
     no_args_is_help=True,
     help="List, check and convert topologies, the YAML files that describe labs.",
 )
-Wanted = Annotated[
+TopologyArgument = Annotated[
     str,
     typer.Argument(
         metavar="TOPOLOGY", help="A topology file, or a built-in name (see hvlab topology list)."
@@ -44,87 +44,87 @@ def summary(topology: "Topology") -> dict[str, Any]:
     }
 
 
-@family.command("list", epilog=examples("hvlab topology list", "hvlab topology list --json"))
+@group.command("list", epilog=examples("hvlab topology list", "hvlab topology list --json"))
 def list_all(as_json: Json = False) -> None:
     """List the built-in topologies. Start one with hvlab up NAME."""
-    from lab.topology.topology import about, builtin, builtins
+    from lab.topology.topology import builtin, builtin_names, builtin_summary
 
-    rows = [{**summary(builtin(name)), "about": about(name)} for name in builtins()]
+    rows = [{**summary(builtin(name)), "about": builtin_summary(name)} for name in builtin_names()]
     if as_json:
-        print_data(rows)
+        print_json(rows)
         return
     width = max(len(row["name"]) for row in rows)
     for row in rows:
         typer.echo(f"{row['name']:<{width}}  {row['nodes']:>2} nodes  {row['about']}")
 
 
-@family.command(
+@group.command(
     epilog=examples("hvlab topology show one-wire", "hvlab topology show my-lab.yaml --json")
 )
-def show(topology: Wanted, as_json: Json = False) -> None:
+def show(topology: TopologyArgument, as_json: Json = False) -> None:
     """Validate a topology as hvlab up would, and print it."""
-    from lab.topology.topology import builtins, dump_topology, find_topology, text_of
+    from lab.topology.topology import builtin_names, builtin_text, dump_topology, find_topology
 
     found = find_topology(topology)
     if as_json:
-        print_data({**summary(found), "topology": found.model_dump(mode="json")})
-    elif topology in builtins() and not Path(topology).is_file():
-        typer.echo(text_of(topology), nl=False)
+        print_json({**summary(found), "topology": found.model_dump(mode="json")})
+    elif topology in builtin_names() and not Path(topology).is_file():
+        typer.echo(builtin_text(topology), nl=False)
     else:
         typer.echo(dump_topology(found), nl=False)
 
 
-@family.command(epilog=examples("hvlab topology processors", "hvlab topology processors --json"))
+@group.command(epilog=examples("hvlab topology processors", "hvlab topology processors --json"))
 def processors(as_json: Json = False) -> None:
     """List the processor models that nodes can have, oldest first for each vendor."""
     rows = [
         {**asdict(processor), "maker": processor.maker.value} for processor in PROCESSORS.values()
     ]
     if as_json:
-        print_data(rows)
+        print_json(rows)
         return
     width = max(map(len, PROCESSORS))
     for row in rows:
         typer.echo(f"{row['name']:<{width}}  {row['maker']:<5}  {' '.join(row['features'])}")
 
 
-@family.command(
+@group.command(
     epilog=examples(
         "hvlab topology compose four-nodes > four.yaml",
         "hvlab topology compose compose/topology.yaml > compose/compose.yaml",
     )
 )
-def compose(topology: Wanted) -> None:
+def compose(topology: TopologyArgument) -> None:
     """Print a Docker Compose file that runs the topology in containers."""
-    from lab.containers.addressing import unmade
-    from lab.containers.document import compose_text
+    from lab.containers.addressing import unsupported_links
+    from lab.containers.compose_file import compose_text
     from lab.topology.topology import find_topology
 
     found = find_topology(topology)
     text = compose_text(found, topology)
-    if left_out := unmade(found):
-        typer.echo(f"delay and loss are not applied to: {', '.join(left_out)}", err=True)
+    if unshaped := unsupported_links(found):
+        typer.echo(f"delay and loss are not applied to: {', '.join(unshaped)}", err=True)
     typer.echo(text, nl=False)
 
 
-@family.command(
+@group.command(
     epilog=examples("hvlab topology form compose/topology.yaml --api http://127.0.0.1:8480")
 )
-def form(topology: Wanted, api: ApiUrl = None, as_json: Json = False) -> None:
+def form(topology: TopologyArgument, api: ApiUrl = None, as_json: Json = False) -> None:
     """Form a cluster from nodes that are already running, such as containers.
 
     Also creates the topology's disks and VMs. An existing cluster is left unchanged.
     """
-    from lab.containers.forming import form_at
+    from lab.containers.bootstrap import form_at
     from lab.topology.topology import find_topology
 
-    url = LiveRunner(find_api).api_for(Call(api=api))
-    formed = run(form_at(url, find_topology(topology), noting(as_json)))
+    url = LiveRunner(find_api).api_for(CommonOptions(api=api))
+    formed = run(form_at(url, find_topology(topology), progress_printer(as_json)))
     if as_json:
-        print_data({"api": url, "formed": formed})
+        print_json({"api": url, "formed": formed})
     else:
         typer.echo(f"{'Cluster formed' if formed else 'Cluster was already formed'}: {url}")
 
 
 def add_to(app: typer.Typer) -> None:
-    app.add_typer(family, name="topology")
+    app.add_typer(group, name="topology")

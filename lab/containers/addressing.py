@@ -5,7 +5,7 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 
 from lab.errors import LabError
-from lab.fabric.layout import USUAL_PORTS, Layout
+from lab.fabric.layout import DEFAULT_PORTS, Layout
 from lab.topology.networks import Wire, addresses, hosts_on, nic
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
@@ -14,7 +14,7 @@ STATE = Path("/var/lib/hvlab")
 """The mount point of each container's volume."""
 
 
-def refusal(topology: Topology) -> str | None:
+def unsupported_reason(topology: Topology) -> str | None:
     """Return why the topology cannot run in containers, or None if it can."""
     if topology.san is not None and topology.san.chap is not None:
         return (
@@ -24,7 +24,7 @@ def refusal(topology: Topology) -> str | None:
     return None
 
 
-def unmade(topology: Topology) -> tuple[str, ...]:
+def unsupported_links(topology: Topology) -> tuple[str, ...]:
     """Return the networks and sites whose settings a compose file cannot reproduce.
 
     It supports rates and traffic classes, but not delay, jitter, loss, half duplex or WAN links.
@@ -35,8 +35,8 @@ def unmade(topology: Topology) -> tuple[str, ...]:
         half = topology.networks[network].duplex == "half"
         return half or any(one.delay or one.jitter or one.loss for one in nics)
 
-    apart = (name for name, site in topology.sites.items() if site.wan != Wire())
-    return (*filter(asks, topology.networks), *apart)
+    wan_sites = (name for name, site in topology.sites.items() if site.wan != Wire())
+    return (*filter(asks, topology.networks), *wan_sites)
 
 
 def gateway(topology: Topology, network: str) -> IPv4Address:
@@ -60,22 +60,20 @@ def operators_subnet(taken: Iterable[IPv4Network]) -> IPv4Network:
     return next(one for one in free if not any(one.overlaps(network) for network in networks))
 
 
-def own_subnets(topology: Topology) -> tuple[IPv4Network, IPv4Network]:
+def auxiliary_subnets(topology: Topology) -> tuple[IPv4Network, IPv4Network]:
     """Return the operator subnet and the subnet that the coordinators share with etcd."""
     taken = [network.subnet for network in topology.networks.values()]
     operators = operators_subnet(taken)
     return operators, operators_subnet([*taken, operators])
 
 
-def lay_out(topology: Topology) -> Layout:
+def build_layout(topology: Topology) -> Layout:
     """Return the lab's layout. All addresses are static and written to the compose file."""
-    given = {name: addresses(topology, name) for name in topology.networks}
-    operators, _ = own_subnets(topology)
+    assigned = {name: addresses(topology, name) for name in topology.networks}
+    operators, _ = auxiliary_subnets(topology)
 
     def of(host: str) -> dict[str, str]:
-        return {
-            name: str(everybody[host]) for name, everybody in given.items() if host in everybody
-        }
+        return {name: str(by_host[host]) for name, by_host in assigned.items() if host in by_host}
 
     return Layout(
         nodes={node: of(node) for node in topology.nodes},
@@ -85,6 +83,6 @@ def lay_out(topology: Topology) -> Layout:
             for number, one in enumerate(topology.all_coordinators, start=2)
         },
         loop=str(operators[1]),
-        ports=USUAL_PORTS,
+        ports=DEFAULT_PORTS,
         san=of(SAN),
     )

@@ -16,21 +16,21 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.containers import image
-from lab.containers.docker import runs_here, said, works
-from lab.containers.fabric import check_rights
+from lab.containers.docker import is_engine_running, run_command, succeeds
+from lab.containers.fabric import check_capabilities
 from lab.errors import LabError
 from lab.home import locked
-from lab.netns.entering import enter, inside
-from lab.process.interrupts import ending_as_by_ctrl_c, uninterrupted
+from lab.netns.namespaces import enter, run_in_namespace
+from lab.process.interrupts import interrupt_on_termination, uninterrupted
 
 PACKAGES = ("docker.io", "docker-compose")
-FOLDERS, LOCK, PID = "hvlab-engine-", "lock", "pid"
+FOLDER_PREFIX, LOCK, PID = "hvlab-engine-", "lock", "pid"
 """A private engine keeps its state in a folder with this prefix; its parent holds the lock."""
 
-READY_WITHIN_S = 30.0
-END_WITHIN_S = 60.0
-LOOK_EVERY_S = 0.1
-TRACES = (
+READY_TIMEOUT_S = 30.0
+STOP_TIMEOUT_S = 60.0
+POLL_INTERVAL_S = 0.1
+HOST_PATHS = (
     *map(Path, ("/etc/docker", "/run/docker", "/run/containerd", "/sys/fs/cgroup/docker")),
     *(path / "docker" for path in sorted(Path("/sys/fs/cgroup").glob("*/"))),
 )
@@ -48,7 +48,7 @@ class Engine:
     """The network namespace of the published ports; empty for the current one."""
 
     @property
-    def inside(self) -> tuple[str, ...]:
+    def command_prefix(self) -> tuple[str, ...]:
         return ("nsenter", f"--net={self.network}") if self.network else ()
 
 
@@ -60,13 +60,13 @@ def install() -> None:
             "installed"
         )
     apt = ["env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "-qq"]
-    said([*apt, "update"])
-    said([*apt, "install", "-y", "--no-install-recommends", *PACKAGES])
+    run_command([*apt, "update"])
+    run_command([*apt, "install", "-y", "--no-install-recommends", *PACKAGES])
 
 
 def is_installed() -> bool:
     return all(map(shutil.which, ("dockerd", "docker", "nsenter"))) and (
-        shutil.which("docker-compose") is not None or works("docker", "compose", "version")
+        shutil.which("docker-compose") is not None or succeeds("docker", "compose", "version")
     )
 
 
@@ -76,30 +76,30 @@ def ready_engine(note: Callable[[str], None]) -> Iterator[None]:
 
     With a private engine, the caller enters its network namespace and stays there.
     """
-    check_rights()
+    check_capabilities()
     with contextlib.ExitStack() as stack:
-        if not runs_here():
+        if not is_engine_running():
             if not is_installed():
                 raise LabError(
                     "no container engine is running or installed: on Debian, run apt-get install "
                     f"{' '.join(PACKAGES)}, or use --fabric netns"
                 )
             note("no container engine is running: starting a temporary one")
-            stack.enter_context(ending_as_by_ctrl_c())
-            found = stack.enter_context(own_engine())
+            stack.enter_context(interrupt_on_termination())
+            found = stack.enter_context(private_engine())
             os.environ.update(found.env)
             enter(found.network)
-        image.provide(note)
+        image.ensure_image(note)
         yield
 
 
 @contextlib.contextmanager
-def own_engine() -> Iterator[Engine]:
+def private_engine() -> Iterator[Engine]:
     """Run a private engine for the duration of the context, then remove all its state."""
-    folder = Path(tempfile.mkdtemp(prefix=FOLDERS))
+    folder = Path(tempfile.mkdtemp(prefix=FOLDER_PREFIX))
     with locked(folder / LOCK):
         try:
-            with _engine_in(folder) as found:
+            with _run_engine(folder) as found:
                 yield found
         finally:
             with uninterrupted():
@@ -108,36 +108,36 @@ def own_engine() -> Iterator[Engine]:
 
 def clear() -> int:
     """Remove the state of private engines whose parent was killed; return how many there were."""
-    return sum(map(_clear, Path(tempfile.gettempdir()).glob(f"{FOLDERS}*")))
+    return sum(map(_clear, Path(tempfile.gettempdir()).glob(f"{FOLDER_PREFIX}*")))
 
 
 def _clear(folder: Path) -> bool:
     """Remove `folder` if it is this user's and unlocked; return whether it was."""
     if not (folder / LOCK).is_file() or folder.stat().st_uid != os.geteuid():
         return False
-    with locked(folder / LOCK, wait=False) as was_left:
-        if was_left:
-            _until_ended(folder)
+    with locked(folder / LOCK, wait=False) as is_orphaned:
+        if is_orphaned:
+            _wait_for_exit(folder)
             shutil.rmtree(folder, ignore_errors=True)
-    return was_left
+    return is_orphaned
 
 
-def _until_ended(folder: Path) -> None:
+def _wait_for_exit(folder: Path) -> None:
     """Wait for an orphaned engine to stop its containers and exit; kill it on timeout.
 
     The kernel sent it SIGTERM when its parent died.
     """
-    give_up_at = time.monotonic() + END_WITHIN_S
+    deadline = time.monotonic() + STOP_TIMEOUT_S
     with contextlib.suppress(OSError, ValueError):  # it has exited or never started
         pid = int((folder / PID).read_text(encoding="ascii"))
         while str(folder).encode() in Path(f"/proc/{pid}/cmdline").read_bytes():
-            if time.monotonic() >= give_up_at:
+            if time.monotonic() >= deadline:
                 os.kill(pid, signal.SIGKILL)
-            time.sleep(LOOK_EVERY_S)
+            time.sleep(POLL_INTERVAL_S)
 
 
 @contextlib.contextmanager
-def _engine_in(folder: Path) -> Iterator[Engine]:
+def _run_engine(folder: Path) -> Iterator[Engine]:
     socket, log = f"unix://{folder}/docker.sock", folder / "dockerd.log"
     argv = [
         # If this process is killed, the engine gets SIGTERM and shuts down cleanly.
@@ -146,20 +146,20 @@ def _engine_in(folder: Path) -> Iterator[Engine]:
         *("--pidfile", f"{folder}/{PID}", "--userland-proxy=false", "--bip", "10.90.0.1/24"),
         *("--default-address-pool", "base=10.91.0.0/16,size=24"),
     ]
-    new = [path for path in TRACES if not path.exists()]
+    new = [path for path in HOST_PATHS if not path.exists()]
     with log.open("wb") as out:
         dockerd = subprocess.Popen(
             argv, stdin=subprocess.DEVNULL, stdout=out, stderr=out, start_new_session=True
         )
     try:
         env = {**os.environ, "DOCKER_HOST": socket}
-        _until_ready(dockerd, socket, log)
+        _wait_until_ready(dockerd, socket, log)
         network = f"/proc/{dockerd.pid}/ns/net"
-        inside(network, _loopback_up)
+        run_in_namespace(network, _loopback_up)
         yield Engine(env, network)
     finally:
         with uninterrupted():
-            _end(dockerd)
+            _stop(dockerd)
             for path in new:
                 _remove(path)
 
@@ -172,19 +172,19 @@ def _loopback_up() -> None:
         kernel.link("set", index=index, state="up")
 
 
-def _until_ready(dockerd: "subprocess.Popen[bytes]", socket: str, log: Path) -> None:
-    give_up_at = time.monotonic() + READY_WITHIN_S
-    while not works("docker", "--host", socket, "version"):
-        if dockerd.poll() is not None or time.monotonic() >= give_up_at:
+def _wait_until_ready(dockerd: "subprocess.Popen[bytes]", socket: str, log: Path) -> None:
+    deadline = time.monotonic() + READY_TIMEOUT_S
+    while not succeeds("docker", "--host", socket, "version"):
+        if dockerd.poll() is not None or time.monotonic() >= deadline:
             last = log.read_text(errors="replace").strip().splitlines()[-1:]
             raise LabError(f"the container engine failed to start: {' '.join(last)}")
-        time.sleep(LOOK_EVERY_S)
+        time.sleep(POLL_INTERVAL_S)
 
 
-def _end(dockerd: "subprocess.Popen[bytes]") -> None:
+def _stop(dockerd: "subprocess.Popen[bytes]") -> None:
     dockerd.terminate()
     try:
-        dockerd.wait(END_WITHIN_S)
+        dockerd.wait(STOP_TIMEOUT_S)
     except subprocess.TimeoutExpired:
         os.killpg(dockerd.pid, signal.SIGKILL)
         dockerd.wait()

@@ -6,39 +6,39 @@ import shutil
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 
-from lab.containers.addressing import lay_out, own_subnets, refusal
-from lab.containers.docker import check_engine, labelled, remove, said
-from lab.containers.document import LAB
+from lab.containers.addressing import auxiliary_subnets, build_layout, unsupported_reason
+from lab.containers.compose_file import LAB_LABEL
+from lab.containers.docker import check_engine, list_labelled, remove, run_command
 from lab.errors import LabError, TopologyError
 from lab.fabric.layout import COMPOSE, Layout
 from lab.home import Home
-from lab.netns.entering import missing_rights
+from lab.netns.namespaces import missing_capabilities
 from lab.topology.topology import Topology
 from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
-class Compose:
+class ComposeFabric:
     """A fabric in which Docker gives each program its addresses in the topology's subnets."""
 
     name: str = COMPOSE
 
-    def remarks(self, topology: Topology) -> tuple[str, ...]:
+    def warnings(self, topology: Topology) -> tuple[str, ...]:
         return ()
 
-    def take(self, topology: Topology, home: Home) -> Layout:
+    def allocate(self, topology: Topology, home: Home) -> Layout:
         """Check the preconditions and return the layout. Compose creates the networks later."""
-        if refused := refusal(topology):
-            raise TopologyError(f"{topology.name} cannot run in containers: {refused}")
-        check_rights()
+        if reason := unsupported_reason(topology):
+            raise TopologyError(f"{topology.name} cannot run in containers: {reason}")
+        check_capabilities()
         check_engine()
-        _check_free(topology)
-        return lay_out(topology)
+        _check_subnets_free(topology)
+        return build_layout(topology)
 
-    def give_back(self, home: Home, lab: str) -> None:
+    def release(self, home: Home, lab: str) -> None:
         if shutil.which("docker") is not None:
             with contextlib.suppress(LabError):  # if the engine is gone, so is the lab
-                remove(f"{LAB}={home.folder(lab)}")
+                remove(f"{LAB_LABEL}={home.folder(lab)}")
 
     def clear(self, home: Home) -> tuple[str, ...]:
         """Remove this home's containers whose lab folder is gone, and orphaned private engines."""
@@ -46,8 +46,8 @@ class Compose:
 
         lines = [
             f"{lab}: removed leftover containers, networks and volumes "
-            f"({remove(f'{LAB}={home.folder(lab)}')} in total)"
-            for lab in _labs_of(home)
+            f"({remove(f'{LAB_LABEL}={home.folder(lab)}')} in total)"
+            for lab in _labelled_labs(home)
             if not home.folder(lab).exists()
         ]
         if count := engine.clear():
@@ -55,23 +55,26 @@ class Compose:
         return tuple(lines)
 
 
-def check_rights() -> None:
+def check_capabilities() -> None:
     """Raise LabError without the capabilities to inspect containers and filter their traffic."""
-    if missing := missing_rights():
+    if missing := missing_capabilities():
         raise LabError(
             f"the {COMPOSE} fabric needs {' and '.join(missing)}: run as root, or use --fabric "
             "loopback, which needs no privileges"
         )
 
 
-def _check_free(topology: Topology) -> None:
+def _check_subnets_free(topology: Topology) -> None:
     """Raise LabError if a subnet is in use.
 
     Unlike Docker's error, it names the conflicting network.
     """
-    wanted = [*(network.subnet for network in topology.networks.values()), *own_subnets(topology)]
-    ids = said(["docker", "network", "ls", "--quiet"]).split()
-    for network in json.loads(said(["docker", "network", "inspect", *ids])) if ids else ():
+    wanted = [
+        *(network.subnet for network in topology.networks.values()),
+        *auxiliary_subnets(topology),
+    ]
+    ids = run_command(["docker", "network", "ls", "--quiet"]).split()
+    for network in json.loads(run_command(["docker", "network", "inspect", *ids])) if ids else ():
         for pool in network["IPAM"]["Config"] or ():
             taken = IPv4Network(pool["Subnet"]) if ":" not in pool["Subnet"] else None
             if taken is not None and any(taken.overlaps(subnet) for subnet in wanted):
@@ -81,14 +84,14 @@ def _check_free(topology: Topology) -> None:
                 )
 
 
-def _labs_of(home: Home) -> tuple[str, ...]:
+def _labelled_labs(home: Home) -> tuple[str, ...]:
     """Return this home's labs, running or not, that have containers, networks or volumes."""
     if shutil.which("docker") is None:
         return ()
     folder, named = home.folder("x").parent, set[str]()
     with contextlib.suppress(LabError):  # no engine, no containers
         for kind in ("container", "network", "volume"):
-            named.update(labelled(kind, LAB, form=f'{{{{.Label "{LAB}"}}}}'))
+            named.update(list_labelled(kind, LAB_LABEL, form=f'{{{{.Label "{LAB_LABEL}"}}}}'))
     return tuple(
         sorted(path[len(f"{folder}/") :] for path in named if path.startswith(f"{folder}/"))
     )

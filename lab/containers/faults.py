@@ -9,56 +9,56 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 
 from cli.errors import Inconclusive
-from lab.containers.docker import said
-from lab.containers.launching import container, project, to_engine
-from lab.fabric.layout import USUAL_PORTS
+from lab.containers.docker import run_command
+from lab.containers.launch import call_engine, container, project
+from lab.fabric.layout import DEFAULT_PORTS
 from lab.home import LabRecord
 from lab.netns import records
 from lab.netns.cuts import Cut, rules
-from lab.netns.entering import apart, inside
-from lab.process.procfs import runs
+from lab.netns.namespaces import run_in_namespace, run_in_thread
+from lab.process.procfs import is_running
 from protocol.units import plural
 
-NOWHERE = "hvlab-nowhere"
+MISSING_PORT = "hvlab-nowhere"
 """Placeholder for the bridge port of a container that has none. It matches no interface."""
 
 
 async def unplug(record: LabRecord, node: str) -> None:
     """Remove the node's interfaces and their addresses."""
-    await _plugs(record, node, "disconnect")
+    await _change_connections(record, node, "disconnect")
 
 
 async def plug(record: LabRecord, node: str) -> None:
     """Restore the node's interfaces with their previous addresses."""
-    await _plugs(record, node, "connect")
-    cut_again(record)
+    await _change_connections(record, node, "connect")
+    reapply_cuts(record)
 
 
-async def _plugs(record: LabRecord, node: str, word: str) -> None:
+async def _change_connections(record: LabRecord, node: str, command: str) -> None:
     found = container(record, node)
 
     def one(network: str, address: str) -> str:
-        at = ["--ip", address] if word == "connect" else []
+        at = ["--ip", address] if command == "connect" else []
         name = f"{project(record)}_{network}"
-        return said(["docker", "network", word, *at, name, found])
+        return run_command(["docker", "network", command, *at, name, found])
 
-    all_of_them = record.node(node).addresses.items()
-    await asyncio.gather(*(to_engine(partial(one, *at)) for at in all_of_them))
+    addresses = record.node(node).addresses.items()
+    await asyncio.gather(*(call_engine(partial(one, *at)) for at in addresses))
 
 
 def rewire(record: LabRecord, cuts: Iterable[Cut]) -> None:
     """Replace the active cuts with `cuts`."""
-    from lab.netns import filtering  # deferred: imports the netlink library
+    from lab.netns import nftables  # deferred: imports the netlink library
 
     ports = dict(_ports(record))
-    wanted = rules(cuts, USUAL_PORTS, lambda *of: ports.get(of, NOWHERE))
-    filtering.prepare("")
-    shown = filtering.replace("", wanted)
-    if shown != len(wanted):
-        raise Inconclusive(f"set {plural(len(wanted), 'rule')}, but the kernel reports {shown}")
+    wanted = rules(cuts, DEFAULT_PORTS, lambda *of: ports.get(of, MISSING_PORT))
+    nftables.prepare("")
+    installed = nftables.replace("", wanted)
+    if installed != len(wanted):
+        raise Inconclusive(f"set {plural(len(wanted), 'rule')}, but the kernel reports {installed}")
 
 
-def cut_again(record: LabRecord) -> None:
+def reapply_cuts(record: LabRecord) -> None:
     """Reapply the stored cuts.
 
     Call it when a container has new interfaces, which no rule matches.
@@ -69,18 +69,18 @@ def cut_again(record: LabRecord) -> None:
 
 def _ports(record: LabRecord) -> Iterator[tuple[tuple[str, str], str]]:
     """Yield ((host, network), name of the bridge port) for each running program."""
-    names = apart(_names)
+    names = run_in_thread(_interface_names)
     for program in (*record.nodes, *record.coordinators, *record.sans):
-        if not runs(program.process):
+        if not is_running(program.process):
             continue
         with contextlib.suppress(OSError):  # it has just exited
-            peers = inside(f"/proc/{program.pid}/ns/net", _peers)
+            peers = run_in_namespace(f"/proc/{program.pid}/ns/net", _peer_indexes)
             for network, address in program.addresses.items():
                 if address in peers:
                     yield (program.name, network), names[peers[address]]
 
 
-def _names() -> dict[int, str]:
+def _interface_names() -> dict[int, str]:
     """Return the current namespace's interface names by index."""
     from pyroute2 import IPRoute
 
@@ -88,7 +88,7 @@ def _names() -> dict[int, str]:
         return {link["index"]: link.get("ifname") for link in kernel.get_links()}
 
 
-def _peers() -> dict[str, int]:
+def _peer_indexes() -> dict[str, int]:
     """Map each address in the current namespace to the index of its interface's veth peer."""
     from pyroute2 import IPRoute
 

@@ -10,36 +10,42 @@ from pathlib import Path
 
 from hvlab._root import package_files
 from lab.containers import debian, machine_image
-from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, said, works
+from lab.containers.docker import FOLDER, IMAGE, ROOT, check_engine, run_command, succeeds
 from lab.errors import LabError
 
-PYTHON = "python:3.13-slim"
+BASE_IMAGE = "python:3.13-slim"
 """The Dockerfile's default base image."""
 
-MADE_OF = "hvlab.made-of"
+SOURCE_HASH_LABEL = "hvlab.made-of"
 """The image label that holds the hash of hvlab's source files."""
 
 Note = Callable[[str], None]
 
 
-def provide(note: Note) -> None:
+def ensure_image(note: Note) -> None:
     """Ensure that the image exists: the one in HVLAB_IMAGE, or else one built from this checkout.
 
     Raises LabError if the image in HVLAB_IMAGE is missing and cannot be pulled.
     """
     check_engine()
     if named := os.environ.get("HVLAB_IMAGE"):
-        if not works("docker", "image", "inspect", named) and not works("docker", "pull", named):
+        if not succeeds("docker", "image", "inspect", named) and not succeeds(
+            "docker", "pull", named
+        ):
             raise LabError(f"image {named!r} (from HVLAB_IMAGE) not found: build or pull it")
         return
-    form = f'{{{{index .Config.Labels "{MADE_OF}"}}}}'
-    there = works("docker", "image", "inspect", IMAGE)
-    if there and said(["docker", "image", "inspect", "--format", form, IMAGE]) == made_of():
+    template = f'{{{{index .Config.Labels "{SOURCE_HASH_LABEL}"}}}}'
+    exists = succeeds("docker", "image", "inspect", IMAGE)
+    if (
+        exists
+        and run_command(["docker", "image", "inspect", "--format", template, IMAGE])
+        == source_hash()
+    ):
         return
     build(note)
 
 
-def made_of() -> str:
+def source_hash() -> str:
     """Return a hash of the hvlab files that go into the image."""
     found = hashlib.sha256()
     for name, path in package_files():
@@ -54,24 +60,39 @@ def build(note: Note, *, as_shipped: bool = False) -> None:
     Without a registry, `as_shipped` uses the Dockerfile on a debootstrap base if possible.
     """
     check_engine()
-    if works("docker", "image", "inspect", PYTHON) or works("docker", "pull", PYTHON):
-        note(f"building the image on {PYTHON}")
-        _by_dockerfile(ROOT, ["PIP_INDEX_URL"] if "PIP_INDEX_URL" in os.environ else [])
+    if succeeds("docker", "image", "inspect", BASE_IMAGE) or succeeds("docker", "pull", BASE_IMAGE):
+        note(f"building the image on {BASE_IMAGE}")
+        _build_from_dockerfile(ROOT, ["PIP_INDEX_URL"] if "PIP_INDEX_URL" in os.environ else [])
         return
-    if as_shipped and debian.can_be_made():
+    if as_shipped and debian.can_bootstrap():
         note("no registry is reachable: building the image on a debootstrap base")
-        with debian.base() as (base, context):
-            _by_dockerfile(context, [f"BASE={base}", "PIP_NO_INDEX=1"])
+        with debian.bootstrap_base() as (base, context):
+            _build_from_dockerfile(context, [f"BASE={base}", "PIP_NO_INDEX=1"])
         return
     note("no registry is reachable: building the image from this machine's Python")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    machine_image.make(IMAGE, needed(project["dependencies"]), {MADE_OF: made_of()})
+    machine_image.make(
+        IMAGE, resolve_dependencies(project["dependencies"]), {SOURCE_HASH_LABEL: source_hash()}
+    )
 
 
-def _by_dockerfile(context: Path, arguments: list[str]) -> None:
-    told = [word for argument in arguments for word in ("--build-arg", argument)]
-    file, label = str(FOLDER / "Dockerfile"), f"{MADE_OF}={made_of()}"
-    said(["docker", "build", "--tag", IMAGE, "--file", file, "--label", label, *told, str(context)])
+def _build_from_dockerfile(context: Path, arguments: list[str]) -> None:
+    build_args = [item for argument in arguments for item in ("--build-arg", argument)]
+    file, label = str(FOLDER / "Dockerfile"), f"{SOURCE_HASH_LABEL}={source_hash()}"
+    run_command(
+        [
+            "docker",
+            "build",
+            "--tag",
+            IMAGE,
+            "--file",
+            file,
+            "--label",
+            label,
+            *build_args,
+            str(context),
+        ]
+    )
 
 
 def _requirements(name: str) -> list[str] | None:
@@ -82,7 +103,7 @@ def _requirements(name: str) -> list[str] | None:
         return None
 
 
-def needed(
+def resolve_dependencies(
     dependencies: list[str], requirements: Callable[[str], list[str] | None] = _requirements
 ) -> list[str]:
     """Return `dependencies` and their transitive requirements.
@@ -90,12 +111,12 @@ def needed(
     Packages that are not installed are assumed to be for other platforms and are skipped.
     """
     found: dict[str, None] = {}
-    left = list(dependencies)
-    while left:
-        word = left.pop()
-        name = re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", word)[0]).lower()
-        if "extra ==" in word or name in found or (more := requirements(name)) is None:
+    pending = list(dependencies)
+    while pending:
+        item = pending.pop()
+        name = re.sub(r"[-_.]+", "-", re.split(r"[^\w.-]", item)[0]).lower()
+        if "extra ==" in item or name in found or (more := requirements(name)) is None:
             continue
         found[name] = None
-        left += more
+        pending += more
     return sorted(found)

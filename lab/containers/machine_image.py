@@ -18,21 +18,21 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 from hvlab._root import PACKAGES
-from lab.containers.docker import HAS, ROOT, said
+from lab.containers.docker import PROGRAMS_LABEL, ROOT, run_command
 from lab.errors import LabError
 
 HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""
 
-OTHERS = ("etcd", "prometheus")
-PROGRAMS = ("grep", "install", "openssl", *OTHERS)
+THIRD_PARTY_PROGRAMS = ("etcd", "prometheus")
+PROGRAMS = ("grep", "install", "openssl", *THIRD_PARTY_PROGRAMS)
 """Programs that containers run besides Python; copied if installed."""
 
 BIN = Path("/usr/local/bin")
 """Where those programs go in the image."""
 
 SETTINGS = ("/etc/ld.so.cache", "/usr/lib/ssl/openssl.cnf", "/etc/ssl/openssl.cnf")
-LEFT_OUT = re.compile("tests?|idlelib|tkinter|turtledemo|ensurepip|(site|dist)-packages|config-.*")
+EXCLUDED = re.compile("tests?|idlelib|tkinter|turtledemo|ensurepip|(site|dist)-packages|config-.*")
 """Folders to exclude from the image."""
 
 USER_ID = 10001
@@ -58,31 +58,33 @@ def make(tag: str, distributions: Iterable[str], labels: Mapping[str, str]) -> N
     python = Path(sys.executable).resolve()
     stdlib, site = Path(sysconfig.get_path("stdlib")), Path(sysconfig.get_path("purelib"))
     inside = HOME / "lib" / stdlib.name / "site-packages"
-    files = {path: path for path in (python, *_below(stdlib))}
+    files = {path: path for path in (python, *_walk_files(stdlib))}
     files |= {Path(at): BIN / name for name in PROGRAMS if (at := shutil.which(name))}
     files |= {path: inside / path.relative_to(site) for path in _installed(site, distributions)}
     files |= {path: path for path in _libraries(files) if site not in path.resolve().parents}
     files |= {path: path for path in map(Path, SETTINGS) if path.exists()}
-    others = " ".join(name for name in OTHERS if shutil.which(name))
-    told = [f'LABEL {name}="{value}"' for name, value in {HAS: others, **labels}.items()]
-    changes = [word for change in (*CHANGES, *told) for word in ("--change", change)]
+    others = " ".join(name for name in THIRD_PARTY_PROGRAMS if shutil.which(name))
+    label_changes = [
+        f'LABEL {name}="{value}"' for name, value in {PROGRAMS_LABEL: others, **labels}.items()
+    ]
+    changes = [arg for change in (*CHANGES, *label_changes) for arg in ("--change", change)]
     with (
         tempfile.TemporaryDirectory(prefix="hvlab-image-") as folder,
         tempfile.TemporaryFile() as out,
     ):
-        files |= {path: inside / path.relative_to(folder) for path in _ours(Path(folder))}
+        files |= {path: inside / path.relative_to(folder) for path in _copy_sources(Path(folder))}
         with tarfile.open(fileobj=out, mode="w") as tar:
             for path, name in files.items():
                 _add(tar, path, name)
-            _add_rest(tar, python)
+            _add_generated_files(tar, python)
         out.seek(0)
-        said(["docker", "import", *changes, "-", tag], stdin=out)
+        run_command(["docker", "import", *changes, "-", tag], stdin=out)
 
 
-def _below(folder: Path) -> Iterator[Path]:
-    for here, folders, names in os.walk(folder):
-        folders[:] = [name for name in folders if not LEFT_OUT.fullmatch(name)]
-        yield from (Path(here, name) for name in names)
+def _walk_files(folder: Path) -> Iterator[Path]:
+    for parent, folders, names in os.walk(folder):
+        folders[:] = [name for name in folders if not EXCLUDED.fullmatch(name)]
+        yield from (Path(parent, name) for name in names)
 
 
 def _installed(site: Path, distributions: Iterable[str]) -> Iterator[Path]:
@@ -90,25 +92,25 @@ def _installed(site: Path, distributions: Iterable[str]) -> Iterator[Path]:
     for name in distributions:
         for entry in importlib.metadata.files(name) or ():
             path = site / entry
-            mere = any(part == ".." or LEFT_OUT.fullmatch(part) for part in entry.parts)
-            if not mere and path.is_file():
+            is_excluded = any(part == ".." or EXCLUDED.fullmatch(part) for part in entry.parts)
+            if not is_excluded and path.is_file():
                 yield path
 
 
-def _ours(folder: Path) -> Iterator[Path]:
+def _copy_sources(folder: Path) -> Iterator[Path]:
     """Copy this checkout's packages to `folder`, byte-compile them once and return the files."""
     for package in PACKAGES:
         shutil.copytree(
             ROOT / package, folder / package, ignore=shutil.ignore_patterns("__pycache__")
         )
     compiling = ("-m", "compileall", "-q", "--invalidation-mode", "unchecked-hash")
-    said([sys.executable, *compiling, str(folder)])
-    return _below(folder)
+    run_command([sys.executable, *compiling, str(folder)])
+    return _walk_files(folder)
 
 
 def _libraries(files: Iterable[Path]) -> set[Path]:
     """Return the shared libraries that `files` link against."""
-    linked = [str(path) for path in files if _is_linked(path)]
+    linked = [str(path) for path in files if _is_elf(path)]
     found = subprocess.run(["ldd", *linked], capture_output=True, text=True, check=False).stdout
     paths = re.findall(r"(?:=> |^\t)(/\S+) \(0x", found, re.MULTILINE)
     if not paths:
@@ -116,7 +118,7 @@ def _libraries(files: Iterable[Path]) -> set[Path]:
     return {Path(path) for path in paths} - set(files)
 
 
-def _is_linked(path: Path) -> bool:
+def _is_elf(path: Path) -> bool:
     with path.open("rb") as file:
         return file.read(4) == b"\x7fELF"
 
@@ -132,7 +134,7 @@ def _add(tar: tarfile.TarFile, path: Path, name: Path) -> None:
         tar.addfile(info, file)
 
 
-def _add_rest(tar: tarfile.TarFile, python: Path) -> None:
+def _add_generated_files(tar: tarfile.TarFile, python: Path) -> None:
     """Add the virtual environment, the user database and the empty folders."""
     texts = {
         HOME / "pyvenv.cfg": f"home = {python.parent}\ninclude-system-site-packages = false\n",
@@ -147,6 +149,6 @@ def _add_rest(tar: tarfile.TarFile, python: Path) -> None:
     link.type, link.linkname = tarfile.SYMTYPE, str(python)
     tar.addfile(link)
     for name, (mode, owner) in FOLDERS.items():
-        made = tarfile.TarInfo(name)
-        made.type, made.mode, made.uid, made.gid = tarfile.DIRTYPE, mode, owner, owner
-        tar.addfile(made)
+        entry = tarfile.TarInfo(name)
+        entry.type, entry.mode, entry.uid, entry.gid = tarfile.DIRTYPE, mode, owner, owner
+        tar.addfile(entry)

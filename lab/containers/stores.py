@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from ipaddress import IPv4Network
 from typing import Any, NoReturn
 
-from lab.containers.addressing import STATE, own_subnets
+from lab.containers.addressing import STATE, auxiliary_subnets
 from lab.deploy import etcd
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.topology import Topology
@@ -19,13 +19,13 @@ from lab.topology.topology import Topology
 NETWORK = "lab.store"
 IMAGE = "${HVLAB_ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}"
 CLIENT_PORT, PEER_PORT = 2379, 2380
-WITHIN_S = 120.0
+HEALTHY_TIMEOUT_S = 120.0
 
 Document = dict[str, Any]
 
 
 def _subnet(topology: Topology) -> IPv4Network:
-    return own_subnets(topology)[1]
+    return auxiliary_subnets(topology)[1]
 
 
 def members(topology: Topology) -> tuple[etcd.Member, ...]:
@@ -52,30 +52,30 @@ def network(topology: Topology) -> Document:
 
 
 def services(topology: Topology) -> Document:
-    everybody = members(topology)
+    all_members = members(topology)
     return {
         member.name: {
             "image": IMAGE,
             "hostname": member.name,
             "entrypoint": ["etcd"],
-            "command": [*etcd.options(member, everybody, STATE / "etcd", topology.name)],
+            "command": [*etcd.options(member, all_members, STATE / "etcd", topology.name)],
             "cap_drop": ["ALL"],
             "security_opt": ["no-new-privileges:true"],
             "networks": {NETWORK: {"ipv4_address": member.client.partition(":")[0]}},
             "volumes": [f"{member.name}:{STATE}"],
         }
-        for member in everybody
+        for member in all_members
     }
 
 
-def waiting(urls: Sequence[str]) -> tuple[str, ...]:
+def wait_prefix(urls: Sequence[str]) -> tuple[str, ...]:
     """Return the argv prefix that makes a coordinator wait for etcd."""
     return ("lab.containers.stores", *urls, "--") if urls else ()
 
 
 def main(argv: Sequence[str]) -> NoReturn:
     end = argv.index("--")
-    asyncio.run(etcd.until_healthy(argv[0], WITHIN_S))
+    asyncio.run(etcd.until_healthy(argv[0], HEALTHY_TIMEOUT_S))
     os.execv(sys.executable, [sys.executable, "-m", *argv[end + 1 :]])
 
 

@@ -11,7 +11,7 @@ import sys
 from collections.abc import Sequence
 from typing import NoReturn
 
-from lab.fabric.layout import USUAL_PORTS
+from lab.fabric.layout import DEFAULT_PORTS
 from lab.netns.shaping import Shape, shape
 from lab.topology.networks import Queue, nic
 from lab.topology.topology import Topology
@@ -20,7 +20,7 @@ MTU = 1500
 USER = "hvlab"
 
 
-def words(topology: Topology, host: str, network: str, address: str) -> tuple[str, ...]:
+def shaping_args(topology: Topology, host: str, network: str, address: str) -> tuple[str, ...]:
     """Return the ADDRESS=JSON argument for a NIC, or nothing if it has no rate limit."""
     wire = nic(topology, host, network)
     if wire.rate is None:
@@ -33,28 +33,28 @@ def words(topology: Topology, host: str, network: str, address: str) -> tuple[st
     return (f"{address}={json.dumps(data)}",)
 
 
-def shape_of(word: str) -> tuple[str, Shape]:
+def parse_shape(arg: str) -> tuple[str, Shape]:
     """Parse an ADDRESS=JSON argument into the interface's address and shape."""
-    address, _, text = word.partition("=")
+    address, _, text = arg.partition("=")
     data = json.loads(text)
     queues = {name: Queue.model_validate(queue) for name, queue in data["classes"].items()}
-    return address, shape(data["rate"], queues, data["mtu"], USUAL_PORTS)
+    return address, shape(data["rate"], queues, data["mtu"], DEFAULT_PORTS)
 
 
 def main(argv: Sequence[str]) -> NoReturn:
     from pyroute2 import IPRoute
 
-    from lab.netns.making import shape_interface
+    from lab.netns.provision import shape_interface
 
     end = argv.index("--")
     with IPRoute() as kernel:
-        for address, wanted in map(shape_of, argv[:end]):
+        for address, wanted in map(parse_shape, argv[:end]):
             (found,) = kernel.get_addr(address=address)
             shape_interface(kernel, found["index"], wanted)
-    person = pwd.getpwnam(USER)
+    user = pwd.getpwnam(USER)
     os.setgroups([])
-    os.setgid(person.pw_gid)
-    os.setuid(person.pw_uid)
+    os.setgid(user.pw_gid)
+    os.setuid(user.pw_uid)
     os.execv(sys.executable, [sys.executable, "-m", *argv[end + 1 :]])
 
 

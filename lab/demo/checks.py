@@ -10,7 +10,7 @@ from protocol.units import format_ms, format_rate, plural
 
 Row = Mapping[str, Any]
 
-COMING_ONLINE = 1200
+COMING_ONLINE_EVENT = 1200
 MID_COPY = ("S5", "S6")
 STALL_MAX_S = 3.0
 """Guests report their step count about once a second, so a running guest never seems stalled this
@@ -23,7 +23,7 @@ class Check:
     """A step's verdict. `ok` is None if the situation to be tested did not arise."""
 
     ok: bool | None
-    sentence: str
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,21 +34,21 @@ class Sample:
     steps: int
 
 
-def judge(claims: Iterable[tuple[bool, str]], proved: str) -> Check:
+def evaluate(claims: Iterable[tuple[bool, str]], success: str) -> Check:
     """Return the first failed claim's message, or `success` if all claims are true."""
-    for holds, trouble in claims:
+    for holds, failure in claims:
         if not holds:
-            return Check(False, trouble)
-    return Check(True, proved)
+            return Check(False, failure)
+    return Check(True, success)
 
 
 def restarts(events: Iterable[Row], vm: str) -> list[Row]:
     """Return the events that report a start of `vm`."""
-    return [event for event in events if event["id"] == COMING_ONLINE and event["vm"] == vm]
+    return [event for event in events if event["id"] == COMING_ONLINE_EVENT and event["vm"] == vm]
 
 
-def created(vm: Row, later: Row) -> Check:
-    return judge(
+def check_created(vm: Row, later: Row) -> Check:
+    return evaluate(
         [
             (vm["state"] == "Online", f"{vm['name']} is {vm['state']}, not Online"),
             (later["steps"] > vm["steps"], f"the guest of {vm['name']} is making no progress"),
@@ -57,7 +57,7 @@ def created(vm: Row, later: Row) -> Check:
     )
 
 
-def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
+def check_migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
     """Check a live migration.
 
     `vms` is the VM before it, just after it, and later. `events` is the log over that time.
@@ -66,7 +66,7 @@ def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
     before, after, later = vms
     steps = [vm["steps"] for vm in vms]
     rounds = record["rounds"]
-    return judge(
+    return evaluate(
         [
             (
                 record["outcome"] == "completed",
@@ -74,7 +74,7 @@ def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
             ),
             (record["verified"] is True, "memory was not byte-identical at switchover"),
             (
-                bool(rounds) and _looked_at_bytes(rounds[0]) >= before["memory_bytes"],
+                bool(rounds) and _covered_bytes(rounds[0]) >= before["memory_bytes"],
                 "round 0 did not cover all pages",
             ),
             (bool(record["blackout"]), "the record has no blackout breakdown"),
@@ -101,7 +101,7 @@ def migrated(record: Row, vms: Sequence[Row], events: Sequence[Row]) -> Check:
     )
 
 
-def two_at_once(records: Sequence[Row]) -> Check:
+def check_concurrent(records: Sequence[Row]) -> Check:
     """Check that two migrations completed, on disjoint nodes, and overlapped in time."""
     one, other = records
     nodes = [node for record in records for node in (record["source"], record["target"])]
@@ -111,22 +111,22 @@ def two_at_once(records: Sequence[Row]) -> Check:
         return Check(False, f"the migration of {failed[0]['vm']} failed: {failed[0]['reason']}")
     if len(set(nodes)) != len(nodes):
         return Check(False, f"the pairs of nodes are not disjoint: {', '.join(nodes)}")
-    together_s = min(ended) - max(record["asked_at"] for record in records)
-    if together_s <= 0:
+    overlap_s = min(ended) - max(record["asked_at"] for record in records)
+    if overlap_s <= 0:
         return Check(None, "one migration ended before the other began")
     return Check(
-        True, f"{one['vm']} and {other['vm']} migrated concurrently for {format_ms(together_s)}"
+        True, f"{one['vm']} and {other['vm']} migrated concurrently for {format_ms(overlap_s)}"
     )
 
 
-def refused(answer: Row | None, vm: str, before: Row, after: Row) -> Check:
+def check_refused(answer: Row | None, vm: str, before: Row, after: Row) -> Check:
     """Check a refusal. `answer` has its status, code, message and record; None means accepted."""
     if answer is None:
         return Check(
             False, f"a migration of {vm} was accepted while its node was busy with another"
         )
     record = answer.get("record") or {}
-    return judge(
+    return evaluate(
         [
             (
                 (answer["status"], answer["code"]) == (409, "node-busy"),
@@ -154,7 +154,7 @@ def longest_stall_s(samples: Sequence[Sample]) -> float:
     return longest
 
 
-def target_killed(
+def check_target_killed(
     record: Row, step: str, samples: Sequence[Sample], vm: Row, events: Sequence[Row]
 ) -> Check:
     """Check that the guest survived the loss of the target.
@@ -165,7 +165,7 @@ def target_killed(
     if step not in MID_COPY or record["outcome"] == "completed":
         return Check(None, "the migration ended before its target could be killed during the copy")
     stall_s = longest_stall_s(samples)
-    return judge(
+    return evaluate(
         [
             (record["outcome"] == "failed", f"the outcome is {record['outcome']}, not failed"),
             (bool(record["reason"]), "the record does not say why it failed"),
@@ -186,8 +186,8 @@ def target_killed(
     )
 
 
-def rejoined(node: Row, had_quorum: bool) -> Check:
-    return judge(
+def check_rejoined(node: Row, had_quorum: bool) -> Check:
+    return evaluate(
         [
             (node["state"] == "Up", f"{node['name']} is {node['state']}, not Up"),
             (had_quorum, "the cluster lost quorum"),
@@ -196,7 +196,7 @@ def rejoined(node: Row, had_quorum: bool) -> Check:
     )
 
 
-def failed_over(
+def check_failed_over(
     victim: Row,
     lost: Sequence[Row],
     now: Sequence[Row],
@@ -245,13 +245,13 @@ def failed_over(
             f"the guest of {first['name']}, on another node, made no progress",
         ),
     ]
-    places = ", ".join(f"{vm['name']} on {vm['node']} at epoch {vm['epoch']}" for vm in now)
-    return judge(claims, f"each VM restarted exactly once: {places}")
+    placements = ", ".join(f"{vm['name']} on {vm['node']} at epoch {vm['epoch']}" for vm in now)
+    return evaluate(claims, f"each VM restarted exactly once: {placements}")
 
 
-def ended(still_running: Sequence[int], folder_is_left: bool) -> Check:
+def check_shut_down(still_running: Sequence[int], folder_is_left: bool) -> Check:
     pids = ", ".join(map(str, still_running))
-    return judge(
+    return evaluate(
         [
             (not still_running, f"still running: pid {pids}"),
             (not folder_is_left, "the state folder remains"),
@@ -260,7 +260,7 @@ def ended(still_running: Sequence[int], folder_is_left: bool) -> Check:
     )
 
 
-def _looked_at_bytes(record: Row) -> int:
+def _covered_bytes(record: Row) -> int:
     """Return the bytes that a round covered: pages sent, plus pages deferred because they were
     dirtied again.
     """

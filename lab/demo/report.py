@@ -7,11 +7,11 @@ from typing import Any
 import rich.console
 import rich.markup
 
-from cli.errors import DONE, FAILED, INCONCLUSIVE
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.render import tables
 from lab.demo.checks import Check
 
-SIGNS = {True: "[green]✓[/]", False: "[red]✗[/]", None: "[yellow]?[/]"}
+MARKS = {True: "[green]✓[/]", False: "[red]✗[/]", None: "[yellow]?[/]"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,26 +27,26 @@ class Result:
         return {
             "step": self.name,
             "ok": self.check.ok,
-            "verdict": self.check.sentence,
+            "verdict": self.check.message,
             "seconds": self.seconds,
             **self.facts,
         }
 
 
-def exit_code(results: Sequence[Result], wanted: int) -> int:
+def exit_code(results: Sequence[Result], expected: int) -> int:
     """Return the exit code: success only if all `expected` steps ran and passed."""
     verdicts = [result.check.ok for result in results]
     if False in verdicts:
-        return FAILED
+        return EXIT_FAILED
     if None in verdicts:
-        return INCONCLUSIVE
-    return DONE if len(verdicts) == wanted else FAILED
+        return EXIT_INCONCLUSIVE
+    return EXIT_OK if len(verdicts) == expected else EXIT_FAILED
 
 
-def as_data(lab: str, results: Sequence[Result], code: int, seconds: float) -> dict[str, Any]:
+def to_json(lab: str, results: Sequence[Result], code: int, seconds: float) -> dict[str, Any]:
     return {
         "lab": lab,
-        "ok": code == DONE,
+        "ok": code == EXIT_OK,
         "seconds": seconds,
         "steps": [result.data() for result in results],
     }
@@ -71,25 +71,25 @@ class Report:
         if self.silent:
             return
         for part in tables.record(record):
-            flowing = isinstance(part, str)
-            self.console.print(part, highlight=False, markup=False, soft_wrap=flowing)
+            is_text = isinstance(part, str)
+            self.console.print(part, highlight=False, markup=False, soft_wrap=is_text)
 
     def verdict(self, result: Result) -> None:
         if not self.silent:
-            message = rich.markup.escape(result.check.sentence)
+            message = rich.markup.escape(result.check.message)
             self.console.print(
-                f"   {SIGNS[result.check.ok]} {message}", highlight=False, soft_wrap=True
+                f"   {MARKS[result.check.ok]} {message}", highlight=False, soft_wrap=True
             )
 
     def end(self, code: int, seconds: float, logs: str) -> None:
         if self.silent:
             return
-        words = {
-            DONE: "All steps passed",
-            FAILED: "A step failed",
-            INCONCLUSIVE: "A step was inconclusive",
+        outcomes = {
+            EXIT_OK: "All steps passed",
+            EXIT_FAILED: "A step failed",
+            EXIT_INCONCLUSIVE: "A step was inconclusive",
         }
         more = f" (logs: {logs})" if logs else ""
         self.console.print(
-            f"\n{words[code]} after {seconds:.0f} s{more}.", highlight=False, soft_wrap=True
+            f"\n{outcomes[code]} after {seconds:.0f} s{more}.", highlight=False, soft_wrap=True
         )

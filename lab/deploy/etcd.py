@@ -10,10 +10,10 @@ import aiohttp
 
 from lab.errors import LabError
 from lab.polling import Poll
-from lab.process.procfs import Process, runs
+from lab.process.procfs import Process, is_running
 
-LOOK_EVERY_S = 0.02
-BEAT_MS, ELECTION_MS = 50, 500
+POLL_INTERVAL_S = 0.02
+HEARTBEAT_INTERVAL_MS, ELECTION_TIMEOUT_MS = 50, 500
 """Half of etcd's defaults.
 
 After etcd's leader dies, a lease is renewed within 1.1 s instead of 2.1 s, which could cost a
@@ -37,7 +37,7 @@ class Member:
         return f"http://{self.client}"
 
 
-def program() -> str:
+def find_executable() -> str:
     """Return the path of etcd, or raise LabError with installation instructions."""
     found = shutil.which("etcd", path="/usr/local/bin:/usr/bin:/bin")
     if found is None:
@@ -45,7 +45,7 @@ def program() -> str:
     return found
 
 
-def members(count: int, host: str) -> tuple[Member, ...]:
+def allocate_members(count: int, host: str) -> tuple[Member, ...]:
     """Return `count` members on free ports of `host`."""
     ports = iter(_free_ports(host, 2 * count))
     return tuple(
@@ -55,17 +55,17 @@ def members(count: int, host: str) -> tuple[Member, ...]:
 
 
 def argv(
-    member: Member, everybody: Sequence[Member], data_dir: Path, token: str
+    member: Member, all_members: Sequence[Member], data_dir: Path, token: str
 ) -> tuple[str, ...]:
     """Return the command line that starts or restarts `member`."""
-    return (program(), *options(member, everybody, data_dir, token))
+    return (find_executable(), *options(member, all_members, data_dir, token))
 
 
 def options(
-    member: Member, everybody: Sequence[Member], data_dir: Path, token: str
+    member: Member, all_members: Sequence[Member], data_dir: Path, token: str
 ) -> tuple[str, ...]:
     """Return the command-line options of `member`, without the executable."""
-    peers = ",".join(f"{one.name}=http://{one.peer}" for one in everybody)
+    peers = ",".join(f"{one.name}=http://{one.peer}" for one in all_members)
     return (
         *("--name", member.name, "--data-dir", str(data_dir)),
         *("--listen-client-urls", member.url, "--advertise-client-urls", member.url),
@@ -73,7 +73,12 @@ def options(
         *("--initial-advertise-peer-urls", f"http://{member.peer}"),
         *("--initial-cluster", peers, "--initial-cluster-token", token),
         *("--initial-cluster-state", "new", "--pre-vote"),
-        *("--heartbeat-interval", str(BEAT_MS), "--election-timeout", str(ELECTION_MS)),
+        *(
+            "--heartbeat-interval",
+            str(HEARTBEAT_INTERVAL_MS),
+            "--election-timeout",
+            str(ELECTION_TIMEOUT_MS),
+        ),
         *("--auto-compaction-mode", "revision"),
         *("--auto-compaction-retention", str(COMPACT_AFTER_REVISIONS)),
         *("--logger", "zap", "--log-level", "warn", "--log-outputs", "stderr"),
@@ -87,13 +92,13 @@ async def until_healthy(
     where = "" if log is None else f" (log: {log})"
     timeout = aiohttp.ClientTimeout(total=1.0)
     async with aiohttp.ClientSession(timeout=timeout) as http:
-        async for _ in Poll(within_s, LOOK_EVERY_S):
-            if process is not None and not runs(process):
+        async for _ in Poll(within_s, POLL_INTERVAL_S):
+            if process is not None and not is_running(process):
                 raise LabError(f"etcd at {url} exited before it was ready{where}")
             try:
                 async with http.get(f"{url}/health") as response:
-                    said = await response.json(content_type=None)
-                    if response.status == 200 and said["health"] == "true":
+                    health = await response.json(content_type=None)
+                    if response.status == 200 and health["health"] == "true":
                         return
             except (aiohttp.ClientError, OSError, ValueError, KeyError, TypeError):
                 pass  # not ready yet; retry

@@ -6,7 +6,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from cli.errors import Declined, Inconclusive
+from cli.errors import Inconclusive, RequestRefused
 from cli.io.client import Client
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
@@ -26,9 +26,9 @@ from protocol.units import exact_size
 
 Note = Callable[[str], None]
 
-HEARD_WITHIN_S = 20.0
-ONLINE_WITHIN_S = 120.0
-LOOK_EVERY_S = 0.02
+CONNECT_TIMEOUT_S = 20.0
+ONLINE_TIMEOUT_S = 120.0
+POLL_INTERVAL_S = 0.02
 NO_LUNS: Mapping[str, str] = MappingProxyType({})
 
 
@@ -56,14 +56,14 @@ async def bring_up(
         san = "" if topology.san is None else "a SAN, "
         nodes = _several(len(topology.nodes), "node")
         note(f"{topology.name}: starting {san}{coordinators} and {nodes}")
-        for remark in networks.remarks(topology):
+        for remark in networks.warnings(topology):
             note(remark)
 
-    record = await start_lab(topology, home, networks, programs or Programs(), allowed=allowed)
-    async with ended_on_failure(record, home):
+    record = await start_lab(topology, home, networks, programs or Programs(), on_checked=allowed)
+    async with stop_on_failure(record, home):
         api = Client(await leading_api(record))
         luns = record.san.ready["luns"] if record.sans else {}
-        await furnish(api, topology, note, record.state_dir, luns)
+        await provision(api, topology, note, record.state_dir, luns)
     return record
 
 
@@ -72,7 +72,7 @@ def _several(number: int, noun: str) -> str:
 
 
 @contextlib.asynccontextmanager
-async def ended_on_failure(record: LabRecord, home: Home) -> AsyncIterator[None]:
+async def stop_on_failure(record: LabRecord, home: Home) -> AsyncIterator[None]:
     """Stop the lab and keep only its logs if the body fails or is cancelled."""
     try:
         yield
@@ -88,15 +88,15 @@ async def ended_on_failure(record: LabRecord, home: Home) -> AsyncIterator[None]
 
 def keep_logs(record: LabRecord, home: Home) -> None:
     """Move the logs to the directory for failed starts. Open log files remain writable."""
-    kept = home.failed_logs(record.name)
+    destination = home.failed_logs(record.name)
     with contextlib.suppress(OSError):
-        kept.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for old in kept.glob("*"):
+        destination.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        for old in destination.glob("*"):
             old.unlink()
-        (record.state_dir / "logs").rename(kept)
+        (record.state_dir / "logs").rename(destination)
 
 
-async def furnish(
+async def provision(
     api: Client,
     topology: Topology,
     note: Note,
@@ -124,27 +124,29 @@ async def form(
     No cluster is formed if no node has the Failover Clustering feature. `luns` maps LUN names to
     disk ids.
     """
-    await _until_heard(api, tuple(topology.nodes))
+    await _until_connected(api, tuple(topology.nodes))
     nodes = [node for node in topology.members if node not in spares]
     if not nodes:
         return note(f"{topology.name}: no cluster formed: its nodes must be set up first")
     note(f"{topology.name}: forming the cluster of {', '.join(nodes)}")
-    await api.post("/cluster", {**wish(topology, state_dir, luns), "nodes": nodes})
+    await api.post("/cluster", {**cluster_request(topology, state_dir, luns), "nodes": nodes})
     if topology.properties:
         await api.patch("/cluster/properties", dict(topology.properties))
 
 
-def wish(topology: Topology, state_dir: Path, luns: Mapping[str, str] = NO_LUNS) -> dict[str, Any]:
+def cluster_request(
+    topology: Topology, state_dir: Path, luns: Mapping[str, str] = NO_LUNS
+) -> dict[str, Any]:
     """Return the body of the API request that creates the cluster."""
     timing, quorum = topology.clocks, topology.quorum
-    asked: dict[str, Any] = {
+    body: dict[str, Any] = {
         "name": topology.name,
         "nodes": list(topology.members),
         "delay_s": timing.delay_s,
         "threshold": timing.threshold,
     }
     if quorum.mode is not None:
-        asked["mode"] = quorum.mode
+        body["mode"] = quorum.mode
     if (witness := quorum.witness) is not None:
         lun = witness_lun(topology)
         path = (
@@ -152,25 +154,25 @@ def wish(topology: Topology, state_dir: Path, luns: Mapping[str, str] = NO_LUNS)
             if lun is None
             else disk_path(DiskId(luns[lun.name]))
         )
-        asked["witness"] = {"name": witness.name, "kind": witness.kind.value, "path": path}
+        body["witness"] = {"name": witness.name, "kind": witness.kind.value, "path": path}
     if topology.personality != "2008r2":
-        asked["personality"] = topology.personality
-    return asked
+        body["personality"] = topology.personality
+    return body
 
 
-async def _until_heard(api: Client, nodes: Sequence[str]) -> None:
+async def _until_connected(api: Client, nodes: Sequence[str]) -> None:
     """Wait until a coordinator leads and all `nodes` are connected to it.
 
     An agent reports ready before it has found the coordinator, which may not have a term yet.
     """
     missing: list[str] = []
-    async for _ in Poll(HEARD_WITHIN_S, LOOK_EVERY_S):
+    async for _ in Poll(CONNECT_TIMEOUT_S, POLL_INTERVAL_S):
         status = await api.get("/status")
         missing = [node for node in nodes if node not in (status.get("available") or ())]
         if not missing and status["leader"] is not None:
             return
     problem = f"has no connection from {', '.join(missing)}" if missing else "is not the leader"
-    raise LabError(f"the coordinator {problem} after {HEARD_WITHIN_S:g} s: see the logs")
+    raise LabError(f"the coordinator {problem} after {CONNECT_TIMEOUT_S:g} s: see the logs")
 
 
 async def create_vms(api: Client, topology: Topology, note: Note) -> None:
@@ -191,8 +193,8 @@ async def create_vms(api: Client, topology: Topology, note: Note) -> None:
         await until_online(api, name)
 
 
-async def until_online(api: Client, vm: str, within_s: float = ONLINE_WITHIN_S) -> None:
-    async for _ in Poll(within_s, LOOK_EVERY_S):
+async def until_online(api: Client, vm: str, within_s: float = ONLINE_TIMEOUT_S) -> None:
+    async for _ in Poll(within_s, POLL_INTERVAL_S):
         state = (await api.get(f"/vms/{vm}"))["state"]
         if state == "Online":
             return
@@ -201,9 +203,9 @@ async def until_online(api: Client, vm: str, within_s: float = ONLINE_WITHIN_S) 
     raise Inconclusive(f"VM {vm} is still {state} after {within_s:g} s")
 
 
-async def state_of_node(api: Client, node: str) -> str:
+async def node_state(api: Client, node: str) -> str:
     """Return the node's state. Raise Declined if the cluster has no such node."""
     for row in await api.get("/nodes"):
         if row["name"] == node:
             return str(row["state"])
-    raise Declined(404, "unknown-node", f"The cluster has no node {node!r}.", {})
+    raise RequestRefused(404, "unknown-node", f"The cluster has no node {node!r}.", {})

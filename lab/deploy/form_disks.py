@@ -5,14 +5,14 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from cli.io.client import Client
 from lab.errors import LabError
 from lab.polling import Poll
 from lab.topology.topology import Topology
 
-WITHIN_S = 30.0
-LOOK_EVERY_S = 0.1
+TIMEOUT_S = 30.0
+POLL_INTERVAL_S = 0.1
 
 
 async def add_disks(
@@ -27,11 +27,11 @@ async def add_disks(
             continue
         disk = luns[lun.name]
         note(f"{topology.name}: adding {lun.name} to the cluster")
-        await _asked(api, "/disks", {"disk": disk})
+        await _post_with_retry(api, "/disks", {"disk": disk})
         await _until(api, "/disks", partial(_is_online, disk))
         if lun.use == "volume":
             await api.patch("/cluster/properties", {"EnableSharedVolumes": 1})
-            await _asked(api, "/volumes", {"disk": disk})
+            await _post_with_retry(api, "/volumes", {"disk": disk})
             await _until(api, "/volumes", partial(_is_usable, disk))
 
 
@@ -40,26 +40,26 @@ def _is_online(disk: str, row: Mapping[str, Any]) -> bool:
 
 
 def _is_usable(disk: str, row: Mapping[str, Any]) -> bool:
-    ways = [way["access"] for way in row["nodes"]]
-    return bool(row["disk_id"] == disk and ways and set(ways) <= {"direct", "redirected"})
+    modes = [entry["access"] for entry in row["nodes"]]
+    return bool(row["disk_id"] == disk and modes and set(modes) <= {"direct", "redirected"})
 
 
-async def _asked(api: Client, path: str, body: dict[str, Any]) -> None:
+async def _post_with_retry(api: Client, path: str, body: dict[str, Any]) -> None:
     """POST, retrying refusals until the timeout: nodes may not have discovered their disks yet."""
-    async for _ in Poll(WITHIN_S, LOOK_EVERY_S):
+    async for _ in Poll(TIMEOUT_S, POLL_INTERVAL_S):
         try:
             await api.post(path, body)
             return
-        except Declined as declined:
+        except RequestRefused as declined:
             refusal = declined
     raise refusal
 
 
-async def _until(api: Client, path: str, is_right: Callable[[Mapping[str, Any]], bool]) -> None:
+async def _until(api: Client, path: str, predicate: Callable[[Mapping[str, Any]], bool]) -> None:
     rows: list[Mapping[str, Any]] = []
-    async for _ in Poll(WITHIN_S, LOOK_EVERY_S):
-        with contextlib.suppress(Declined):
+    async for _ in Poll(TIMEOUT_S, POLL_INTERVAL_S):
+        with contextlib.suppress(RequestRefused):
             rows = await api.get(path)
-            if any(is_right(row) for row in rows):
+            if any(predicate(row) for row in rows):
                 return
-    raise LabError(f"a disk did not reach the state in the topology within {WITHIN_S:g} s: {rows}")
+    raise LabError(f"a disk did not reach the state in the topology within {TIMEOUT_S:g} s: {rows}")

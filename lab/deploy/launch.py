@@ -16,7 +16,7 @@ from lab.deploy import san as san_launching
 from lab.deploy.relay import RELAY, relay_argv, relay_record
 from lab.errors import StartFailed
 from lab.fabric.layout import Layout
-from lab.faults.clock_control import make_clock
+from lab.faults.clock_control import create_clock
 from lab.home import (
     CoordinatorRecord,
     LabRecord,
@@ -26,7 +26,7 @@ from lab.home import (
     write_record,
 )
 from lab.process.procfs import boot_id
-from lab.process.spawn import Started, kill, ready, spawn
+from lab.process.spawn import SpawnedProcess, kill, spawn, wait_until_ready
 from lab.relay import plan as relay_plan
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.installation import agent_options
@@ -64,8 +64,10 @@ class Programs:
         return (
             *self.agent,
             *("--node", node, "--state-dir", str(state_dir)),
-            *_each("--network", (f"{net}={address}" for net, address in addresses.items())),
-            *_each(
+            *_repeat_option(
+                "--network", (f"{net}={address}" for net, address in addresses.items())
+            ),
+            *_repeat_option(
                 "--listen",
                 (
                     f"{net}={layout.behind[address]}"
@@ -73,16 +75,16 @@ class Programs:
                     if address in layout.behind
                 ),
             ),
-            *_each("--coordinator", _shared(addresses, control)),
+            *_repeat_option("--coordinator", _shared_endpoints(addresses, control)),
             *("--heartbeat-port", str(layout.ports.heartbeat)),
             *("--migration-port", str(layout.ports.migration)),
             *("--memory-bytes", str(topology.nodes[node].memory)),
             *("--kept-bytes", str(topology.nodes[node].kept or 0)),
-            *_each("--policy-file", topology.policies),
-            *_each("--switch", topology.nodes[node].switches),
-            *_each("--processor", filter(None, [topology.nodes[node].processor])),
+            *_repeat_option("--policy-file", topology.policies),
+            *_repeat_option("--switch", topology.nodes[node].switches),
+            *_repeat_option("--processor", filter(None, [topology.nodes[node].processor])),
             *agent_options(topology.nodes[node].installation),
-            *_each(
+            *_repeat_option(
                 "--vms",
                 (
                     f"{vms.subnet}={vms.address}:{vms.port}"
@@ -120,22 +122,26 @@ class Programs:
             }
             for name, network in topology.networks.items()
         }
-        several = ("--leader-name", name, *_each("--etcd", etcd)) if etcd else ()
+        several = ("--leader-name", name, *_repeat_option("--etcd", etcd)) if etcd else ()
         nodes = state_dir.parent / "nodes"
         return (
             *self.coordinator,
             *("--state-dir", str(state_dir), "--name", topology.name, "--api", api),
-            *_each("--listen", listen),
-            *_each("--network", (f"{name}={json.dumps(net)}" for name, net in networks.items())),
+            *_repeat_option("--listen", listen),
+            *_repeat_option(
+                "--network", (f"{name}={json.dumps(net)}" for name, net in networks.items())
+            ),
             *("--delay-s", str(topology.clocks.delay_s)),
             *("--threshold", str(topology.clocks.threshold)),
             *("--drift-rate", str(topology.clocks.drift_rate)),
             *(("--store", "etcd", *several) if etcd else ()),
-            *_each("--node-folder", (str(nodes / node) for node in topology.nodes)),
+            *_repeat_option("--node-folder", (str(nodes / node) for node in topology.nodes)),
         )
 
 
-def _shared(addresses: Mapping[str, str], control: Sequence[Mapping[str, str]]) -> tuple[str, ...]:
+def _shared_endpoints(
+    addresses: Mapping[str, str], control: Sequence[Mapping[str, str]]
+) -> tuple[str, ...]:
     return tuple(one[net] for net in addresses for one in control if net in one)
 
 
@@ -143,8 +149,8 @@ def _host(address_and_port: str) -> str:
     return address_and_port.rpartition(":")[0]
 
 
-def _each(option: str, values: Any) -> tuple[str, ...]:
-    return tuple(word for value in values for word in (option, value))
+def _repeat_option(option: str, values: Any) -> tuple[str, ...]:
+    return tuple(arg for value in values for arg in (option, value))
 
 
 class Launch:
@@ -161,7 +167,7 @@ class Launch:
     ) -> None:
         self.topology, self.layout, self.programs = topology, layout, programs
         self.folder, self.ready_within_s = folder, ready_within_s
-        self.started: list[Started] = []
+        self.started: list[SpawnedProcess] = []
         self.record = LabRecord(
             name=topology.name,
             fabric=fabric,
@@ -176,36 +182,37 @@ class Launch:
         self.record.topology_path.write_text(dump_topology(self.topology), encoding="utf-8")
         if self.topology.quorum.witness is not None and witness_lun(self.topology) is None:
             self.record.witness_path(self.topology.quorum.witness.name).mkdir(0o700, parents=True)
-        relay = self._relay()
-        urls = await self._etcd() if self.topology.store == "etcd" else ()
+        relay = self._start_relay()
+        urls = await self._start_etcd() if self.topology.store == "etcd" else ()
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
-        san = await self._san(chap) if self.topology.san is not None else None
-        coordinators = await self._coordinators(urls)
+        san = await self._start_san(chap) if self.topology.san is not None else None
+        coordinators = await self._start_coordinators(urls)
         if relay is not None:  # started in parallel; agents need it to reach their peers
-            await ready(relay, self.ready_within_s)
-        begun = [
-            self._agent(
+            await wait_until_ready(relay, self.ready_within_s)
+        spawned = [
+            self._spawn_agent(
                 node,
-                list(map(self._control, coordinators)),
+                list(map(self._control_endpoints, coordinators)),
                 san_launching.agent_options(self.topology, self.layout, node, san, chap),
             )
             for node in self.topology.nodes
         ]
-        self._write(nodes=tuple(node for node, _ in begun))
-        said = await self._all_ready([started for _, started in begun])
+        self._update_record(nodes=tuple(node for node, _ in spawned))
+        reported = await self._all_ready([started for _, started in spawned])
         nodes = tuple(
-            dataclasses.replace(node, ready=words)
-            for (node, _), words in zip(begun, said, strict=True)
+            dataclasses.replace(node, ready=values)
+            for (node, _), values in zip(spawned, reported, strict=True)
         )
-        self._write(nodes=nodes, api=coordinators[0].ready["api"])
+        self._update_record(nodes=nodes, api=coordinators[0].ready["api"])
         return self.record
 
-    async def _all_ready(self, begun: Sequence[Started]) -> list[dict[str, Any]]:
+    async def _all_ready(self, spawned: Sequence[SpawnedProcess]) -> list[dict[str, Any]]:
         """Wait for all ready lines. If several processes fail, raise the first error."""
         try:
             async with asyncio.TaskGroup() as group:
                 waits = [
-                    group.create_task(ready(started, self.ready_within_s)) for started in begun
+                    group.create_task(wait_until_ready(started, self.ready_within_s))
+                    for started in spawned
                 ]
         except BaseExceptionGroup as several:
             # Not `except*`: before Python 3.11.4 it wraps a raised exception in another group.
@@ -215,31 +222,34 @@ class Launch:
             raise failed.exceptions[0] from None
         return [wait.result() for wait in waits]
 
-    def _relay(self) -> Started | None:
+    def _start_relay(self) -> SpawnedProcess | None:
         """Start the relay if the lab has shaped networks or VM clients; otherwise return None."""
         layout = self.layout
-        doors, vms = relay_plan.doors_of(layout), tuple(layout.vms.values())
+        listeners, vms = relay_plan.layout_listeners(layout), tuple(layout.vms.values())
         networks, path = layout.relayed, None
-        if doors or vms:
-            networks, path = tuple(door.network for door in doors), self.folder / "relay.json"
-            path.write_text(json.dumps(relay_plan.dump(doors)), encoding="utf-8")
+        if listeners or vms:
+            networks, path = (
+                tuple(listener.network for listener in listeners),
+                self.folder / "relay.json",
+            )
+            path.write_text(json.dumps(relay_plan.dump(listeners)), encoding="utf-8")
         elif not networks:
             return None
         argv = relay_argv(self.programs.relay, self.record, path, vms)
         started = self._spawn(RELAY, argv)
         namespace = self.layout.namespaces.get(RELAY, "")
-        self._write(relays=(relay_record(started, argv, networks, namespace),))
+        self._update_record(relays=(relay_record(started, argv, networks, namespace),))
         return started
 
-    async def _etcd(self) -> tuple[str, ...]:
+    async def _start_etcd(self) -> tuple[str, ...]:
         """Start etcd, wait until every member has a leader, and return the client URLs."""
-        everybody = etcd.members(len(ETCD_MEMBERS), self.layout.loop)
+        members = etcd.allocate_members(len(ETCD_MEMBERS), self.layout.loop)
         stores = []
-        for member in everybody:
+        for member in members:
             data_dir = self.folder / "etcd" / member.name
             data_dir.mkdir(mode=0o700, parents=True)
-            argv = etcd.argv(member, everybody, data_dir, self.topology.name)
-            started = self._spawn(member.name, argv, says_ready=False)
+            argv = etcd.argv(member, members, data_dir, self.topology.name)
+            started = self._spawn(member.name, argv, reports_ready=False)
             stores.append(
                 StoreRecord(
                     name=member.name,
@@ -250,21 +260,21 @@ class Launch:
                     ready={"url": member.url},
                 )
             )
-            self._write(stores=tuple(stores))
+            self._update_record(stores=tuple(stores))
         for store in stores:
             log = self.record.log_path(store.name)
             await etcd.until_healthy(store.url, self.ready_within_s, store.process, log)
         return tuple(store.url for store in stores)
 
-    async def _san(self, chap: Sequence[str]) -> SanRecord:
+    async def _start_san(self, chap: Sequence[str]) -> SanRecord:
         """Start the SAN and wait until it listens on all portals."""
         state_dir = self.folder / SAN
         state_dir.mkdir(mode=0o700)
-        wanted = san_launching.portals_wanted(self.layout)
+        wanted = san_launching.requested_portals(self.layout)
 
         def argv(portals: Sequence[str]) -> tuple[str, ...]:
-            words = san_launching.san_options(self.topology, state_dir, portals, chap)
-            return (*self.programs.san, *words)
+            values = san_launching.san_options(self.topology, state_dir, portals, chap)
+            return (*self.programs.san, *values)
 
         started = self._spawn(SAN, argv(wanted))
         record = SanRecord(
@@ -278,29 +288,32 @@ class Launch:
             portals=(),
             target=san_launching.target_name(self.topology),
         )
-        self._write(sans=(record,))
-        said = await ready(started, self.ready_within_s)
-        portals = san_launching.check_portals(said, wanted)
+        self._update_record(sans=(record,))
+        reported = await wait_until_ready(started, self.ready_within_s)
+        portals = san_launching.check_portals(reported, wanted)
         # Pin the ports so that agents find the SAN after a restart.
-        known = dataclasses.replace(record, portals=portals, argv=argv(portals), ready=said)
-        self._write(sans=(known,))
+        known = dataclasses.replace(record, portals=portals, argv=argv(portals), ready=reported)
+        self._update_record(sans=(known,))
         return known
 
-    async def _coordinators(self, urls: Sequence[str]) -> tuple[CoordinatorRecord, ...]:
-        begun = [self._coordinator(name, urls) for name in self.layout.coordinators]
-        self._write(coordinators=tuple(record for record, _ in begun))
-        said = await self._all_ready([started for _, started in begun])
+    async def _start_coordinators(self, urls: Sequence[str]) -> tuple[CoordinatorRecord, ...]:
+        spawned = [self._spawn_coordinator(name, urls) for name in self.layout.coordinators]
+        self._update_record(coordinators=tuple(record for record, _ in spawned))
+        reported = await self._all_ready([started for _, started in spawned])
         records = tuple(
-            self._known(record, words, urls) for (record, _), words in zip(begun, said, strict=True)
+            self._with_bound_ports(record, values, urls)
+            for (record, _), values in zip(spawned, reported, strict=True)
         )
-        self._write(coordinators=records)
+        self._update_record(coordinators=records)
         return records
 
-    def _coordinator(self, name: str, urls: Sequence[str]) -> tuple[CoordinatorRecord, Started]:
+    def _spawn_coordinator(
+        self, name: str, urls: Sequence[str]
+    ) -> tuple[CoordinatorRecord, SpawnedProcess]:
         ports, addresses = self.layout.ports, self.layout.coordinators[name]
         state_dir = self.folder / name
         state_dir.mkdir(mode=0o700)
-        hosts = map(self.layout.listens_at, addresses.values())
+        hosts = map(self.layout.bind_address, addresses.values())
         wanted = tuple(f"{host}:{ports.control}" for host in hosts)
         api = f"{self.layout.api_addresses[name]}:{ports.api}"
         argv = self.programs.coordinator_argv(
@@ -319,19 +332,19 @@ class Launch:
         )
         return record, started
 
-    def _known(
-        self, record: CoordinatorRecord, said: dict[str, Any], urls: Sequence[str]
+    def _with_bound_ports(
+        self, record: CoordinatorRecord, reported: dict[str, Any], urls: Sequence[str]
     ) -> CoordinatorRecord:
         """Return the record of a ready coordinator, with the ports that it bound."""
         try:
-            control, api = tuple(map(str, said["control"])), str(said["api"])
+            control, api = tuple(map(str, reported["control"])), str(reported["api"])
         except (KeyError, TypeError) as exc:
             raise StartFailed(f"the coordinator's ready line lacks {exc}") from exc
-        wanted = sorted(map(self.layout.listens_at, record.addresses.values()))
+        wanted = sorted(map(self.layout.bind_address, record.addresses.values()))
         if sorted(map(_host, control)) != wanted:
             raise StartFailed(f"the coordinator listens on {control}, not on {wanted}")
         # Pin the ports so that agents find the coordinator after a restart.
-        again = self.programs.coordinator_argv(
+        restart_argv = self.programs.coordinator_argv(
             self.topology,
             record.name,
             self.folder / record.name,
@@ -340,26 +353,26 @@ class Launch:
             urls,
             self.layout.vms,
         )
-        return dataclasses.replace(record, control=control, argv=again, ready=said)
+        return dataclasses.replace(record, control=control, argv=restart_argv, ready=reported)
 
-    def _control(self, coordinator: CoordinatorRecord) -> dict[str, str]:
+    def _control_endpoints(self, coordinator: CoordinatorRecord) -> dict[str, str]:
         """Return the ADDR:PORT at which agents reach the coordinator, by network."""
         ports = dict(at.rsplit(":", 1) for at in coordinator.control)
         return {
-            net: f"{address}:{ports[self.layout.listens_at(address)]}"
+            net: f"{address}:{ports[self.layout.bind_address(address)]}"
             for net, address in coordinator.addresses.items()
         }
 
-    def _agent(
+    def _spawn_agent(
         self, node: str, control: Sequence[Mapping[str, str]], storage: Sequence[str]
-    ) -> tuple[NodeRecord, Started]:
+    ) -> tuple[NodeRecord, SpawnedProcess]:
         state_dir = self.folder / "nodes" / node
         state_dir.mkdir(mode=0o700, parents=True)
         argv = self.programs.agent_argv(
             self.topology, self.layout, node, state_dir, control, storage
         )
         if (rate := self.topology.nodes[node].clock) is not None:
-            argv = (*argv, "--clock", str(make_clock(self.folder, node, rate)))
+            argv = (*argv, "--clock", str(create_clock(self.folder, node, rate)))
         started = self._spawn(node, argv)
         record = NodeRecord(
             name=node,
@@ -372,18 +385,20 @@ class Launch:
         )
         return record, started
 
-    def _spawn(self, name: str, argv: tuple[str, ...], *, says_ready: bool = True) -> Started:
+    def _spawn(
+        self, name: str, argv: tuple[str, ...], *, reports_ready: bool = True
+    ) -> SpawnedProcess:
         started = spawn(
             name,
             argv,
             self.record.log_path(name),
-            says_ready=says_ready,
+            reports_ready=reports_ready,
             namespace=self.layout.namespaces.get(name, ""),
         )
         self.started.append(started)
         return started
 
-    def _write(self, **changes: Any) -> None:
+    def _update_record(self, **changes: Any) -> None:
         self.record = dataclasses.replace(self.record, **changes)
         write_record(self.record)
 

@@ -3,17 +3,17 @@
 import asyncio
 import contextlib
 
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.io.client import Client
 from lab.errors import LabError
 from lab.home import CoordinatorRecord, LabRecord
 from lab.polling import Poll
-from lab.process.procfs import runs
+from lab.process.procfs import is_running
 
-ASK_S = 1.0
-LED_WITHIN_S = 10.0
-FOLLOWED_AFTER_S = 2.0
-LOOK_EVERY_S = 0.1
+REQUEST_TIMEOUT_S = 1.0
+LEADER_TIMEOUT_S = 10.0
+FOLLOWER_FALLBACK_S = 2.0
+POLL_INTERVAL_S = 0.1
 
 
 async def leader(record: LabRecord) -> CoordinatorRecord | None:
@@ -23,31 +23,33 @@ async def leader(record: LabRecord) -> CoordinatorRecord | None:
     """
     if len(record.coordinators) == 1:
         return record.coordinators[0]
-    living = [one for one in record.coordinators if runs(one.process) and one.ready]
-    asking = [asyncio.ensure_future(_says_it_leads(one)) for one in living]
+    alive = [one for one in record.coordinators if is_running(one.process) and one.ready]
+    requests = [asyncio.ensure_future(_if_leader(one)) for one in alive]
     try:
-        for answer in asyncio.as_completed(asking):  # a paused one does not delay the others
+        for answer in asyncio.as_completed(requests):  # a paused one does not delay the others
             if (found := await answer) is not None:
                 return found
     finally:
-        for task in asking:
+        for task in requests:
             task.cancel()
-        await asyncio.gather(*asking, return_exceptions=True)
+        await asyncio.gather(*requests, return_exceptions=True)
     return None
 
 
-async def _says_it_leads(coordinator: CoordinatorRecord) -> CoordinatorRecord | None:
+async def _if_leader(coordinator: CoordinatorRecord) -> CoordinatorRecord | None:
     try:
-        async with asyncio.timeout(ASK_S):
+        async with asyncio.timeout(REQUEST_TIMEOUT_S):
             status = await Client(coordinator.ready["api"]).get("/status")
-    except (ShellError, TimeoutError):
+    except (CliError, TimeoutError):
         return None
     return coordinator if status["leader"] == coordinator.name else None
 
 
-async def led_by(record: LabRecord, within_s: float = LED_WITHIN_S) -> CoordinatorRecord:
+async def wait_for_leader(
+    record: LabRecord, within_s: float = LEADER_TIMEOUT_S
+) -> CoordinatorRecord:
     """Wait for a leader and return it. Raise LabError on timeout."""
-    async for _ in Poll(within_s, LOOK_EVERY_S):
+    async for _ in Poll(within_s, POLL_INTERVAL_S):
         if (found := await leader(record)) is not None:
             return found
     names = ", ".join(one.name for one in record.coordinators)
@@ -58,12 +60,12 @@ async def leading_api(record: LabRecord) -> str:
     """Return the lab's API URL: the leader's, if there are several coordinators."""
     if len(record.coordinators) <= 1:
         return record.api
-    return str((await led_by(record)).ready["api"])
+    return str((await wait_for_leader(record)).ready["api"])
 
 
 async def any_api(record: LabRecord) -> str:
     """Return the leader's API URL, or else a follower's, which still serves reads."""
     with contextlib.suppress(LabError):
-        return str((await led_by(record, FOLLOWED_AFTER_S)).ready["api"])
-    living = [one for one in record.coordinators if runs(one.process) and one.ready]
-    return str(living[0].ready["api"]) if living else record.api
+        return str((await wait_for_leader(record, FOLLOWER_FALLBACK_S)).ready["api"])
+    alive = [one for one in record.coordinators if is_running(one.process) and one.ready]
+    return str(alive[0].ready["api"]) if alive else record.api

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from lab.home import LabRecord, RelayRecord
-from lab.process.spawn import Started
+from lab.process.spawn import SpawnedProcess
 from lab.relay.plan import VmNetwork
 
 RELAY = "relay"
@@ -15,7 +15,7 @@ RELAY = "relay"
 def relay_argv(
     program: Sequence[str],
     lab: LabRecord,
-    doors: Path | None = None,
+    listeners: Path | None = None,
     vms: Iterable[VmNetwork] = (),
 ) -> tuple[str, ...]:
     """Return the relay's command line.
@@ -23,18 +23,18 @@ def relay_argv(
     `listeners` is the file of addresses to listen on; without it, the relay runs in the switch of
     the netns fabric. `vms` lists the networks on which it serves clients of VMs.
     """
-    where = ("--switch",) if doors is None else ("--doors", str(doors))
+    where = ("--switch",) if listeners is None else ("--doors", str(listeners))
     return (
         *program,
         *where,
-        *(word for one in vms for word in ("--vms", json.dumps(dataclasses.asdict(one)))),
+        *(arg for one in vms for arg in ("--vms", json.dumps(dataclasses.asdict(one)))),
         *("--topology", str(lab.topology_path)),
         *("--socket", str(lab.relay_socket)),
     )
 
 
 def relay_record(
-    started: Started, argv: tuple[str, ...], networks: Iterable[str], namespace: str = ""
+    started: SpawnedProcess, argv: tuple[str, ...], networks: Iterable[str], namespace: str = ""
 ) -> RelayRecord:
     """Return the relay's record. `networks` are the networks that pass through it."""
     return RelayRecord(

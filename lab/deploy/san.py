@@ -11,16 +11,16 @@ from lab.home import SanRecord
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
 
-NAMING = "iqn.2026-01.hvlab"
+IQN_PREFIX = "iqn.2026-01.hvlab"
 """The IQN prefix of all targets and initiators: a month and the reversed domain name."""
 
 
 def target_name(topology: Topology) -> str:
-    return f"{NAMING}:{topology.name}.{SAN}"
+    return f"{IQN_PREFIX}:{topology.name}.{SAN}"
 
 
 def initiator_name(topology: Topology, node: str) -> str:
-    return f"{NAMING}:{topology.name}.{node}"
+    return f"{IQN_PREFIX}:{topology.name}.{node}"
 
 
 def lun_ids(topology: Topology) -> dict[str, str]:
@@ -52,24 +52,24 @@ def san_options(
     assert topology.san is not None
     return (
         *("--name", SAN, "--state-dir", str(state_dir), "--target", target_name(topology)),
-        *(word for portal in portals for word in ("--portal", portal)),
-        *(word for lun in topology.san.luns for word in ("--lun", f"{lun.name}={lun.size}")),
+        *(arg for portal in portals for arg in ("--portal", portal)),
+        *(arg for lun in topology.san.luns for arg in ("--lun", f"{lun.name}={lun.size}")),
         *chap,
     )
 
 
-def portals_wanted(layout: Layout) -> tuple[str, ...]:
-    addresses = map(layout.listens_at, layout.san.values())
+def requested_portals(layout: Layout) -> tuple[str, ...]:
+    addresses = map(layout.bind_address, layout.san.values())
     return tuple(f"{address}:{layout.ports.iscsi}" for address in addresses)
 
 
-def check_portals(said: dict[str, Any], wanted: Sequence[str]) -> tuple[str, ...]:
+def check_portals(ready_line: dict[str, Any], wanted: Sequence[str]) -> tuple[str, ...]:
     """Return the portals in the SAN's ready line.
 
     Raise StartFailed if their addresses are wrong.
     """
     try:
-        portals = tuple(map(str, said["portals"]))
+        portals = tuple(map(str, ready_line["portals"]))
     except (KeyError, TypeError) as exc:
         raise StartFailed(f"the SAN's ready line lacks {exc}") from exc
     if [at.rpartition(":")[0] for at in portals] != [at.rpartition(":")[0] for at in wanted]:
@@ -91,13 +91,13 @@ def initiator_options(
     if topology.san is None:
         return ()
     ports = dict(at.rsplit(":", 1) for at in portals)
-    ways = {
-        net: f"{address}:{ports[layout.listens_at(address)]}"
+    paths = {
+        net: f"{address}:{ports[layout.bind_address(address)]}"
         for net, address in layout.san.items()
         if net in layout.nodes[node]
     }
     return (
-        *(word for net, at in ways.items() for word in ("--portal", f"{net}={at}")),
+        *(arg for net, at in paths.items() for arg in ("--portal", f"{net}={at}")),
         *("--target", target_name(topology), "--initiator", initiator_name(topology, node)),
         *("--csv-port", str(layout.ports.csv)),
         *chap,

@@ -8,7 +8,7 @@ import dataclasses
 import signal
 from collections.abc import Callable
 
-from lab.containers.launching import ContainerLaunch
+from lab.containers.launch import ContainerLaunch
 from lab.deploy.etcd import until_healthy
 from lab.deploy.launch import Launch, Programs
 from lab.errors import LabError, StartFailed
@@ -27,15 +27,22 @@ from lab.home import (
     update_record,
 )
 from lab.process.interrupts import uninterrupted
-from lab.process.procfs import Process, boot_id, family, machine_memory_bytes, runs, send
-from lab.process.spawn import end, kill, ready, spawn
+from lab.process.procfs import (
+    Process,
+    boot_id,
+    descendants,
+    is_running,
+    machine_memory_bytes,
+    send_signal,
+)
+from lab.process.spawn import kill, spawn, terminate, wait_until_ready
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology
 
 COORDINATOR = "coordinator"
 PROGRAMS = Programs()
-READY_WITHIN_S = 30.0
-END_PATIENCE_S = 5.0
+READY_TIMEOUT_S = 30.0
+STOP_TIMEOUT_S = 5.0
 
 
 async def start_lab(
@@ -44,8 +51,8 @@ async def start_lab(
     fabric: Fabric,
     programs: Programs = PROGRAMS,
     *,
-    ready_within_s: float = READY_WITHIN_S,
-    allowed: Callable[[], None] = lambda: None,
+    ready_within_s: float = READY_TIMEOUT_S,
+    on_checked: Callable[[], None] = lambda: None,
 ) -> LabRecord:
     """Start all processes of a lab and wait until each is ready. Does not form the cluster.
 
@@ -56,8 +63,8 @@ async def start_lab(
         raise LabError(refusal)
     await _clear_stale(home, topology.name)
     with home.starting(topology.name) as folder:
-        layout = fabric.take(topology, home)
-        allowed()
+        layout = fabric.allocate(topology, home)
+        on_checked()
         launch: Launch | ContainerLaunch
         if fabric.name == COMPOSE:
             launch = ContainerLaunch(topology, layout, folder, ready_within_s)
@@ -68,7 +75,7 @@ async def start_lab(
         except BaseException as exc:
             with uninterrupted():
                 await launch.undo()
-                fabric.give_back(home, topology.name)
+                fabric.release(home, topology.name)
             if isinstance(exc, StartFailed):
                 logs = home.failed_logs(topology.name)
                 raise StartFailed(f"{exc} (logs: {logs})") from exc
@@ -82,14 +89,14 @@ async def _clear_stale(home: Home, name: str) -> None:
         await kill(record.processes)
 
 
-async def stop_lab(record: LabRecord, *, timeout_s: float = END_PATIENCE_S) -> None:
+async def stop_lab(record: LabRecord, *, timeout_s: float = STOP_TIMEOUT_S) -> None:
     """Stop every process of the lab and remove its directory. A stale lab is only removed."""
     record = read_record(record.state_dir) or record
     if record.boot_id == boot_id() and record.fabric != COMPOSE:  # the engine stops containers
-        await end(record.processes, timeout_s)
-    home = Home.of(record)
-    FABRICS[record.fabric]().give_back(home, record.name)
-    home.forget(record.name)
+        await terminate(record.processes, timeout_s)
+    home = Home.containing(record)
+    FABRICS[record.fabric]().release(home, record.name)
+    home.remove(record.name)
 
 
 def signal_node(
@@ -100,13 +107,13 @@ def signal_node(
     To kill a node, use `kill_node`, which also waits for it to exit.
     """
     agent = record.node(node).process
-    reached = [agent] if send(agent, sig) else []
-    members = set(family(agent)) if whole else set()
-    told: set[Process] = set()
-    while new := members - told:  # repeat for processes that were forked meanwhile
-        reached += [member for member in new if send(member, sig)]
-        told |= new
-        members = set(family(agent))
+    reached = [agent] if send_signal(agent, sig) else []
+    members = set(descendants(agent)) if whole else set()
+    signalled: set[Process] = set()
+    while new := members - signalled:  # repeat for processes that were forked meanwhile
+        reached += [member for member in new if send_signal(member, sig)]
+        signalled |= new
+        members = set(descendants(agent))
     if not reached:
         raise LabError(f"{node} is not running: restart it first")
     return tuple(reached)
@@ -142,87 +149,89 @@ async def _kill_program(
 
 
 async def restart_node(
-    record: LabRecord, node: str, *, ready_within_s: float = READY_WITHIN_S
+    record: LabRecord, node: str, *, ready_within_s: float = READY_TIMEOUT_S
 ) -> LabRecord:
     """Restart a stopped agent with its state directory. Return the updated lab record."""
 
-    def note(life: NodeRecord) -> LabRecord:
+    def note(restarted: NodeRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
-            nodes = tuple(life if one.name == node else one for one in now.nodes)
+            nodes = tuple(restarted if one.name == node else one for one in now.nodes)
             return dataclasses.replace(now, nodes=nodes)
 
         return update_record(record, change)
 
     fresh = read_record(record.state_dir) or record
-    return await _again(fresh, fresh.node(node), note, ready_within_s)
+    return await _restart(fresh, fresh.node(node), note, ready_within_s)
 
 
 async def restart_coordinator(
-    record: LabRecord, name: str = COORDINATOR, *, ready_within_s: float = READY_WITHIN_S
+    record: LabRecord, name: str = COORDINATOR, *, ready_within_s: float = READY_TIMEOUT_S
 ) -> LabRecord:
     """Restart a stopped coordinator with its ports and store. Return the updated lab record."""
 
-    def note(life: CoordinatorRecord) -> LabRecord:
+    def note(restarted: CoordinatorRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
-            lives = tuple(life if one.name == name else one for one in now.coordinators)
-            return dataclasses.replace(now, coordinators=lives)
+            records = tuple(restarted if one.name == name else one for one in now.coordinators)
+            return dataclasses.replace(now, coordinators=records)
 
         return update_record(record, change)
 
     fresh = read_record(record.state_dir) or record
-    return await _again(fresh, fresh.coordinator(name), note, ready_within_s)
+    return await _restart(fresh, fresh.coordinator(name), note, ready_within_s)
 
 
 async def restart_store(
-    record: LabRecord, name: str, *, ready_within_s: float = READY_WITHIN_S
+    record: LabRecord, name: str, *, ready_within_s: float = READY_TIMEOUT_S
 ) -> LabRecord:
     """Restart a stopped etcd member with its data. Return the updated lab record."""
 
-    def note(life: StoreRecord) -> LabRecord:
+    def note(restarted: StoreRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
-            lives = tuple(life if one.name == name else one for one in now.stores)
-            return dataclasses.replace(now, stores=lives)
+            records = tuple(restarted if one.name == name else one for one in now.stores)
+            return dataclasses.replace(now, stores=records)
 
         return update_record(record, change)
 
     fresh = read_record(record.state_dir) or record
-    return await _again(fresh, fresh.store(name), note, ready_within_s)
+    return await _restart(fresh, fresh.store(name), note, ready_within_s)
 
 
-async def restart_san(record: LabRecord, *, ready_within_s: float = READY_WITHIN_S) -> LabRecord:
+async def restart_san(record: LabRecord, *, ready_within_s: float = READY_TIMEOUT_S) -> LabRecord:
     """Restart a stopped SAN with its ports and LUNs. Return the updated lab record."""
 
-    def note(life: SanRecord) -> LabRecord:
-        return update_record(record, lambda now: dataclasses.replace(now, sans=(life,)))
+    def note(restarted: SanRecord) -> LabRecord:
+        return update_record(record, lambda now: dataclasses.replace(now, sans=(restarted,)))
 
     fresh = read_record(record.state_dir) or record
-    return await _again(fresh, fresh.san, note, ready_within_s)
+    return await _restart(fresh, fresh.san, note, ready_within_s)
 
 
-async def _again(
+async def _restart(
     record: LabRecord, old: Program, note: Callable[[Program], LabRecord], within_s: float
 ) -> LabRecord:
     """Restart a program that has exited, after killing any of its remaining descendants."""
-    with locked(record.state_dir / f"{old.name}.lock", wait=False) as mine:
-        if not mine:
+    with locked(record.state_dir / f"{old.name}.lock", wait=False) as acquired:
+        if not acquired:
             raise LabError(f"{old.name} is being restarted by another command: wait for it")
-        if runs(old.process):
+        if is_running(old.process):
             raise LabError(
                 f"{old.name} is still running as pid {old.pid}: kill it before a restart"
             )
         await kill([old.process])  # workers exit with their agent; make sure of it
         log, is_ours = record.log_path(old.name), not isinstance(old, StoreRecord)
-        started = spawn(old.name, old.argv, log, says_ready=is_ours, namespace=old.namespace)
+        started = spawn(old.name, old.argv, log, reports_ready=is_ours, namespace=old.namespace)
         process = started.process
-        life = dataclasses.replace(old, pid=process.pid, start_time=process.start_time)
+        restarted = dataclasses.replace(old, pid=process.pid, start_time=process.start_time)
         try:
-            if isinstance(life, StoreRecord):
-                known = note(life)
-                await until_healthy(life.url, within_s, process, log)
+            if isinstance(restarted, StoreRecord):
+                known = note(restarted)
+                await until_healthy(restarted.url, within_s, process, log)
                 return known
-            life = dataclasses.replace(life, ready={})
-            note(life)
-            return note(dataclasses.replace(life, ready=await ready(started, within_s)))
+            restarted = dataclasses.replace(restarted, ready={})
+            note(restarted)
+            return note(
+                dataclasses.replace(restarted, ready=await wait_until_ready(started, within_s))
+            )
         except BaseException:
             await kill([process])
             raise

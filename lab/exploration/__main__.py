@@ -10,12 +10,12 @@ from rich.console import Console
 from rich.table import Table
 
 from lab.exploration.deviations import Budget
-from lab.exploration.shares import explore, named
-from lab.exploration.stories import STORIES, Story
+from lab.exploration.parallel import explore, find_scenario
+from lab.exploration.stories import SCENARIOS, Scenario
 
 
-def rows_of(
-    story: Story, bounds: Iterator[int], until_s: float, chosen: argparse.Namespace
+def explore_and_print(
+    scenario: Scenario, bounds: Iterator[int], until_s: float, args: argparse.Namespace
 ) -> bool:
     """Explore one scenario and print a row for each bound.
 
@@ -23,28 +23,28 @@ def rows_of(
     """
     console = Console()
     table = Table("deviations", "complete", "states", "executions", "events", "longest outage")
-    table.title = f"{story.name}: {story.says}"
-    broken: list[tuple[str, tuple[str, ...]]] = []
+    table.title = f"{scenario.name}: {scenario.description}"
+    violations: list[tuple[str, tuple[str, ...]]] = []
     for bound in bounds:
-        budget = replace(Budget(total=bound), **dict.fromkeys(chosen.without, 0))
-        tally = explore(story, budget, until_s, chosen.processes, console)
+        budget = replace(Budget(total=bound), **dict.fromkeys(args.without, 0))
+        stats = explore(scenario, budget, until_s, args.processes, console)
         table.add_row(
             str(bound),
-            "yes" if tally.is_complete else "no, timed out",
-            f"{tally.states:,}",
-            f"{tally.executions + tally.merged:,}",
-            f"{tally.events:,}",
-            f"{tally.longest_outage_s:.1f} s",
+            "yes" if stats.is_complete else "no, timed out",
+            f"{stats.states:,}",
+            f"{stats.executions + stats.merged:,}",
+            f"{stats.events:,}",
+            f"{stats.longest_outage_s:.1f} s",
         )
-        broken += tally.broken
-        if broken or not tally.is_complete:
+        violations += stats.violations
+        if violations or not stats.is_complete:
             break
     console.print(table)
-    for words, trail in broken[:5]:
-        console.print(f"violation: {words}", markup=False)
+    for text, trail in violations[:5]:
+        console.print(f"violation: {text}", markup=False)
         for line in trail:
             console.print(f"    {line}", markup=False)
-    return not broken
+    return not violations
 
 
 def main() -> int:
@@ -55,7 +55,9 @@ def main() -> int:
         "messages at every point.",
         epilog="example: python -m lab.exploration --story hand-over --deviations 2 --minutes 10",
     )
-    parser.add_argument("--story", choices=[story.name for story in STORIES], action="append")
+    parser.add_argument(
+        "--story", choices=[scenario.name for scenario in SCENARIOS], action="append"
+    )
     parser.add_argument(
         "--deviations",
         type=int,
@@ -73,16 +75,18 @@ def main() -> int:
         help="exclude one kind of fault, to search deeper with the others",
     )
     parser.add_argument("--processes", type=int, default=2)
-    chosen = parser.parse_args()
-    if not 0 <= chosen.deviations <= 6 or chosen.minutes <= 0 or chosen.processes < 1:
+    args = parser.parse_args()
+    if not 0 <= args.deviations <= 6 or args.minutes <= 0 or args.processes < 1:
         parser.error(
             "--deviations must be 0 to 6, --minutes greater than 0 and --processes at least 1"
         )
-    is_well = True
-    for name in chosen.story or [story.name for story in STORIES]:
-        until_s = time.monotonic() + 60 * chosen.minutes
-        is_well &= rows_of(named(name), iter(range(chosen.deviations + 1)), until_s, chosen)
-    return 0 if is_well else 1
+    passed = True
+    for name in args.story or [scenario.name for scenario in SCENARIOS]:
+        until_s = time.monotonic() + 60 * args.minutes
+        passed &= explore_and_print(
+            find_scenario(name), iter(range(args.deviations + 1)), until_s, args
+        )
+    return 0 if passed else 1
 
 
 if __name__ == "__main__":

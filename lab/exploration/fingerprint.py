@@ -19,16 +19,16 @@ import msgpack  # type: ignore[import-untyped]
 
 from agent.config import Limits
 from agent.membership.heartbeat import Heartbeats
-from coordinator.groups.health import Watched
+from coordinator.groups.health import History
 from coordinator.store.cache import StoreCache
-from lab.exploration.world import BEGINS_S, TIMING, World
+from lab.exploration.world import START_TIME_S, TIMING, World
 from lab.simulation.store import MemoryStore
 from protocol.names import Endpoint, Member, Timing, View, VmSpec, VoteConfig
 
-LONG_PAST_S = -4 * TIMING.support_s
-IS_A_TIME_S = BEGINS_S * 0.9
+LONG_PAST_S = -4 * TIMING.grant_s
+MIN_TIMESTAMP_S = START_TIME_S * 0.9
 
-ONLY_EQUAL = {
+ID_FIELDS = {
     "seq": "seq",
     "_seq": "seq",
     "sent": "seq",
@@ -37,25 +37,25 @@ ONLY_EQUAL = {
     "works": "work",
     "link": "link",
     "number": "link",
+    "last_request_id": "link",
     "_by_link": "link",
-    "on": "link",
     "revision": "revision",
     "revisions": "revision",
 }
 """Attributes whose integers are ids, each with its id space."""
 
-LEFT_OUT = {
+IGNORED_FIELDS = {
     # Bookkeeping of the exploration itself.
-    *("trail", "links", "requests", "dials", "lives", "none_since_s"),
+    *("trail", "links", "requests", "connect_count", "lives", "start_count", "last_running_s"),
     # Counters, statistics and the heartbeat schedule, which is hashed as the next send time.
     *("_ping_seq", "stamp", "events", "steps", "seconds", "parts", "_base_s", "_slot"),
     # Configuration, history and text for people.
-    *("config", "_records", "story", "by", "text", "reason"),
+    *("config", "_records", "history", "by", "text", "reason"),
     *("asked_at", "joined_at", "ended_at"),
 }
 
 
-TIMELESS = (Endpoint, Limits, Member, Timing, View, VmSpec, VoteConfig)
+HASHABLE_TYPES = (Endpoint, Limits, Member, Timing, View, VmSpec, VoteConfig)
 """Types without times or ids, for which the built-in hash is enough."""
 
 
@@ -64,7 +64,7 @@ def fingerprint(world: World) -> int:
 
     It is valid only in this process, because string hashes are salted.
     """
-    return hash(_Walk(world).of(world, ""))
+    return hash(_Canonicalizer(world).visit(world, ""))
 
 
 @functools.cache
@@ -73,107 +73,107 @@ def _fields(kind: type) -> tuple[str, ...]:
         names = [field.name for field in dataclasses.fields(kind)]
     else:
         names = [name for base in kind.__mro__ for name in getattr(base, "__slots__", ())]
-    return tuple(name for name in names if name not in LEFT_OUT)
+    return tuple(name for name in names if name not in IGNORED_FIELDS)
 
 
-class _Walk:
+class _Canonicalizer:
     def __init__(self, world: World) -> None:
         self._now = world.now
         self._store = world.store
         self._ids: dict[tuple[str, int], int] = {}
-        self._met: dict[int, int] = {}
+        self._visited: dict[int, int] = {}
 
-    def of(self, value: Any, name: str) -> Hashable:
-        turn = _TURNS.get(type(value))
-        if turn is not None:
-            return turn(self, value, name)
+    def visit(self, value: Any, name: str) -> Hashable:
+        visitor = _VISITORS.get(type(value))
+        if visitor is not None:
+            return visitor(self, value, name)
         if isinstance(value, enum.Enum):
             return hash(value)
         if callable(value):
             return "call"
         return self._object(value)
 
-    def _same(self, value: Any, _: str) -> Hashable:
+    def _scalar(self, value: Any, _: str) -> Hashable:
         return (type(value).__name__, value)
 
-    def _timeless(self, value: Any, _: str) -> Hashable:
+    def _hashable(self, value: Any, _: str) -> Hashable:
         return hash(value)
 
     def _int(self, value: int, name: str) -> Hashable:
-        if name not in ONLY_EQUAL:
+        if name not in ID_FIELDS:
             return value
-        return ("id", self._ids.setdefault((ONLY_EQUAL[name], value), len(self._ids)))
+        return ("id", self._ids.setdefault((ID_FIELDS[name], value), len(self._ids)))
 
     def _float(self, value: float, _: str) -> Hashable:
-        if not IS_A_TIME_S < value < float("inf"):
+        if not MIN_TIMESTAMP_S < value < float("inf"):
             return value
         since = value - self._now
         return "long past" if since < LONG_PAST_S else round(since, 6)
 
     def _sequence(self, value: Any, name: str) -> Hashable:
-        return tuple([self.of(one, name) for one in value])
+        return tuple([self.visit(one, name) for one in value])
 
     def _mapping(self, value: dict[Any, Any], name: str) -> Hashable:
-        if name in ONLY_EQUAL:
-            return tuple([(self.of(k, name), self.of(v, name)) for k, v in value.items()])
-        return frozenset([(k, self.of(v, name)) for k, v in value.items()])
+        if name in ID_FIELDS:
+            return tuple([(self.visit(k, name), self.visit(v, name)) for k, v in value.items()])
+        return frozenset([(k, self.visit(v, name)) for k, v in value.items()])
 
     def _set(self, value: Any, name: str) -> Hashable:
-        return frozenset([self.of(one, name) for one in value])
+        return frozenset([self.visit(one, name) for one in value])
 
     def _object(self, value: Any) -> Hashable:
-        if id(value) in self._met:
-            return ("again", self._met[id(value)])
-        self._met[id(value)] = len(self._met)
+        if id(value) in self._visited:
+            return ("again", self._visited[id(value)])
+        self._visited[id(value)] = len(self._visited)
         kind: type = type(value)
-        seen: list[Hashable] = [kind.__name__]
+        parts: list[Hashable] = [kind.__name__]
         for name in _fields(kind):
-            seen.append(self.of(getattr(value, name), name))
+            parts.append(self.visit(getattr(value, name), name))
         for name, one in getattr(value, "__dict__", {}).items():
-            if name not in LEFT_OUT:
-                seen.append(self.of(one, name))
-        return tuple(seen)
+            if name not in IGNORED_FIELDS:
+                parts.append(self.visit(one, name))
+        return tuple(parts)
 
     def _heartbeats(self, value: Heartbeats, _: str) -> Hashable:
         return (self._float(value.next_send_s, ""), self._object(value))
 
-    def _watched(self, value: Watched, _: str) -> Hashable:
-        return (value.life, value.epoch, value.phase.name, value.told)
+    def _health_state(self, value: History, _: str) -> Hashable:
+        return (value.incarnation, value.epoch, value.phase.name, value.is_reported)
 
     def _store_rows(self, store: MemoryStore, _: str) -> Hashable:
         rows: list[Hashable] = []
-        for key, (content, _revision) in store._kept.items():
+        for key, (content, _revision) in store._rows.items():
             if content is not None and not key.startswith("event/"):
                 value = msgpack.unpackb(content, strict_map_key=False)
                 rows.append((key, self._plain(value)))
         return frozenset(rows)
 
-    def _book(self, book: StoreCache, _: str) -> Hashable:
+    def _store_cache(self, cache: StoreCache, _: str) -> Hashable:
         """Reduce a cache that matches the store to its keys; the rows are hashed with the store."""
-        kept = self._store._kept
-        if all(kept.get(key, (None, 0))[1] == rev for key, rev in book.revisions.items()):
-            return frozenset(book.revisions)
-        return self._object(book)
+        rows = self._store._rows
+        if all(rows.get(key, (None, 0))[1] == rev for key, rev in cache.revisions.items()):
+            return frozenset(cache.revisions)
+        return self._object(cache)
 
     def _plain(self, value: Any) -> Hashable:
         if isinstance(value, dict):
-            return tuple([(k, self._plain(v)) for k, v in value.items() if k not in LEFT_OUT])
+            return tuple([(k, self._plain(v)) for k, v in value.items() if k not in IGNORED_FIELDS])
         if isinstance(value, list):
             return tuple([self._plain(one) for one in value])
         return self._float(value, "") if isinstance(value, float) else value
 
 
-_Turn = Callable[[_Walk, Any, str], Hashable]
-_TURNS: dict[type, _Turn] = {
-    **dict.fromkeys((str, bytes, bool, type(None)), _Walk._same),
-    **dict.fromkeys(TIMELESS, _Walk._timeless),
-    int: _Walk._int,
-    float: _Walk._float,
-    **dict.fromkeys((list, tuple, deque), _Walk._sequence),
-    dict: _Walk._mapping,
-    **dict.fromkeys((set, frozenset), _Walk._set),
-    Heartbeats: _Walk._heartbeats,
-    MemoryStore: _Walk._store_rows,
-    StoreCache: _Walk._book,
-    Watched: _Walk._watched,
+_Visitor = Callable[[_Canonicalizer, Any, str], Hashable]
+_VISITORS: dict[type, _Visitor] = {
+    **dict.fromkeys((str, bytes, bool, type(None)), _Canonicalizer._scalar),
+    **dict.fromkeys(HASHABLE_TYPES, _Canonicalizer._hashable),
+    int: _Canonicalizer._int,
+    float: _Canonicalizer._float,
+    **dict.fromkeys((list, tuple, deque), _Canonicalizer._sequence),
+    dict: _Canonicalizer._mapping,
+    **dict.fromkeys((set, frozenset), _Canonicalizer._set),
+    Heartbeats: _Canonicalizer._heartbeats,
+    MemoryStore: _Canonicalizer._store_rows,
+    StoreCache: _Canonicalizer._store_cache,
+    History: _Canonicalizer._health_state,
 }

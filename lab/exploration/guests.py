@@ -15,15 +15,15 @@ class Guest:
     holds: Hold
     memory: str
     attempt: AttemptId | None = None
-    is_made: bool = False
-    is_taken: bool = False
+    is_created: bool = False
+    has_source: bool = False
     """A source has connected; further connections are rejected."""
 
     lacks_pages: bool = False
-    lacks_late: bool = False
+    awaits_late_pages: bool = False
     """The final list of stale pages has not arrived yet."""
 
-    pulls: bool = False
+    is_fetching: bool = False
 
     is_ended: bool = False
     """The guest has ended, but its pages are kept for post-copy."""
@@ -34,10 +34,12 @@ class Guests:
     """All workers of a machine. They exit with its agent."""
 
     lease_end_s: float = 0.0
-    there: dict[VmName, Guest] = field(default_factory=dict)
+    by_vm: dict[VmName, Guest] = field(default_factory=dict)
 
     def is_running(self, now: float) -> bool:
-        return any(self.runs(guest, now) for guest in self.there.values())
+        return any(self.is_guest_running(guest, now) for guest in self.by_vm.values())
 
-    def runs(self, guest: Guest, now: float) -> bool:
-        return guest.is_made and not guest.is_ended and may_run(guest.holds, self.lease_end_s, now)
+    def is_guest_running(self, guest: Guest, now: float) -> bool:
+        return (
+            guest.is_created and not guest.is_ended and may_run(guest.holds, self.lease_end_s, now)
+        )

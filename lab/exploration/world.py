@@ -29,22 +29,22 @@ from protocol.names import (
 NODES = (NodeName("n1"), NodeName("n2"), NodeName("n3"))
 NETWORK = NetworkName("lan")
 TIMING = Timing(delay_s=2.0, threshold=2, drift_rate=0.0, grace_s=30.0)
-BEGINS_S = 1000.0
+START_TIME_S = 1000.0
 """The initial reading of all clocks.
 
 They do not drift; the proofs and the simulation cover drift.
 """
 
-REDIAL_S = 0.5
-RESTART_S = 0.5
+RECONNECT_DELAY_S = 0.5
+RESTART_DELAY_S = 0.5
 
 
 @dataclass(slots=True)
-class Wire:
+class ControlLink:
     """A control link between an agent incarnation and a coordinator."""
 
     node: NodeName
-    life: Incarnation
+    incarnation: Incarnation
     leader: str
     number: LinkId
 
@@ -55,18 +55,18 @@ class Machine:
 
     node: NodeName
     disk: NodeRecord = field(default_factory=NodeRecord)
-    lives: int = 0
+    start_count: int = 0
     core: AgentCore | None = None
-    wire: Wire | None = None
+    control_link: ControlLink | None = None
     guests: Guests = field(default_factory=Guests)
     frozen_until_s: float = 0.0
-    dials: int = 0
+    connect_count: int = 0
     starts_at_s: float = float("inf")
-    dials_at_s: float = float("inf")
+    connects_at_s: float = float("inf")
 
 
 @dataclass(slots=True)
-class Seat:
+class Coordinator:
     """A coordinator, and its core while that is running."""
 
     name: str
@@ -80,15 +80,15 @@ class Item:
     """A message or event in flight to `to`. `link` is the control link that carries it, or 0."""
 
     to: str
-    life: str
+    incarnation: str
     kind: str
-    what: Any
-    on: int = 0
+    payload: Any
+    link: int = 0
     origin: str = ""
 
 
 @dataclass(slots=True)
-class Late:
+class DelayedItems:
     """Delayed items, which join the end of the queue at `at_s`."""
 
     at_s: float
@@ -99,24 +99,24 @@ class World:
     """The complete state. `execution.step` advances it by one event."""
 
     def __init__(self) -> None:
-        self.now = BEGINS_S
+        self.now = START_TIME_S
         self.store = MemoryStore()
         self.machines = {node: Machine(node) for node in NODES}
-        self.seats = {name: Seat(name) for name in ("c1", "c2")}
+        self.coordinators = {name: Coordinator(name) for name in ("c1", "c2")}
         self.queue: list[Item] = []
-        self.late: list[Late] = []
+        self.delayed: list[DelayedItems] = []
         self.links = 0
         self.requests = 0
-        self.began_s = BEGINS_S
+        self.began_s = START_TIME_S
         """When the scenario began."""
 
-        self.left_pages = 0
+        self.dirty_pages = 0
         """Pages that are dirty at the end of each round. Throughput is one page per second."""
 
-        self.none_since_s = BEGINS_S
+        self.last_running_s = START_TIME_S
         """When a copy of the VM was last seen running."""
 
-        self.held_seen = 0
+        self.checked_view = 0
         """The number of the latest committed view that was checked."""
 
         self.trail: list[str] = []
@@ -135,8 +135,10 @@ class World:
 
     def running_guests(self) -> Iterator[Guest]:
         for machine in self.alive():
-            there = machine.guests.there.values()
-            yield from (guest for guest in there if machine.guests.runs(guest, self.now))
+            there = machine.guests.by_vm.values()
+            yield from (
+                guest for guest in there if machine.guests.is_guest_running(guest, self.now)
+            )
 
 
 def endpoint(node: NodeName) -> Endpoint:

@@ -48,7 +48,7 @@ class Ports:
         return cls(heartbeat=0, control=0, migration=0, api=0, iscsi=0, csv=0)
 
 
-USUAL_PORTS = Ports()
+DEFAULT_PORTS = Ports()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -80,14 +80,16 @@ class Layout:
     vms: "dict[str, VmNetwork]" = field(default_factory=dict)
     """By network: the relay's settings for VMs that serve clients."""
 
-    def listens_at(self, address: str) -> str:
+    def bind_address(self, address: str) -> str:
         """Return the address to bind for a program that others reach at `address`."""
         return self.behind.get(address, address)
 
-    def on(self, network: str) -> dict[str, str]:
+    def hosts_on(self, network: str) -> dict[str, str]:
         """Return the address of every host on `network`."""
-        everybody = {**self.nodes, **self.coordinators, SAN: self.san}
-        return {host: own[network] for host, own in everybody.items() if network in own}
+        hosts = {**self.nodes, **self.coordinators, SAN: self.san}
+        return {
+            host: addresses[network] for host, addresses in hosts.items() if network in addresses
+        }
 
 
 class Fabric(Protocol):
@@ -96,13 +98,13 @@ class Fabric(Protocol):
     @property
     def name(self) -> str: ...
 
-    def remarks(self, topology: Topology) -> tuple[str, ...]:
+    def warnings(self, topology: Topology) -> tuple[str, ...]:
         """Return one warning for each part of `topology` that this fabric accepts but ignores."""
 
-    def take(self, topology: Topology, home: Home) -> Layout:
+    def allocate(self, topology: Topology, home: Home) -> Layout:
         """Create the networks of `topology`. On LabError, nothing has been created."""
 
-    def give_back(self, home: Home, lab: str) -> None:
+    def release(self, home: Home, lab: str) -> None:
         """Remove what `allocate` created for the lab."""
 
     def clear(self, home: Home) -> tuple[str, ...]:

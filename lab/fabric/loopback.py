@@ -14,15 +14,21 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from lab.errors import LabError
-from lab.fabric.layout import USUAL_PORTS, Layout, Ports
+from lab.fabric.layout import DEFAULT_PORTS, Layout, Ports
 from lab.home import Home, read_record
-from lab.relay.plan import VmNetwork, behind, doors_of, relayed_networks, remarks
+from lab.relay.plan import (
+    VmNetwork,
+    backend_address,
+    layout_listeners,
+    loopback_warnings,
+    relayed_networks,
+)
 from lab.topology.topology import Topology
 
 FIRST_OCTET, LAST_OCTET = 10, 250
 COORDINATOR_HOST = 250
 SAN_HOST = 240
-VMS_BEHIND = 100
+VM_SUBNET_OFFSET = 100
 """VMs on network NET use the subnet of network 100 + NET."""
 
 
@@ -52,8 +58,12 @@ def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
     )
     relayed = relayed_networks(topology)
     if relayed:
-        hidden = {at: behind(at) for network in relayed for at in direct.on(network).values()}
-        direct = dataclasses.replace(direct, ports=_known(ports), behind=hidden)
+        hidden = {
+            at: backend_address(at)
+            for network in relayed
+            for at in direct.hosts_on(network).values()
+        }
+        direct = dataclasses.replace(direct, ports=_fixed_ports(ports), behind=hidden)
     return dataclasses.replace(direct, vms=_vm_networks(topology, direct))
 
 
@@ -65,20 +75,20 @@ def _vm_networks(topology: Topology, layout: Layout) -> dict[str, VmNetwork]:
     if not any(node.switches for node in topology.nodes.values()):
         return {}
     found = {}
-    for number, network in enumerate(topology.networks, start=1 + VMS_BEHIND):
+    for number, network in enumerate(topology.networks, start=1 + VM_SUBNET_OFFSET):
         subnet = f"{layout.loop.rsplit('.', 2)[0]}.{number}.0/24"
         at = [own[network] for own in layout.coordinators.values() if network in own]
         if at:
-            found[network] = VmNetwork(subnet, at[0], layout.listens_at(at[0]), layout.ports.vms)
+            found[network] = VmNetwork(subnet, at[0], layout.bind_address(at[0]), layout.ports.vms)
     return found
 
 
-def _known(ports: Ports) -> Ports:
+def _fixed_ports(ports: Ports) -> Ports:
     """Replace port 0 with the default, except for the API: the relay listens before the programs
     do.
     """
     chosen = {
-        name: port or getattr(USUAL_PORTS, name)
+        name: port or getattr(DEFAULT_PORTS, name)
         for name, port in dataclasses.asdict(ports).items()
         if name != "api"
     }
@@ -89,27 +99,29 @@ def _known(ports: Ports) -> Ports:
 class Loopback:
     """A fabric that gives each lab a /16 within 127/8."""
 
-    ports: Ports = USUAL_PORTS
+    ports: Ports = DEFAULT_PORTS
     name: str = "loopback"
 
-    def remarks(self, topology: Topology) -> tuple[str, ...]:
-        return remarks(topology)
+    def warnings(self, topology: Topology) -> tuple[str, ...]:
+        return loopback_warnings(topology)
 
-    def take(self, topology: Topology, home: Home) -> Layout:
+    def allocate(self, topology: Topology, home: Home) -> Layout:
         """Reserve a second octet that no lab of this home uses and on which every port is free."""
         folder = home.root / "octets"
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         busy: set[str] = set()
-        with home.guarded():
+        with home.lock():
             for octet in _octets(f"{home.root}/{topology.name}"):
-                mark = folder / str(octet)
-                if mark.exists() and _in_use(home, mark.read_text(encoding="utf-8"), topology.name):
+                reservation = folder / str(octet)
+                if reservation.exists() and _in_use(
+                    home, reservation.read_text(encoding="utf-8"), topology.name
+                ):
                     continue
                 layout = lay_out(topology, octet, self.ports)
                 if in_use := first_in_use(_sockets(layout)):
                     busy.add(in_use)
                     continue
-                mark.write_text(topology.name, encoding="utf-8")
+                reservation.write_text(topology.name, encoding="utf-8")
                 return layout
         if busy:
             raise LabError(
@@ -118,11 +130,11 @@ class Loopback:
             )
         raise LabError("every second octet of 127/8 is used by a lab: stop one with hvlab down")
 
-    def give_back(self, home: Home, lab: str) -> None:
-        with home.guarded():
-            for mark in (home.root / "octets").glob("*"):
-                if mark.read_text(encoding="utf-8") == lab:
-                    mark.unlink()
+    def release(self, home: Home, lab: str) -> None:
+        with home.lock():
+            for reservation in (home.root / "octets").glob("*"):
+                if reservation.read_text(encoding="utf-8") == lab:
+                    reservation.unlink()
 
     def clear(self, home: Home) -> tuple[str, ...]:
         """Do nothing: a stale octet reservation is simply reused by the next lab."""
@@ -136,9 +148,9 @@ def _octets(seed: str) -> Iterator[int]:
     return (FIRST_OCTET + (start + offset) % count for offset in range(count))
 
 
-def _in_use(home: Home, lab: str, mine: str) -> bool:
+def _in_use(home: Home, lab: str, starting_lab: str) -> bool:
     """Return whether `lab` still needs its octet. It does not if it is the lab being started."""
-    if lab == mine:
+    if lab == starting_lab:
         return False
     try:
         record = read_record(home.folder(lab))
@@ -148,9 +160,9 @@ def _in_use(home: Home, lab: str, mine: str) -> bool:
 
 
 def _sockets(layout: Layout) -> Iterator[tuple[str, str, int]]:
-    for door in doors_of(layout):
-        for address in (door.address, door.behind):
-            yield "TCP" if door.is_stream else "UDP", address, door.port
+    for listener in layout_listeners(layout):
+        for address in (listener.address, listener.behind):
+            yield "TCP" if listener.is_stream else "UDP", address, listener.port
     for vms in layout.vms.values():
         yield "TCP", vms.behind, vms.port
     for addresses in layout.nodes.values():

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
 
-from lab.containers.fabric import Compose
+from lab.containers.fabric import ComposeFabric
 from lab.fabric.layout import COMPOSE, Fabric
 from lab.fabric.loopback import Loopback
-from lab.netns.fabric import Netns
+from lab.netns.fabric import NetnsFabric
 
 FABRICS: Mapping[str, Callable[[], Fabric]] = MappingProxyType(
-    {"loopback": Loopback, "netns": Netns, COMPOSE: Compose}
+    {"loopback": Loopback, "netns": NetnsFabric, COMPOSE: ComposeFabric}
 )

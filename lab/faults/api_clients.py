@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from cli.errors import Inconclusive, ShellError
+from cli.errors import CliError, Inconclusive
 from cli.io.client import PREFIX, Client
 from lab.deploy.leaders import leading_api
 from lab.errors import LabError
@@ -15,7 +15,7 @@ from lab.faults.interface import Fault
 READERS = 20
 
 
-async def open_attempt(api: Client) -> dict[str, Any]:
+async def fetch_open_attempt(api: Client) -> dict[str, Any]:
     """Return the newest migration that has no outcome yet. Raises LabError if there is none."""
     rows: list[dict[str, Any]] = await api.get("/attempts")
     found = next((row for row in rows if row["outcome"] is None), None)
@@ -27,31 +27,31 @@ async def open_attempt(api: Client) -> dict[str, Any]:
 
 
 @dataclass
-class CancelledTwice(Fault):
+class CancelTwice(Fault):
     """Cancel the newest migration from two clients at once."""
 
     attempt: int = 0
-    answers: list[str] = field(default_factory=list)
+    responses: list[str] = field(default_factory=list)
 
     async def apply(self) -> None:
         api = Client(await leading_api(self.lab))
-        self.attempt = int((await open_attempt(api))["attempt"])
+        self.attempt = int((await fetch_open_attempt(api))["attempt"])
         await asyncio.gather(self._cancel(api), self._cancel(api))
 
     async def _cancel(self, api: Client) -> None:
         try:
             await api.post(f"/attempts/{self.attempt}/cancel")
-        except ShellError as refusal:
-            self.answers.append(str(refusal))
+        except CliError as refusal:
+            self.responses.append(str(refusal))
         else:
-            self.answers.append("accepted")
+            self.responses.append("accepted")
 
     async def verify(self) -> str:
-        if "accepted" not in self.answers:
+        if "accepted" not in self.responses:
             raise Inconclusive(
-                f"attempt {self.attempt} had already been decided: {self.answers[0]}"
+                f"attempt {self.attempt} had already been decided: {self.responses[0]}"
             )
-        return f"attempt {self.attempt} was cancelled; the responses were {self.answers}"
+        return f"attempt {self.attempt} was cancelled; the responses were {self.responses}"
 
     async def heal(self) -> None:
         """Do nothing: a cancellation cannot be undone."""
@@ -61,31 +61,31 @@ class CancelledTwice(Fault):
 
 
 @dataclass
-class DeafReaders(Fault):
+class StalledReaders(Fault):
     """Open `READERS` event streams and read none of them."""
 
-    open: list[asyncio.StreamWriter] = field(default_factory=list, repr=False)
+    writers: list[asyncio.StreamWriter] = field(default_factory=list, repr=False)
 
     async def apply(self) -> None:
         url = urlsplit(await leading_api(self.lab))
-        ask = f"GET {PREFIX}/events?after=0 HTTP/1.1\r\nHost: {url.netloc}\r\n\r\n".encode()
+        request = f"GET {PREFIX}/events?after=0 HTTP/1.1\r\nHost: {url.netloc}\r\n\r\n".encode()
         for _ in range(READERS):
             # Use a tiny buffer, so that the stream backs up quickly.
             reader, writer = await asyncio.open_connection(url.hostname, url.port, limit=64)
-            self.open.append(writer)
-            writer.write(ask)
+            self.writers.append(writer)
+            writer.write(request)
             if b" 200 " not in await reader.readline():
                 raise LabError("the coordinator refused another event stream")
             writer.transport.pause_reading()  # type: ignore[attr-defined]
 
     async def verify(self) -> str:
-        left = sum(not writer.is_closing() for writer in self.open)
-        if left < READERS:
-            raise Inconclusive(f"only {left} of {READERS} readers are still connected")
-        return f"{left} clients were connected without reading"
+        connected = sum(not writer.is_closing() for writer in self.writers)
+        if connected < READERS:
+            raise Inconclusive(f"only {connected} of {READERS} readers are still connected")
+        return f"{connected} clients were connected without reading"
 
     async def heal(self) -> None:
-        for writer in self.open:
+        for writer in self.writers:
             writer.close()
             with contextlib.suppress(OSError):
                 await writer.wait_closed()

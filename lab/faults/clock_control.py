@@ -22,7 +22,7 @@ def clock_path(folder: Path, node: str) -> Path:
     return folder / "clocks" / node
 
 
-def make_clock(folder: Path, node: str, rate: float) -> Path:
+def create_clock(folder: Path, node: str, rate: float) -> Path:
     """Create the node's clock page. Call this before the node starts."""
     path = clock_path(folder, node)
     path.parent.mkdir(mode=0o700, exist_ok=True)
@@ -30,18 +30,18 @@ def make_clock(folder: Path, node: str, rate: float) -> Path:
     return path
 
 
-def clock_of(record: LabRecord, node: str) -> ClockPage | None:
+def open_clock(record: LabRecord, node: str) -> ClockPage | None:
     """Open the node's clock page. Return None if the node uses the host's clock."""
     path = clock_path(record.state_dir, node)
     return ClockPage(path) if path.exists() else None
 
 
-def turn(record: LabRecord, node: str, rate: float) -> float:
+def set_rate(record: LabRecord, node: str, rate: float) -> float:
     """Set the rate of a node's clock and return the previous rate."""
-    least, most = CLOCK_RATES
-    if not least <= rate <= most:
+    low, high = CLOCK_RATES
+    if not low <= rate <= high:
         raise LabError(
-            f"clock rate {rate:g} exceeds the drift that leases allow for: choose {least} to {most}"
+            f"clock rate {rate:g} exceeds the drift that leases allow for: choose {low} to {high}"
         )
     process, path = record.node(node).process, clock_path(record.state_dir, node)
     if not path.exists():
@@ -49,12 +49,12 @@ def turn(record: LabRecord, node: str, rate: float) -> float:
             f"{node} uses the host's clock: give it an adjustable one in the topology with nodes: "
             f"{{{node}: {{clock: 1.0}}}}"
         )
-    if not _is_followed(path, process.pid):
+    if not _is_mapped(path, process.pid):
         raise Inconclusive(f"{node} is not running or has not mapped its clock: restart it first")
     page = ClockPage(path, is_turned=True)
     before = page.rate
     try:
-        page.turn(rate)
+        page.set_rate(rate)
     except ValueError as exc:
         raise LabError(f"cannot change the clock rate of {node} from {before:g}: {exc}") from exc
     finally:
@@ -62,7 +62,7 @@ def turn(record: LabRecord, node: str, rate: float) -> float:
     return before
 
 
-def _is_followed(path: Path, pid: int) -> bool:
+def _is_mapped(path: Path, pid: int) -> bool:
     """Return whether the process has the clock page mapped, so that a new rate takes effect."""
     try:
         return str(path) in Path(f"/proc/{pid}/maps").read_text(encoding="utf-8")

@@ -5,47 +5,47 @@ import contextlib
 from dataclasses import dataclass, field
 
 from cli.errors import Inconclusive
-from lab.faults.clock_control import CLOCK_RATES, clock_of, turn
-from lab.faults.interface import Fault, seen
+from lab.faults.clock_control import CLOCK_RATES, open_clock, set_rate
+from lab.faults.interface import Fault, wait_for_effect
 from protocol.units import plural
 
-RESTLESS_S = 0.5
+OSCILLATION_INTERVAL_S = 0.5
 
 
 @dataclass
-class Fast(Fault):
+class FastClock(Fault):
     """Run a node's clock 1 % fast."""
 
-    before: float | None = None
+    previous_rate: float | None = None
 
     @property
     def rate(self) -> float:
         return max(CLOCK_RATES)
 
     async def apply(self) -> None:
-        self.before = turn(self.lab, self.victim, self.rate)
+        self.previous_rate = set_rate(self.lab, self.victim, self.rate)
 
     async def verify(self) -> str:
-        now = self._rate()
+        now = self._current_rate()
         if now != self.rate:
             raise Inconclusive(f"the clock of {self.victim} runs at {now}, not at {self.rate}")
         return f"its clock rate was {now:g}"
 
     async def heal(self) -> None:
-        if self.before is not None:
-            turn(self.lab, self.victim, self.before)
+        if self.previous_rate is not None:
+            set_rate(self.lab, self.victim, self.previous_rate)
 
     async def verify_healed(self) -> None:
-        if self.before is not None and self._rate() != self.before:
+        if self.previous_rate is not None and self._current_rate() != self.previous_rate:
             raise Inconclusive(f"the clock of {self.victim} did not return to its previous rate")
 
-    def _rate(self) -> float | None:
-        page = clock_of(self.lab, self.victim)
+    def _current_rate(self) -> float | None:
+        page = open_clock(self.lab, self.victim)
         return None if page is None else page.rate
 
 
 @dataclass
-class Slow(Fast):
+class SlowClock(FastClock):
     """Run a node's clock 1 % slow."""
 
     @property
@@ -54,31 +54,33 @@ class Slow(Fast):
 
 
 @dataclass
-class Restless(Fast):
+class OscillatingClock(FastClock):
     """Switch a node's clock between fast and slow twice a second."""
 
-    turns: int = 0
-    job: asyncio.Task[None] | None = field(default=None, repr=False)
+    changes: int = 0
+    task: asyncio.Task[None] | None = field(default=None, repr=False)
 
     async def apply(self) -> None:
         await super().apply()
-        self.job = asyncio.create_task(self._turn())
+        self.task = asyncio.create_task(self._oscillate())
 
-    async def _turn(self) -> None:
+    async def _oscillate(self) -> None:
         while True:
-            await asyncio.sleep(RESTLESS_S)
-            self.turns += 1
-            turn(self.lab, self.victim, CLOCK_RATES[self.turns % 2])
+            await asyncio.sleep(OSCILLATION_INTERVAL_S)
+            self.changes += 1
+            set_rate(self.lab, self.victim, CLOCK_RATES[self.changes % 2])
 
     async def verify(self) -> str:
-        if self.job is None or self.job.done():
+        if self.task is None or self.task.done():
             raise Inconclusive(f"the clock of {self.victim} stopped oscillating")
-        await seen(f"the clock rate of {self.victim} did not change", lambda: self.turns > 0)
-        return f"its clock rate changed {plural(self.turns, 'time')}"
+        await wait_for_effect(
+            f"the clock rate of {self.victim} did not change", lambda: self.changes > 0
+        )
+        return f"its clock rate changed {plural(self.changes, 'time')}"
 
     async def heal(self) -> None:
-        if self.job is not None:
-            self.job.cancel()
+        if self.task is not None:
+            self.task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
-                await self.job
+                await self.task
         await super().heal()

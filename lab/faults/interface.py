@@ -9,8 +9,8 @@ from cli.errors import Inconclusive
 from lab.home import LabRecord
 from lab.polling import Poll
 
-PROVED_WITHIN_S = 5.0
-LOOK_EVERY_S = 0.05
+VERIFY_TIMEOUT_S = 5.0
+POLL_INTERVAL_S = 0.05
 
 
 @dataclass
@@ -39,7 +39,7 @@ class Fault(abc.ABC):
 
 
 @contextlib.asynccontextmanager
-async def struck(fault: Fault) -> AsyncIterator[Fault]:
+async def injected(fault: Fault) -> AsyncIterator[Fault]:
     """Apply a fault for the duration of the block, and heal it however the block ends."""
     try:
         await fault.apply()  # inside the try, so that a partial fault is healed too
@@ -49,9 +49,11 @@ async def struck(fault: Fault) -> AsyncIterator[Fault]:
         await fault.verify_healed()
 
 
-async def seen(trouble: str, look: Callable[[], bool], within_s: float = PROVED_WITHIN_S) -> None:
+async def wait_for_effect(
+    failure: str, predicate: Callable[[], bool], within_s: float = VERIFY_TIMEOUT_S
+) -> None:
     """Poll until `predicate` is true. Raises Inconclusive("`failure` within N s") on timeout."""
-    async for _ in Poll(within_s, LOOK_EVERY_S):
-        if look():
+    async for _ in Poll(within_s, POLL_INTERVAL_S):
+        if predicate():
             return
-    raise Inconclusive(f"{trouble} within {within_s:g} s")
+    raise Inconclusive(f"{failure} within {within_s:g} s")

@@ -12,7 +12,7 @@ from lab.home import LabRecord
 from lab.topology.san import SAN
 
 
-class Hits(enum.Enum):
+class TargetKind(enum.Enum):
     """The kind of target that a fault takes. The values appear in `hvlab fault --list --json`."""
 
     NODE = "a node"
@@ -25,7 +25,7 @@ class LiveFault:
     """How one fault of the catalogue is injected into a running lab."""
 
     make: Callable[[LabRecord, str], Fault]
-    hits: Hits
+    target_kind: TargetKind
     needs: str = ""
     """What the lab must have."""
 
@@ -37,36 +37,38 @@ CLOCK, STORAGE, FOLDER = "nodes with a clock", "a san", "a witness in a folder"
 RELAY = "a relay or network namespaces"
 
 LIVE_FAULTS: dict[str, LiveFault] = {
-    "kill": LiveFault(programs.Killed, Hits.PROGRAM),
-    "pause": LiveFault(programs.MachineAsleep, Hits.PROGRAM),
-    "pause-agent": LiveFault(programs.Asleep, Hits.PROGRAM),
-    "starve-cpu": LiveFault(programs.Starved, Hits.NODE),
-    "full-disk": LiveFault(storage.Unwritable, Hits.NODE),
-    "kill-coordinator": LiveFault(programs.Killed, Hits.ALL, role="leader"),
-    "pause-coordinator": LiveFault(programs.Asleep, Hits.ALL, role="leader"),
-    "fast-clock": LiveFault(clocks.Fast, Hits.NODE, CLOCK),
-    "slow-clock": LiveFault(clocks.Slow, Hits.NODE, CLOCK),
-    "oscillating-clock": LiveFault(clocks.Restless, Hits.NODE, CLOCK),
-    "isolate": LiveFault(network.DropPackets, Hits.NODE, RELAY),
-    "drop-outbound": LiveFault(partial(network.DropPackets, direction="out"), Hits.NODE, RELAY),
-    "drop-inbound": LiveFault(partial(network.DropPackets, direction="in"), Hits.NODE, RELAY),
-    "witness-down": LiveFault(storage.WitnessAway, Hits.ALL, FOLDER),
-    "cut-san": LiveFault(storage.PathsLost, Hits.NODE, STORAGE),
-    "kill-san": LiveFault(programs.Killed, Hits.ALL, STORAGE, role=SAN),
-    "pause-san": LiveFault(storage.SanAsleep, Hits.ALL, STORAGE),
-    "slow-san": LiveFault(storage.SanSlow, Hits.ALL, STORAGE),
-    "cancel-twice": LiveFault(api_clients.CancelledTwice, Hits.ALL, "a migration"),
-    "stalled-readers": LiveFault(api_clients.DeafReaders, Hits.ALL),
+    "kill": LiveFault(programs.Kill, TargetKind.PROGRAM),
+    "pause": LiveFault(programs.Pause, TargetKind.PROGRAM),
+    "pause-agent": LiveFault(programs.PauseAgent, TargetKind.PROGRAM),
+    "starve-cpu": LiveFault(programs.StarveCpu, TargetKind.NODE),
+    "full-disk": LiveFault(storage.FullDisk, TargetKind.NODE),
+    "kill-coordinator": LiveFault(programs.Kill, TargetKind.ALL, role="leader"),
+    "pause-coordinator": LiveFault(programs.PauseAgent, TargetKind.ALL, role="leader"),
+    "fast-clock": LiveFault(clocks.FastClock, TargetKind.NODE, CLOCK),
+    "slow-clock": LiveFault(clocks.SlowClock, TargetKind.NODE, CLOCK),
+    "oscillating-clock": LiveFault(clocks.OscillatingClock, TargetKind.NODE, CLOCK),
+    "isolate": LiveFault(network.DropPackets, TargetKind.NODE, RELAY),
+    "drop-outbound": LiveFault(
+        partial(network.DropPackets, direction="out"), TargetKind.NODE, RELAY
+    ),
+    "drop-inbound": LiveFault(partial(network.DropPackets, direction="in"), TargetKind.NODE, RELAY),
+    "witness-down": LiveFault(storage.WitnessDown, TargetKind.ALL, FOLDER),
+    "cut-san": LiveFault(storage.CutSan, TargetKind.NODE, STORAGE),
+    "kill-san": LiveFault(programs.Kill, TargetKind.ALL, STORAGE, role=SAN),
+    "pause-san": LiveFault(storage.PauseSan, TargetKind.ALL, STORAGE),
+    "slow-san": LiveFault(storage.SlowSan, TargetKind.ALL, STORAGE),
+    "cancel-twice": LiveFault(api_clients.CancelTwice, TargetKind.ALL, "a migration"),
+    "stalled-readers": LiveFault(api_clients.StalledReaders, TargetKind.ALL),
 }
 
 
-def made(lab: LabRecord, name: str, victim: str) -> Fault:
+def create_fault(lab: LabRecord, name: str, victim: str) -> Fault:
     """Create the fault with this standard name.
 
     Raises LabError if it does not apply to `victim`.
     """
     fault = LIVE_FAULTS[name]
-    if fault.hits is Hits.NODE and victim not in [node.name for node in lab.nodes]:
+    if fault.target_kind is TargetKind.NODE and victim not in [node.name for node in lab.nodes]:
         raise LabError(
             f"{name} applies to nodes, and {victim} is not one: name a node, or a role that "
             "selects one"

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from cli.errors import Inconclusive
 from lab.faults.interface import Fault
 from lab.netns import records
-from lab.netns.cuts import Cut, Way
+from lab.netns.cuts import Cut, Direction
 from lab.wires import faults as network_faults
 
 
@@ -13,13 +13,13 @@ from lab.wires import faults as network_faults
 class DropPackets(Fault):
     """Drop a node's packets on all networks, in one direction or both."""
 
-    direction: Way = "both"
+    direction: Direction = "both"
     cuts: tuple[Cut, ...] = ()
     covered: tuple[Cut, ...] = ()
     """Earlier faults that healing these cuts would remove; they are restored afterwards."""
 
     async def apply(self) -> None:
-        cuts = network_faults.wanted(self.lab, self.victim, way=self.direction)
+        cuts = network_faults.build_cuts(self.lab, self.victim, way=self.direction)
         self.covered = tuple(old for old in self._active() if any(c.covers(old) for c in cuts))
         network_faults.cut(self.lab, cuts)
         self.cuts = cuts

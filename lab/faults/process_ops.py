@@ -4,7 +4,7 @@ import signal
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from cli.errors import Inconclusive
-from lab.deploy.leaders import led_by
+from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import (
     COORDINATOR,
     kill_coordinator,
@@ -20,27 +20,28 @@ from lab.deploy.supervisor import (
 from lab.errors import LabError
 from lab.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreRecord
 from lab.polling import Poll
-from lab.process.procfs import Process, send, stat
+from lab.process.procfs import Process, stat
+from lab.process.procfs import send_signal as send
 from lab.topology.san import SAN
 
-Deed = Callable[[LabRecord, str, bool], Awaitable[tuple[Process, ...]]]
+ProcessOperation = Callable[[LabRecord, str, bool], Awaitable[tuple[Process, ...]]]
 """An operation on the named program. The flag limits it to the agent if the program is a node."""
 
-VERIFY_WITHIN_S = 2.0
-LOOK_EVERY_S = 0.01
+VERIFY_TIMEOUT_S = 2.0
+POLL_INTERVAL_S = 0.01
 
 
-async def named(record: LabRecord, target: str) -> str:
+async def resolve_name(record: LabRecord, target: str) -> str:
     """Resolve `coordinator` to the leader's name if there are several.
 
     Other names are unchanged.
     """
     if target != COORDINATOR or len(record.coordinators) <= 1:
         return target
-    return (await led_by(record)).name
+    return (await wait_for_leader(record)).name
 
 
-def program(
+def find_program(
     record: LabRecord, target: str
 ) -> NodeRecord | CoordinatorRecord | StoreRecord | SanRecord:
     """Return the record of the named program.
@@ -57,74 +58,79 @@ def program(
 
 
 async def kill(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
-    hit = program(record, target)
-    if isinstance(hit, CoordinatorRecord):
+    found = find_program(record, target)
+    if isinstance(found, CoordinatorRecord):
         return await kill_coordinator(record, target)
-    if isinstance(hit, StoreRecord):
+    if isinstance(found, StoreRecord):
         return await kill_store(record, target)
-    if isinstance(hit, SanRecord):
+    if isinstance(found, SanRecord):
         return await kill_san(record)
     if not agent_only:
         return await kill_node(record, target)
-    reached = signal_node(record, target, signal.SIGKILL, whole=False)
-    await until_states(reached, "ZX")
-    return reached
+    processes = signal_node(record, target, signal.SIGKILL, whole=False)
+    await wait_for_states(processes, "ZX")
+    return processes
 
 
-async def freeze(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
-    reached = signalled(record, target, signal.SIGSTOP, whole=not agent_only)
-    await until_states(reached, "TtZX")
-    return reached
+async def pause(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
+    processes = send_signal(record, target, signal.SIGSTOP, whole=not agent_only)
+    await wait_for_states(processes, "TtZX")
+    return processes
 
 
-def signalled(
+def send_signal(
     record: LabRecord, target: str, sig: signal.Signals, *, whole: bool
 ) -> tuple[Process, ...]:
-    hit = program(record, target)
-    if isinstance(hit, NodeRecord):
+    found = find_program(record, target)
+    if isinstance(found, NodeRecord):
         return signal_node(record, target, sig, whole=whole)
-    if not send(hit.process, sig):
+    if not send(found.process, sig):
         raise LabError(f"{target} is not running: restart it first")
-    return (hit.process,)
+    return (found.process,)
 
 
-async def thaw(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
-    reached = signalled(record, target, signal.SIGCONT, whole=not agent_only)
-    await until_states(reached, "RSDIZX")
-    return reached
+async def unpause(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
+    processes = send_signal(record, target, signal.SIGCONT, whole=not agent_only)
+    await wait_for_states(processes, "RSDIZX")
+    return processes
 
 
 async def restart(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
-    hit = program(record, target)
-    if isinstance(hit, CoordinatorRecord):
+    found = find_program(record, target)
+    if isinstance(found, CoordinatorRecord):
         now = await restart_coordinator(record, target)
         return (now.coordinator(target).process,)
-    if isinstance(hit, StoreRecord):
+    if isinstance(found, StoreRecord):
         return ((await restart_store(record, target)).store(target).process,)
-    if isinstance(hit, SanRecord):
+    if isinstance(found, SanRecord):
         return ((await restart_san(record)).san.process,)
     return ((await restart_node(record, target)).node(target).process,)
 
 
-async def until_states(processes: Sequence[Process], states: str) -> None:
+async def wait_for_states(processes: Sequence[Process], states: str) -> None:
     """Wait until each process is gone or in one of these /proc states.
 
     Raises Inconclusive on timeout.
     """
-    async for _ in Poll(VERIFY_WITHIN_S, LOOK_EVERY_S):
-        left = [
+    async for _ in Poll(VERIFY_TIMEOUT_S, POLL_INTERVAL_S):
+        pending = [
             process.pid
             for process in processes
             if (now := stat(process.pid)) is not None
             and now.process == process
             and now.state not in states
         ]
-        if not left:
+        if not pending:
             return
-    pids = ", ".join(map(str, left))
+    pids = ", ".join(map(str, pending))
     raise Inconclusive(
         f"the signal was sent, but has not taken effect on pid {pids} yet: check again"
     )
 
 
-DEEDS: Mapping[str, Deed] = {"kill": kill, "pause": freeze, "resume": thaw, "restart": restart}
+OPERATIONS: Mapping[str, ProcessOperation] = {
+    "kill": kill,
+    "pause": pause,
+    "resume": unpause,
+    "restart": restart,
+}

@@ -4,9 +4,9 @@ import random
 from collections import Counter
 
 from cli.io.client import Client
-from lab.deploy.leaders import led_by
+from lab.deploy.leaders import wait_for_leader
 from lab.errors import LabError
-from lab.faults.api_clients import open_attempt
+from lab.faults.api_clients import fetch_open_attempt
 from lab.home import LabRecord
 from lab.topology.marked_yaml import did_you_mean
 
@@ -20,7 +20,9 @@ ROLES = {
 }
 
 
-async def victims(lab: LabRecord, role: str, api: Client, draw: random.Random) -> tuple[str, ...]:
+async def resolve_targets(
+    lab: LabRecord, role: str, api: Client, rng: random.Random
+) -> tuple[str, ...]:
     """Return the programs that have this role now. A program's name selects that program.
 
     Raises LabError if there is none.
@@ -28,18 +30,18 @@ async def victims(lab: LabRecord, role: str, api: Client, draw: random.Random) -
     nodes = [node.name for node in lab.nodes]
     match role:
         case "source" | "target":
-            return (str((await open_attempt(api))[role]),)
+            return (str((await fetch_open_attempt(api))[role]),)
         case "owner":
             owned = Counter(row["node"] for row in await api.get("/vms") if row["node"])
             if not owned:
                 raise LabError("no node has a VM: create one first")
             return (max(sorted(owned), key=owned.__getitem__),)
         case "leader":
-            return ((await led_by(lab)).name,)
+            return ((await wait_for_leader(lab)).name,)
         case "minority":
-            return tuple(draw.sample(nodes, max(1, (len(nodes) - 1) // 2)))
+            return tuple(rng.sample(nodes, max(1, (len(nodes) - 1) // 2)))
         case "random":
-            return (draw.choice(nodes),)
+            return (rng.choice(nodes),)
         case "san":
             return (lab.san.name,)
     known = (*nodes, *(one.name for one in lab.coordinators))

@@ -12,41 +12,41 @@ from lab.polling import Poll
 from protocol.io.unix_path import short_path
 from protocol.units import plural
 
-ANSWER_WITHIN_S = 5.0
-LOOK_EVERY_S = 0.02
+REPLY_TIMEOUT_S = 5.0
+POLL_INTERVAL_S = 0.02
 
 
-async def tell(record: LabRecord, **words: Any) -> dict[str, Any]:
+async def send_command(record: LabRecord, **fields: Any) -> dict[str, Any]:
     """Send a command and return the reply.
 
     Raises LabError if the SAN refuses it or is not running, and Inconclusive on timeout.
     """
-    return await tell_at(record.san_dir / "admin.sock", **words)
+    return await send_command_to(record.san_dir / "admin.sock", **fields)
 
 
-async def tell_at(path: Path, **words: Any) -> dict[str, Any]:
+async def send_command_to(path: Path, **fields: Any) -> dict[str, Any]:
     try:
-        async with asyncio.timeout(ANSWER_WITHIN_S):
-            with short_path(path) as place:
-                reader, writer = await asyncio.open_unix_connection(place)
+        async with asyncio.timeout(REPLY_TIMEOUT_S):
+            with short_path(path) as socket_path:
+                reader, writer = await asyncio.open_unix_connection(socket_path)
             try:
-                writer.write(json.dumps(words).encode() + b"\n")
+                writer.write(json.dumps(fields).encode() + b"\n")
                 line = await reader.readline()
             finally:
                 writer.close()
     except TimeoutError:
-        raise Inconclusive(f"the SAN did not reply within {ANSWER_WITHIN_S:g} s") from None
+        raise Inconclusive(f"the SAN did not reply within {REPLY_TIMEOUT_S:g} s") from None
     except OSError as exc:
         raise LabError(f"cannot connect to the SAN ({exc.strerror or exc}): restart it") from exc
     if not line:
         raise LabError("the SAN closed the connection without a reply: see its log")
-    answer: dict[str, Any] = json.loads(line)
-    if "error" in answer:
-        raise LabError(f"the SAN refused the command: {answer['error']}")
-    return answer
+    reply: dict[str, Any] = json.loads(line)
+    if "error" in reply:
+        raise LabError(f"the SAN refused the command: {reply['error']}")
+    return reply
 
 
-def sources(record: LabRecord, node: str | None, network: str | None) -> list[str]:
+def source_addresses(record: LabRecord, node: str | None, network: str | None) -> list[str]:
     """Return the addresses from which `node` reaches the SAN on `network`. None means all."""
     portals = record.san.addresses
     if network is not None and network not in portals:
@@ -65,31 +65,31 @@ async def cut(record: LabRecord, node: str | None = None, network: str | None = 
 
     Wait until the SAN no longer lists them, and return how many were reset.
     """
-    addresses = sources(record, node, network)
+    addresses = source_addresses(record, node, network)
     closed = 0
     for address in addresses:
-        answer = await tell(record, **{"do": "cut", "from": address})
-        closed += int(answer.get("closed", 0))
-    await _until_none_from(record, addresses)
+        reply = await send_command(record, **{"do": "cut", "from": address})
+        closed += int(reply.get("closed", 0))
+    await _wait_until_disconnected(record, addresses)
     return closed
 
 
 async def heal(record: LabRecord, node: str | None = None, network: str | None = None) -> None:
-    for address in sources(record, node, network):
-        await tell(record, **{"do": "heal", "from": address})
+    for address in source_addresses(record, node, network):
+        await send_command(record, **{"do": "heal", "from": address})
 
 
 async def slow(record: LabRecord, delay_s: float) -> None:
     """Add `delay_s` to every disk operation of the SAN. 0 removes the delay."""
-    await tell(record, do="slow", delay_s=delay_s)
+    await send_command(record, do="slow", delay_s=delay_s)
 
 
-async def _until_none_from(record: LabRecord, addresses: list[str]) -> None:
-    async for _ in Poll(ANSWER_WITHIN_S, LOOK_EVERY_S):
-        shown = await tell(record, do="show")
-        left = [one for one in shown["connections"] if one["from"] in addresses]
-        if not left:
+async def _wait_until_disconnected(record: LabRecord, addresses: list[str]) -> None:
+    async for _ in Poll(REPLY_TIMEOUT_S, POLL_INTERVAL_S):
+        status = await send_command(record, do="show")
+        remaining = [one for one in status["connections"] if one["from"] in addresses]
+        if not remaining:
             return
     raise Inconclusive(
-        f"the paths were cut, but the SAN still lists {plural(len(left), 'connection')}"
+        f"the paths were cut, but the SAN still lists {plural(len(remaining), 'connection')}"
     )

@@ -7,16 +7,16 @@ from cli.errors import Inconclusive
 from lab.errors import LabError
 from lab.faults import process_ops, san_admin
 from lab.faults.interface import Fault
-from lab.faults.programs import MachineAsleep
-from lab.process.procfs import runs
+from lab.faults.programs import Pause
+from lab.process.procfs import is_running
 from lab.topology.san import SAN
 from protocol.units import plural
 
-SLOW_S = 0.2
+SLOW_SAN_DELAY_S = 0.2
 
 
 @dataclass
-class PathsLost(Fault):
+class CutSan(Fault):
     """Reset a node's connections to the SAN and refuse new ones."""
 
     closed: int = 0
@@ -37,14 +37,14 @@ class PathsLost(Fault):
 
 
 @dataclass
-class SanSlow(Fault):
+class SlowSan(Fault):
     """Delay every SAN command by `SLOW_SAN_DELAY_S`."""
 
     async def apply(self) -> None:
-        await san_admin.slow(self.lab, SLOW_S)
+        await san_admin.slow(self.lab, SLOW_SAN_DELAY_S)
 
     async def verify(self) -> str:
-        return f"the SAN confirmed a delay of {SLOW_S:g} s per command"
+        return f"the SAN confirmed a delay of {SLOW_SAN_DELAY_S:g} s per command"
 
     async def heal(self) -> None:
         await san_admin.slow(self.lab, 0.0)
@@ -54,7 +54,7 @@ class SanSlow(Fault):
 
 
 @dataclass
-class SanAsleep(MachineAsleep):
+class PauseSan(Pause):
     """SIGSTOP the SAN. Commands stall, but none is lost."""
 
     def __post_init__(self) -> None:
@@ -62,61 +62,61 @@ class SanAsleep(MachineAsleep):
 
 
 @dataclass
-class WitnessAway(Fault):
+class WitnessDown(Fault):
     """Make a folder witness unreachable by renaming the folder."""
 
-    away: Path | None = None
+    renamed: Path | None = None
 
     async def apply(self) -> None:
         folders = sorted((self.lab.state_dir / "witness").glob("*"))
         if not folders:
             raise LabError(f"lab {self.lab.name!r} has no folder witness: configure one first")
-        self.away = folders[0].with_name(f".{folders[0].name} is away")
-        folders[0].rename(self.away)
+        self.renamed = folders[0].with_name(f".{folders[0].name} is away")
+        folders[0].rename(self.renamed)
 
     @property
-    def _place(self) -> Path:
-        assert self.away is not None
-        return self.away.with_name(self.away.name.removeprefix(".").removesuffix(" is away"))
+    def _original_path(self) -> Path:
+        assert self.renamed is not None
+        return self.renamed.with_name(self.renamed.name.removeprefix(".").removesuffix(" is away"))
 
     async def verify(self) -> str:
-        if self._place.exists():
+        if self._original_path.exists():
             raise Inconclusive("the witness folder was recreated during the fault")
         return "the witness folder was missing"
 
     async def heal(self) -> None:
-        if self.away is not None:
-            self.away.rename(self._place)
+        if self.renamed is not None:
+            self.renamed.rename(self._original_path)
 
     async def verify_healed(self) -> None:
-        if self.away is not None and not self._place.is_dir():
+        if self.renamed is not None and not self._original_path.is_dir():
             raise Inconclusive("the witness folder was not restored")
 
 
 @dataclass
-class Unwritable(Fault):
+class FullDisk(Fault):
     """Make a node's writes to its state file fail, as on a full disk."""
 
     @property
-    def _in_the_way(self) -> Path:
+    def _blocking_dir(self) -> Path:
         return self.lab.state_dir / "nodes" / self.victim / "node.msgpack.new"
 
     async def apply(self) -> None:
         self.lab.node(self.victim)
-        self._in_the_way.mkdir(mode=0o700)
+        self._blocking_dir.mkdir(mode=0o700)
 
     async def verify(self) -> str:
         """Check that the agent has exited, as it must when it cannot persist its state."""
-        if runs(self.lab.node(self.victim).process):
+        if is_running(self.lab.node(self.victim).process):
             raise Inconclusive(f"{self.victim} did not write its state during the fault")
         return f"{self.victim} exited because it could not write its state"
 
     async def heal(self) -> None:
-        if self._in_the_way.is_dir():
-            self._in_the_way.rmdir()
-        if not runs(self.lab.node(self.victim).process):
+        if self._blocking_dir.is_dir():
+            self._blocking_dir.rmdir()
+        if not is_running(self.lab.node(self.victim).process):
             await process_ops.restart(self.lab, self.victim, agent_only=False)
 
     async def verify_healed(self) -> None:
-        if self._in_the_way.is_dir():
-            raise Inconclusive(f"{self._in_the_way} was not removed")
+        if self._blocking_dir.is_dir():
+            raise Inconclusive(f"{self._blocking_dir} was not removed")

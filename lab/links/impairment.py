@@ -47,18 +47,19 @@ class Impairment:
     def is_clean(self) -> bool:
         return self == CLEAN
 
-    def before(self, other: "Impairment") -> "Impairment":
+    def combine(self, other: "Impairment") -> "Impairment":
         """Return both impairments in series: the lower limits, summed delays, combined
         probabilities.
         """
         added = {name: round(getattr(self, name) + getattr(other, name), 9) for name in _ADDED}
         lower = {name: _lower(getattr(self, name), getattr(other, name)) for name in _LOWER}
         either = {
-            name: 1 - (1 - getattr(self, name)) * (1 - getattr(other, name)) for name in _CHANCES
+            name: 1 - (1 - getattr(self, name)) * (1 - getattr(other, name))
+            for name in _PROBABILITIES
         }
         # Round so that 0.3 does not become 0.30000000000000004.
-        chances = {name: round(chance, 12) for name, chance in either.items()}
-        both: dict[str, Any] = {**added, **lower, **chances, "cut": self.cut or other.cut}
+        probabilities = {name: round(chance, 12) for name, chance in either.items()}
+        both: dict[str, Any] = {**added, **lower, **probabilities, "cut": self.cut or other.cut}
         return replace(self, **both)
 
 
@@ -66,37 +67,39 @@ CLEAN = Impairment()
 
 _ADDED = ("delay_s", "jitter_s")
 _LOWER = ("rate_bytes_per_s", "limit_bytes", "largest_bytes")
-_CHANCES = ("loss", "reorder", "duplicate", "corrupt")
-assert {*_ADDED, *_LOWER, *_CHANCES, "cut"} == {field.name for field in fields(Impairment)}
+_PROBABILITIES = ("loss", "reorder", "duplicate", "corrupt")
+assert {*_ADDED, *_LOWER, *_PROBABILITIES, "cut"} == {field.name for field in fields(Impairment)}
 
 
-def _lower(here: float, there: float) -> float:
+def _lower(first: float, second: float) -> float:
     """Return the lower of two limits, where 0 means unlimited."""
-    return min(here, there) if here and there else here or there
+    return min(first, second) if first and second else first or second
 
 
-def of_wire(wire: Wire) -> Impairment:
+def link_impairment(wire: Wire) -> Impairment:
     return Impairment(wire.rate or 0, wire.delay or 0.0, wire.jitter or 0.0, wire.loss or 0.0)
 
 
-def of_topology(topology: "Topology") -> Mapping[tuple[str, str], Impairment]:
+def nic_impairments(topology: "Topology") -> Mapping[tuple[str, str], Impairment]:
     """Return the outbound impairment of each NIC, by (host, network)."""
     return {
-        (host, network): of_wire(nic(topology, host, network))
+        (host, network): link_impairment(nic(topology, host, network))
         for network in topology.networks
         for host in hosts_on(topology, network)
     }
 
 
-def path(topology: "Topology", network: str, sender: str, receiver: str) -> Impairment:
+def impairment_between(
+    topology: "Topology", network: str, sender: str, receiver: str
+) -> Impairment:
     """Return the impairment between two hosts: sender's NIC, any WAN links, receiver's rate."""
-    whole = of_wire(nic(topology, sender, network))
+    total = link_impairment(nic(topology, sender, network))
     sites = site_of(topology, sender), site_of(topology, receiver)
     if not same_site(topology, sender, receiver):
         for site in sites:
             if site is not None:
-                whole = whole.before(of_wire(site.wan))
-    return whole.before(Impairment(nic(topology, receiver, network).rate or 0))
+                total = total.combine(link_impairment(site.wan))
+    return total.combine(Impairment(nic(topology, receiver, network).rate or 0))
 
 
 def same_site(topology: "Topology", one: str, other: str) -> bool:

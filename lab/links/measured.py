@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from lab.links.impairment import Impairment
 
-RATE_WITHIN = 0.05
-DELAY_WITHIN, DELAY_WITHIN_S = 0.05, 0.001
+RATE_TOLERANCE = 0.05
+DELAY_TOLERANCE, DELAY_TOLERANCE_S = 0.05, 0.001
 DEVIATIONS = 3
 """Standard deviations of the binomial distribution; exceeded by chance once in 370 runs."""
 
@@ -41,41 +41,43 @@ class Measured:
         return 1 - self.heard / self.sent
 
 
-def as_set(was_set: Impairment, measured: Measured) -> dict[str, bool]:
+def compare_with_settings(configured: Impairment, measured: Measured) -> dict[str, bool]:
     """Return, for each applicable figure, whether the measurement matches the setting."""
-    if was_set.cut:
+    if configured.cut:
         return {"cut": not measured.heard}
-    found = {"loss": _is_loss(was_set.loss, measured)}
+    found = {"loss": _loss_matches(configured.loss, measured)}
     if measured.delay_s is not None:
-        found["delay"] = _is_delay(was_set, measured.delay_s, measured.datagram_bytes)
-    if was_set.rate_bytes_per_s and measured.rate_bytes_per_s is not None:
-        off = measured.rate_bytes_per_s / was_set.rate_bytes_per_s - 1
+        found["delay"] = _delay_matches(configured, measured.delay_s, measured.datagram_bytes)
+    if configured.rate_bytes_per_s and measured.rate_bytes_per_s is not None:
+        error = measured.rate_bytes_per_s / configured.rate_bytes_per_s - 1
         # A sender backs off under loss and may not fill the link.
-        found["rate"] = off <= RATE_WITHIN and (off >= -RATE_WITHIN or was_set.loss > 0)
+        found["rate"] = error <= RATE_TOLERANCE and (
+            error >= -RATE_TOLERANCE or configured.loss > 0
+        )
     return found
 
 
-def _is_loss(share: float, measured: Measured) -> bool:
+def _loss_matches(share: float, measured: Measured) -> bool:
     expected = measured.sent * share
     deviation = math.sqrt(expected * (1 - share))
     return abs(measured.sent - measured.heard - expected) <= DEVIATIONS * deviation
 
 
-def _is_delay(was_set: Impairment, delay_s: float, datagram_bytes: int) -> bool:
-    rate = was_set.rate_bytes_per_s
+def _delay_matches(configured: Impairment, delay_s: float, datagram_bytes: int) -> bool:
+    rate = configured.rate_bytes_per_s
     # Both ends of a link are rate-limited, so the serialisation delay counts twice.
-    own_s = 2 * datagram_bytes / rate if rate else 0.0
-    allowed_s = max(DELAY_WITHIN_S, DELAY_WITHIN * was_set.delay_s) + was_set.jitter_s
-    return abs(delay_s - own_s - was_set.delay_s) <= allowed_s
+    serialisation_s = 2 * datagram_bytes / rate if rate else 0.0
+    allowed_s = max(DELAY_TOLERANCE_S, DELAY_TOLERANCE * configured.delay_s) + configured.jitter_s
+    return abs(delay_s - serialisation_s - configured.delay_s) <= allowed_s
 
 
-def hindered(
+def starved_processes(
     timers: Mapping[str, tuple[int, int]], waited_s: Mapping[str, float], took_s: float
 ) -> tuple[str, ...]:
     """Return the processes that were starved of CPU enough to distort a measurement.
 
     `timers` maps each name to (late timers, all timers), and `waited_s` to its CPU wait time.
     """
-    found = {who for who, (late, count) in timers.items() if late > LATE_SHARE_MAX * count}
-    found |= {who for who, waits_s in waited_s.items() if waits_s > LATE_SHARE_MAX * took_s}
+    found = {name for name, (late, count) in timers.items() if late > LATE_SHARE_MAX * count}
+    found |= {name for name, waits_s in waited_s.items() if waits_s > LATE_SHARE_MAX * took_s}
     return tuple(sorted(found))

@@ -37,7 +37,7 @@ class Share:
     maximum_bytes_per_s: float = 0
 
 
-PLAIN = Share()
+DEFAULT_SHARE = Share()
 
 
 def shares_of(network: Network) -> dict[TrafficClass, Share]:
@@ -50,7 +50,7 @@ def shares_of(network: Network) -> dict[TrafficClass, Share]:
     }
 
 
-class _Waiting:
+class _ClassQueue:
     """The FIFO of one class, with the times at which its guarantee and its ceiling let it send."""
 
     __slots__ = ("capped_until_s", "guaranteed_at_s", "order", "packets", "share", "tag")
@@ -65,17 +65,17 @@ class _Waiting:
     def ready_s(self) -> float:
         return max(self.packets[0][0], self.capped_until_s)
 
-    def sent(self, size_bytes: int, now: float) -> None:
+    def on_sent(self, size_bytes: int, now: float) -> None:
         share = self.share
         if share.minimum_bytes_per_s:
-            takes_s = size_bytes / share.minimum_bytes_per_s
+            duration_s = size_bytes / share.minimum_bytes_per_s
             # Bandwidth used beyond the guarantee is not charged against it later.
-            due_s = max(self.guaranteed_at_s, now - CREDIT_S) + takes_s
-            self.guaranteed_at_s = min(due_s, now + takes_s)
+            due_s = max(self.guaranteed_at_s, now - CREDIT_S) + duration_s
+            self.guaranteed_at_s = min(due_s, now + duration_s)
         if share.maximum_bytes_per_s:
-            takes_s = size_bytes / share.maximum_bytes_per_s
+            duration_s = size_bytes / share.maximum_bytes_per_s
             # Allow one packet of credit, since a class often waits for another class's packet.
-            self.capped_until_s = max(self.capped_until_s, now - takes_s) + takes_s
+            self.capped_until_s = max(self.capped_until_s, now - duration_s) + duration_s
         self.tag += size_bytes / share.weight
 
 
@@ -83,11 +83,11 @@ class Queues:
     """The queues of one link. A class below its minimum rate goes before all others."""
 
     def __init__(self, shares: Mapping[TrafficClass, Share]) -> None:
-        self._waiting = {
-            kind: _Waiting(shares.get(kind, PLAIN), order)
+        self._queues = {
+            kind: _ClassQueue(shares.get(kind, DEFAULT_SHARE), order)
             for order, kind in enumerate(TrafficClass)
         }
-        self._clock = 0.0
+        self._virtual_time = 0.0
         """Virtual time: the tag of the last packet sent. An idle class accumulates no credit."""
 
         self.waiting_bytes = 0
@@ -96,35 +96,37 @@ class Queues:
     def __bool__(self) -> bool:
         return self._packets > 0
 
-    def share(self, kind: TrafficClass, share: Share) -> None:
+    def set_share(self, kind: TrafficClass, share: Share) -> None:
         """Set the scheduling parameters of a class."""
-        self._waiting[kind].share = share
+        self._queues[kind].share = share
 
-    def put(self, packet: Packet, now: float, fate: Any = None) -> None:
+    def put(self, packet: Packet, now: float, outcome: Any = None) -> None:
         """Queue a packet. `take` returns `outcome` along with it."""
-        waiting = self._waiting[packet.kind]
+        waiting = self._queues[packet.kind]
         if not waiting.packets:
-            waiting.tag = max(waiting.tag, self._clock)
-        waiting.packets.append((now, packet, fate))
+            waiting.tag = max(waiting.tag, self._virtual_time)
+        waiting.packets.append((now, packet, outcome))
         self.waiting_bytes += packet.size_bytes
         self._packets += 1
 
     def ready_s(self, now: float) -> float | None:
         """Return the earliest time from `now` at which a packet can be taken, or None if empty."""
-        times = [one.ready_s() for one in self._waiting.values() if one.packets]
+        times = [one.ready_s() for one in self._queues.values() if one.packets]
         return max(now, min(times)) if times else None
 
     def take(self, now: float) -> tuple[Packet, Any]:
         """Dequeue the next packet. One must be ready according to `ready_s`."""
-        free = [one for one in self._waiting.values() if one.packets and one.ready_s() <= now]
-        owed = [one for one in free if one.share.minimum_bytes_per_s and one.guaranteed_at_s <= now]
-        if owed:
-            chosen = min(owed, key=lambda one: (one.guaranteed_at_s, one.order))
+        eligible = [one for one in self._queues.values() if one.packets and one.ready_s() <= now]
+        below_minimum = [
+            one for one in eligible if one.share.minimum_bytes_per_s and one.guaranteed_at_s <= now
+        ]
+        if below_minimum:
+            chosen = min(below_minimum, key=lambda one: (one.guaranteed_at_s, one.order))
         else:
-            chosen = min(free, key=lambda one: (-one.share.priority, one.tag, one.order))
-        _, packet, fate = chosen.packets.popleft()
-        self._clock = max(self._clock, chosen.tag)
-        chosen.sent(packet.size_bytes, now)
+            chosen = min(eligible, key=lambda one: (-one.share.priority, one.tag, one.order))
+        _, packet, outcome = chosen.packets.popleft()
+        self._virtual_time = max(self._virtual_time, chosen.tag)
+        chosen.on_sent(packet.size_bytes, now)
         self.waiting_bytes -= packet.size_bytes
         self._packets -= 1
-        return packet, fate
+        return packet, outcome

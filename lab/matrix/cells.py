@@ -5,10 +5,10 @@ Impossible combinations are listed with the reason.
 
 from dataclasses import dataclass
 
-from lab.matrix.moments import MACHINES, STEPS, Moment
-from lab.matrix.rows import HURTS
+from lab.matrix.moments import STATE_MOMENTS, STEP_MOMENTS, Moment
+from lab.matrix.rows import ROWS
 
-AT_STATES = (
+STATE_ROWS = (
     "source: kill, 9 s",
     "target: kill, 9 s",
     "coordinator: kill-coordinator, 9 s",
@@ -22,15 +22,15 @@ class Cell:
     """A moment and the name of a row."""
 
     moment: Moment
-    hurt: str
+    row: str
 
     def __str__(self) -> str:
-        return f"{self.moment}, {self.hurt}"
+        return f"{self.moment}, {self.row}"
 
 
-NUMBERS = {moment.name: number for number, moment in enumerate(STEPS, start=1)}
+STEP_NUMBERS = {moment.name: number for number, moment in enumerate(STEP_MOMENTS, start=1)}
 
-NEVER: tuple[tuple[str, int, int, str], ...] = (
+EXCLUSIONS: tuple[tuple[str, int, int, str], ...] = (
     ("source: storage-fails", 1, 14, "the VM's disks are opened on the target"),
     ("target: storage-fails", 11, 14, "the VM's disks are already open"),
     ("target: kill-guest", 1, 3, "the target has no worker for the VM yet"),
@@ -47,24 +47,24 @@ NEVER: tuple[tuple[str, int, int, str], ...] = (
 """Impossible combinations: (row name prefix, first step, last step, reason)."""
 
 
-def why_not(cell: Cell) -> str:
+def exclusion_reason(cell: Cell) -> str:
     """Return why the cell is impossible, or "" if it is possible."""
-    number = NUMBERS.get(cell.moment.name, 0)
+    number = STEP_NUMBERS.get(cell.moment.name, 0)
     return next(
         (
-            why
-            for begins, first, last, why in NEVER
-            if first <= number <= last and cell.hurt.startswith(begins)
+            reason
+            for prefix, first, last, reason in EXCLUSIONS
+            if first <= number <= last and cell.row.startswith(prefix)
         ),
         "",
     )
 
 
-CROSSED = tuple(
-    Cell(moment, hurt)
-    for moments, hurts in ((STEPS, HURTS), (MACHINES, AT_STATES))
+ALL_COMBINATIONS = tuple(
+    Cell(moment, row)
+    for moments, rows in ((STEP_MOMENTS, ROWS), (STATE_MOMENTS, STATE_ROWS))
     for moment in moments
-    for hurt in hurts
+    for row in rows
 )
-CELLS = tuple(cell for cell in CROSSED if not why_not(cell))
-EMPTY = {cell: why_not(cell) for cell in CROSSED if why_not(cell)}
+CELLS = tuple(cell for cell in ALL_COMBINATIONS if not exclusion_reason(cell))
+IMPOSSIBLE = {cell: exclusion_reason(cell) for cell in ALL_COMBINATIONS if exclusion_reason(cell)}

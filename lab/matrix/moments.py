@@ -12,7 +12,7 @@ from protocol.names import Step, Verify
 
 
 @dataclass(frozen=True, slots=True)
-class Road:
+class MigrationSetup:
     """How to run a migration so that it reaches a given moment.
 
     `first_fault` names a row of the matrix that is injected beforehand, at `first_fault_step`.
@@ -20,57 +20,67 @@ class Road:
 
     policy: str = DEFAULT_POLICY
     verify: Verify = Verify.FULL
-    at: Step | None = None
-    first: str = ""
+    first_fault_step: Step | None = None
+    first_fault: str = ""
 
 
-PLAIN = Road()
-UNVERIFIED = Road(verify=Verify.OFF)
-SAMPLED = Road(verify=Verify.SAMPLED)
-PULLED = Road(POST_COPY, Verify.OFF)
-PULLED_VERIFIED = Road(POST_COPY)
-BROKEN = Road(at=Step.FIRST_ROUND, first="network: reset-connection")
-REFUSED = Road(at=Step.RESERVE, first="target: storage-fails, 9 s")
-CANCELLED = Road(at=Step.FIRST_ROUND, first="operators: cancel")
-LEADERLESS = Road(at=Step.FIRST_ROUND, first="coordinator: kill-coordinator, 9 s")
-LEFT_ALONE = Road(at=Step.PAUSE, first="coordinator: kill-coordinator, 9 s")
-BUSY = Road(verify=Verify.OFF, at=Step.FIRST_ROUND, first="san: slow-san, 9 s")
+PLAIN = MigrationSetup()
+UNVERIFIED = MigrationSetup(verify=Verify.OFF)
+SAMPLED = MigrationSetup(verify=Verify.SAMPLED)
+POSTCOPY = MigrationSetup(POST_COPY, Verify.OFF)
+POSTCOPY_VERIFIED = MigrationSetup(POST_COPY)
+CONNECTION_RESET = MigrationSetup(
+    first_fault_step=Step.FIRST_ROUND, first_fault="network: reset-connection"
+)
+STORAGE_FAILURE = MigrationSetup(
+    first_fault_step=Step.RESERVE, first_fault="target: storage-fails, 9 s"
+)
+CANCELLED = MigrationSetup(first_fault_step=Step.FIRST_ROUND, first_fault="operators: cancel")
+NO_LEADER_IN_PRECOPY = MigrationSetup(
+    first_fault_step=Step.FIRST_ROUND, first_fault="coordinator: kill-coordinator, 9 s"
+)
+NO_LEADER_IN_SWITCHOVER = MigrationSetup(
+    first_fault_step=Step.PAUSE, first_fault="coordinator: kill-coordinator, 9 s"
+)
+SLOW_DISK = MigrationSetup(
+    verify=Verify.OFF, first_fault_step=Step.FIRST_ROUND, first_fault="san: slow-san, 9 s"
+)
 
-STATES: dict[str, dict[str, tuple[type, Road]]] = {
+STATES: dict[str, dict[str, tuple[type, MigrationSetup]]] = {
     "source": {
         "Connecting": (source_states.Connecting, PLAIN),
         "Copying": (source_states.Copying, PLAIN),
-        "Landing": (source_states.Landing, PLAIN),
+        "Landing": (source_states.AwaitingRoundAck, PLAIN),
         "Pausing": (source_states.Pausing, PLAIN),
-        "Ready": (source_states.Ready, LEADERLESS),
-        "Reconnecting": (source_states.Reconnecting, BROKEN),
-        "GivenUp": (source_states.GivenUp, REFUSED),
-        "SendingLast": (source_states.SendingLast, PLAIN),
-        "Draining": (source_states.Draining, BUSY),
-        "AwaitingState": (source_states.AwaitingState, PLAIN),
+        "Ready": (source_states.ReadyToPause, NO_LEADER_IN_PRECOPY),
+        "Reconnecting": (source_states.Reconnecting, CONNECTION_RESET),
+        "GivenUp": (source_states.AbortedLocally, STORAGE_FAILURE),
+        "SendingLast": (source_states.SendingLastPages, PLAIN),
+        "Draining": (source_states.Draining, SLOW_DISK),
+        "AwaitingState": (source_states.AwaitingStateAck, PLAIN),
         "OpeningStorage": (source_states.OpeningStorage, PLAIN),
-        "Deciding": (source_states.Deciding, PLAIN),
-        "Consenting": (source_states.Consenting, LEFT_ALONE),
-        "Leaving": (source_states.Leaving, PLAIN),
-        "Listing": (source_states.Listing, PULLED),
-        "Digesting": (source_states.Digesting, PULLED_VERIFIED),
-        "Serving": (source_states.Serving, PULLED),
+        "Deciding": (source_states.AwaitingDecision, PLAIN),
+        "Consenting": (source_states.ReadyToCommit, NO_LEADER_IN_SWITCHOVER),
+        "Leaving": (source_states.CleaningUp, PLAIN),
+        "Listing": (source_states.PreparingPostcopy, POSTCOPY),
+        "Digesting": (source_states.Digesting, POSTCOPY_VERIFIED),
+        "Serving": (source_states.ServingPages, POSTCOPY),
     },
     "target": {
         "Reserving": (target_states.Reserving, PLAIN),
         "Listening": (target_states.Listening, PLAIN),
         "Receiving": (target_states.Receiving, PLAIN),
-        "AwaitingSource": (target_states.AwaitingSource, BROKEN),
-        "GivenUp": (target_states.GivenUp, REFUSED),
+        "AwaitingSource": (target_states.AwaitingSource, CONNECTION_RESET),
+        "GivenUp": (target_states.AbortedLocally, STORAGE_FAILURE),
         "Digesting": (target_states.Digesting, PLAIN),
         "Received": (target_states.Received, PLAIN),
-        "Gathering": (target_states.Gathering, SAMPLED),
-        "Opening": (target_states.Opening, PLAIN),
-        "Preparing": (target_states.Preparing, UNVERIFIED),
+        "Gathering": (target_states.AwaitingLastPages, SAMPLED),
+        "Opening": (target_states.OpeningDisks, PLAIN),
+        "Preparing": (target_states.OpeningDisksEarly, UNVERIFIED),
         "Prepared": (target_states.Prepared, PLAIN),
         "Resuming": (target_states.Resuming, PLAIN),
-        "Clearing": (target_states.Clearing, CANCELLED),
-        "Pulling": (target_states.Pulling, PULLED),
+        "Clearing": (target_states.RollingBack, CANCELLED),
+        "Pulling": (target_states.FetchingPages, POSTCOPY),
     },
 }
 """By end and moment name: the state class, and the setup that reaches it.
@@ -96,11 +106,11 @@ class Moment:
         return STATES[self.end][self.name][0] if self.end else None
 
     @property
-    def road(self) -> Road:
+    def setup(self) -> MigrationSetup:
         if self.end:
             return STATES[self.end][self.name][1]
-        return PULLED if self.name == Step.PULL.value else PLAIN
+        return POSTCOPY if self.name == Step.PULL.value else PLAIN
 
 
-STEPS = tuple(Moment(step.value) for step in Step)
-MACHINES = tuple(Moment(name, end) for end, names in STATES.items() for name in names)
+STEP_MOMENTS = tuple(Moment(step.value) for step in Step)
+STATE_MOMENTS = tuple(Moment(name, end) for end, names in STATES.items() for name in names)

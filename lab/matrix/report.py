@@ -4,17 +4,17 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from lab.bench.report import Machine, Section, Table, page
+from lab.bench.report import Machine, Section, Table, render_page
 from lab.faults.catalog import CATALOG
-from lab.matrix.cells import AT_STATES, EMPTY, Cell
-from lab.matrix.moments import MACHINES, STEPS
-from lab.matrix.playing import Played, Verdict
-from lab.matrix.rows import ACTORS, HURTS
+from lab.matrix.cell_runner import CellResult, Verdict
+from lab.matrix.cells import IMPOSSIBLE, STATE_ROWS, Cell
+from lab.matrix.moments import STATE_MOMENTS, STEP_MOMENTS
+from lab.matrix.rows import ACTORS, ROWS
 from protocol.names import Step
 from protocol.units import plural
 
 TITLE = "hvlab sim --matrix: every fault at every step and state of a migration"
-SIGNS = {"committed": "T", "aborted": "S", "never opened": "-"}
+SYMBOLS = {"committed": "T", "aborted": "S", "never opened": "-"}
 LEGEND = (
     "T: the VM moved to the target; S: it stayed on the source; -: the migration never began; *: "
     "the VM ended up on another node, by failover or on request; blank: impossible combination. "
@@ -22,101 +22,105 @@ LEGEND = (
 )
 
 
-def sign(played: Played | None) -> str:
+def symbol(results: CellResult | None) -> str:
     """Return the short symbol for a cell's result; see `LEGEND`."""
-    if played is None:
+    if results is None:
         return ""
-    if played.verdict is Verdict.BROKEN:
+    if results.verdict is Verdict.BROKEN:
         return "BROKEN"
-    if played.verdict is Verdict.INCONCLUSIVE:
+    if results.verdict is Verdict.INCONCLUSIVE:
         return "?"
-    found = SIGNS[played.decision]
-    kept = {"T": "node2", "S": "node1", "-": "node1"}[found]
-    return found if played.owner == kept else f"{found}*"
+    found = SYMBOLS[results.decision]
+    expected_owner = {"T": "node2", "S": "node1", "-": "node1"}[found]
+    return found if results.owner == expected_owner else f"{found}*"
 
 
-def steps_table(played: Mapping[Cell, Played]) -> Table:
+def steps_table(results: Mapping[Cell, CellResult]) -> Table:
     """Return the table of every fault at every step."""
     caption = ", ".join(f"{step.value} {step.description}" for step in Step)
-    rows = [[hurt, *(sign(played.get(Cell(at, hurt))) for at in STEPS)] for hurt in HURTS]
-    return Table("by migration step", ["fault", *map(str, STEPS)], rows, f"{LEGEND}\n{caption}")
+    rows = [[row, *(symbol(results.get(Cell(at, row))) for at in STEP_MOMENTS)] for row in ROWS]
+    return Table(
+        "by migration step", ["fault", *map(str, STEP_MOMENTS)], rows, f"{LEGEND}\n{caption}"
+    )
 
 
-def states_table(played: Mapping[Cell, Played]) -> Table:
+def states_table(results: Mapping[Cell, CellResult]) -> Table:
     """Return the table of faults in each state of the source and target state machines."""
     rows = []
-    for moment in MACHINES:
-        cells = [Cell(moment, hurt) for hurt in AT_STATES]
-        rows.append([str(moment), *(sign(played.get(cell)) for cell in cells)])
-    return Table("by state of the source and target", ["state", *AT_STATES], rows)
+    for moment in STATE_MOMENTS:
+        cells = [Cell(moment, row) for row in STATE_ROWS]
+        rows.append([str(moment), *(symbol(results.get(cell)) for cell in cells)])
+    return Table("by state of the source and target", ["state", *STATE_ROWS], rows)
 
 
-def summary(played: Iterable[Played], took_s: float) -> str:
+def summary(results: Iterable[CellResult], elapsed_s: float) -> str:
     """Return the closing lines of the report."""
-    known = list(played)
+    known = list(results)
     verdicts = Counter(one.verdict for one in known)
-    ends = Counter(one.decision for one in known)
-    slowest = max(known, key=lambda one: one.well_s)
+    decisions = Counter(one.decision for one in known)
+    slowest = max(known, key=lambda one: one.recovery_s)
     return "\n".join(
         [
-            f"{plural(len(known), 'cell')} in {took_s:.0f} s: {len(HURTS)} faults of "
-            f"{len(ACTORS)} actors at {len(STEPS)} steps, and {len(MACHINES)} states; "
-            f"{len(EMPTY)} more are impossible",
-            f"{plural(ends['committed'], 'migration')} committed, {ends['aborted']} aborted, "
-            f"{ends['never opened']} never began",
-            f"slowest recovery: {slowest.well_s:.1f} s ({slowest.cell})",
+            f"{plural(len(known), 'cell')} in {elapsed_s:.0f} s: {len(ROWS)} faults of "
+            f"{len(ACTORS)} actors at {len(STEP_MOMENTS)} steps, and {len(STATE_MOMENTS)} states; "
+            f"{len(IMPOSSIBLE)} more are impossible",
+            f"{plural(decisions['committed'], 'migration')} committed, {decisions['aborted']} "
+            f"aborted, {decisions['never opened']} never began",
+            f"slowest recovery: {slowest.recovery_s:.1f} s ({slowest.cell})",
             f"failed: {verdicts[Verdict.BROKEN] or 'none'}; inconclusive: "
             f"{verdicts[Verdict.INCONCLUSIVE] or 'none'}",
         ]
     )
 
 
-def off(played: Iterable[Played]) -> list[str]:
+def failure_messages(results: Iterable[CellResult]) -> list[str]:
     """Return a message for each failed or inconclusive cell."""
-    return [f"{one.cell}: {one.why}" for one in played if one.verdict is not Verdict.KEPT]
+    return [f"{one.cell}: {one.reason}" for one in results if one.verdict is not Verdict.KEPT]
 
 
-def html(machine: Machine, command: str, played: Sequence[Played], took_s: float) -> str:
+def html(machine: Machine, command: str, results: Sequence[CellResult], elapsed_s: float) -> str:
     """Return the report as an HTML page."""
-    by_cell = {one.cell: one for one in played}
+    by_cell = {one.cell: one for one in results}
     actors = Table("actors", ("actor", "description"), [*ACTORS.items()])
-    missing = [(str(cell), why) for cell, why in EMPTY.items()]
-    wrong = [(str(one.cell), one.why) for one in played if one.verdict is not Verdict.KEPT]
+    impossible = [(str(cell), reason) for cell, reason in IMPOSSIBLE.items()]
+    failed = [(str(one.cell), one.reason) for one in results if one.verdict is not Verdict.KEPT]
     tables = [
-        *([Table("failed or inconclusive cells", ("cell", "why"), wrong)] if wrong else []),
+        *([Table("failed or inconclusive cells", ("cell", "why"), failed)] if failed else []),
         *(steps_table(by_cell), states_table(by_cell), actors),
-        Table("impossible cells", ("cell", "why"), missing),
+        Table("impossible cells", ("cell", "why"), impossible),
     ]
-    return page(TITLE, machine, command, [Section("Fault matrix", summary(played, took_s), tables)])
+    return render_page(
+        TITLE, machine, command, [Section("Fault matrix", summary(results, elapsed_s), tables)]
+    )
 
 
-def as_data(played: Sequence[Played]) -> dict[str, Any]:
+def to_json(results: Sequence[CellResult]) -> dict[str, Any]:
     """Return the report for `--json`."""
     return {
-        "ok": all(one.verdict is Verdict.KEPT for one in played),
+        "ok": all(one.verdict is Verdict.KEPT for one in results),
         "cells": [
             {
-                **_place(one.cell),
+                **_cell_fields(one.cell),
                 "verdict": one.verdict.value,
                 "decision": one.decision,
                 "owner": one.owner,
-                "well_s": round(one.well_s, 3),
-                "why": one.why,
+                "well_s": round(one.recovery_s, 3),
+                "why": one.reason,
             }
-            for one in played
+            for one in results
         ],
-        "cannot_be": [{**_place(cell), "why": why} for cell, why in EMPTY.items()],
+        "cannot_be": [{**_cell_fields(cell), "why": reason} for cell, reason in IMPOSSIBLE.items()],
     }
 
 
-def _place(cell: Cell) -> dict[str, Any]:
-    hurt = HURTS[cell.hurt]
+def _cell_fields(cell: Cell) -> dict[str, Any]:
+    row = ROWS[cell.row]
     at = {"state": cell.moment.name, "of": cell.moment.end} if cell.moment.end else {}
     where = at or {"step": cell.moment.name}
     return {
         **where,
-        "actor": hurt.actor,
-        "fault": CATALOG[hurt.fault].simulation_id,
-        "name": hurt.fault,
-        "lasts_s": hurt.lasts_s,
+        "actor": row.actor,
+        "fault": CATALOG[row.fault].simulation_id,
+        "name": row.fault,
+        "lasts_s": row.duration_s,
     }

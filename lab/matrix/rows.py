@@ -18,21 +18,21 @@ from lab.simulation.faults.catalog import (
     Cut,
     Fault,
     cut_between,
-    ways_of,
+    paths_between,
 )
-from lab.simulation.faults.network import Flap, Late, Narrow, Reset
+from lab.simulation.faults.network import Delay, Flap, LimitBandwidth, ResetConnection
 from lab.simulation.faults.storage import STORAGE_FAULTS
-from lab.simulation.net import Way
+from lab.simulation.net import NetPath
 from protocol.names import AttemptId, NodeName, VmName
 
-USUAL_S = 9.0
+DEFAULT_DURATION_S = 9.0
 """The default duration of a fault: three leases."""
 
-LENGTHS_S = {
-    "kill": (0.3, USUAL_S),
+DURATIONS_S = {
+    "kill": (0.3, DEFAULT_DURATION_S),
     "pause-agent": (1.0, 5.0, 20.0),
     "pause": (1.0, 5.0),
-    "kill-coordinator": (0.3, USUAL_S),
+    "kill-coordinator": (0.3, DEFAULT_DURATION_S),
     "pause-coordinator": (1.0, 5.0, 20.0),
 }
 """Durations below and above a lease, for the faults where that matters."""
@@ -49,7 +49,7 @@ ACTORS = {
 ENDS = ("source", "target")
 
 
-class Needs(enum.Enum):
+class Requirement(enum.Enum):
     """What the cluster must have for a fault to be possible."""
 
     NOTHING = "three nodes"
@@ -60,7 +60,7 @@ class Needs(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Aim:
+class Migration:
     """The migration that a fault targets. `attempt` is 0 before the attempt is in the store."""
 
     cluster: SimCluster
@@ -74,14 +74,14 @@ class Aim:
         return self.target if actor == "target" else self.source
 
     @property
-    def ways(self) -> tuple[Way, ...]:
+    def paths(self) -> tuple[NetPath, ...]:
         """The paths between source and target, on all networks."""
         ends = (self.source, self.target)
-        return ways_of(self.cluster, ends, ends)
+        return paths_between(self.cluster, ends, ends)
 
 
 @dataclass(frozen=True, slots=True)
-class Hurt:
+class FaultRow:
     """A row of the matrix.
 
     `may_lose_vm` lists the ends that can lose the VM to it, whatever the decision.
@@ -89,139 +89,206 @@ class Hurt:
 
     actor: str
     fault: str
-    lasts_s: float
-    make: Callable[[Aim], Fault]
-    needs: Needs = Needs.NOTHING
-    moves: tuple[str, ...] = ()
+    duration_s: float
+    make: Callable[[Migration], Fault]
+    requirement: Requirement = Requirement.NOTHING
+    may_lose_vm: tuple[str, ...] = ()
 
     @property
     def name(self) -> str:
-        return f"{self.actor}: {self.fault}" + (f", {self.lasts_s:g} s" if self.lasts_s else "")
+        return f"{self.actor}: {self.fault}" + (
+            f", {self.duration_s:g} s" if self.duration_s else ""
+        )
 
 
 # ---- faults from the simulation's catalog
 
-OF_ONE_NODE = ("cut-san", "preempt-key", "pause-in-write")
+NODE_STORAGE_FAULTS = ("cut-san", "preempt-key", "pause-in-write")
 """Storage faults that affect a given node. The others choose their own victim."""
 
-OF_COORDINATORS = (
+COORDINATOR_FAULTS = (
     "kill-coordinator",
     "pause-coordinator",
     "pause-and-takeover",
     "takeover",
     "step-wall-clock",
 )
-OF_PEOPLE = ("add-node", "set-quorum", "set-weight")
+OPERATOR_FAULTS = ("add-node", "set-quorum", "set-weight")
 
 
-def _of_node(actor: str, fault: str, aim: Aim) -> Fault:
-    return NODE_FAULTS[fault](aim.cluster, aim.node(actor))
+def _make_node_fault(actor: str, fault: str, migration: Migration) -> Fault:
+    return NODE_FAULTS[fault](migration.cluster, migration.node(actor))
 
 
-def _of_lab(fault: str, aim: Aim) -> Fault:
-    return LAB_FAULTS[fault](aim.cluster)
+def _make_lab_fault(fault: str, migration: Migration) -> Fault:
+    return LAB_FAULTS[fault](migration.cluster)
 
 
-def _of_storage(actor: str, fault: str, aim: Aim) -> Fault:
-    return STORAGE_FAULTS[fault](aim.cluster, aim.node(actor))
+def _make_storage_fault(actor: str, fault: str, migration: Migration) -> Fault:
+    return STORAGE_FAULTS[fault](migration.cluster, migration.node(actor))
 
 
-def _known() -> Iterator[Hurt]:
+def _catalog_rows() -> Iterator[FaultRow]:
     for fault in NODE_FAULTS:
-        needs = Needs.WITNESS if "witness" in fault else Needs.NOTHING
+        needs = Requirement.WITNESS if "witness" in fault else Requirement.NOTHING
         for actor in ENDS:
-            for lasts_s in LENGTHS_S.get(fault, (USUAL_S,)):
-                make = partial(_of_node, actor, fault)
-                yield Hurt(actor, fault, lasts_s, make, needs, (actor,))
+            for duration_s in DURATIONS_S.get(fault, (DEFAULT_DURATION_S,)):
+                make = partial(_make_node_fault, actor, fault)
+                yield FaultRow(actor, fault, duration_s, make, needs, (actor,))
     for fault in LAB_FAULTS:
-        for lasts_s in LENGTHS_S.get(fault, (USUAL_S,)):
-            yield _lab_row(fault, lasts_s)
+        for duration_s in DURATIONS_S.get(fault, (DEFAULT_DURATION_S,)):
+            yield _lab_row(fault, duration_s)
     for fault in STORAGE_FAULTS:
         if fault not in NODE_FAULTS and fault not in LAB_FAULTS:
-            for actor in ENDS if fault in OF_ONE_NODE else ("san",):
-                make = partial(_of_storage, actor, fault)
-                yield Hurt(actor, fault, USUAL_S, make, Needs.SAN, ENDS)
+            for actor in ENDS if fault in NODE_STORAGE_FAULTS else ("san",):
+                make = partial(_make_storage_fault, actor, fault)
+                yield FaultRow(actor, fault, DEFAULT_DURATION_S, make, Requirement.SAN, ENDS)
 
 
-def _lab_row(fault: str, lasts_s: float) -> Hurt:
-    make = partial(_of_lab, fault)
+def _lab_row(fault: str, duration_s: float) -> FaultRow:
+    make = partial(_make_lab_fault, fault)
     if "witness" in fault:
-        return Hurt("witness", fault, lasts_s, make, Needs.WITNESS)
-    if fault in OF_PEOPLE:
-        return Hurt("operators", fault, lasts_s, make, Needs.SPARE)
-    is_led = fault in OF_COORDINATORS or "store" in fault
-    return Hurt("coordinator" if is_led else "network", fault, lasts_s, make)
+        return FaultRow("witness", fault, duration_s, make, Requirement.WITNESS)
+    if fault in OPERATOR_FAULTS:
+        return FaultRow("operators", fault, duration_s, make, Requirement.SPARE)
+    is_coordinator_fault = fault in COORDINATOR_FAULTS or "store" in fault
+    return FaultRow("coordinator" if is_coordinator_fault else "network", fault, duration_s, make)
 
 
 # ---- faults that depend on the migration
 
 
-def _cut_leader(aim: Aim) -> Fault:
-    home, nodes = [aim.cluster.setting.homes[0]], list(aim.cluster.machines)
-    there, back = ways_of(aim.cluster, home, nodes), ways_of(aim.cluster, nodes, home)
-    return Cut(aim.cluster, (*there, *back))
+def _cut_leader(migration: Migration) -> Fault:
+    home, nodes = [migration.cluster.config.coordinator_hosts[0]], list(migration.cluster.machines)
+    outbound, inbound = (
+        paths_between(migration.cluster, home, nodes),
+        paths_between(migration.cluster, nodes, home),
+    )
+    return Cut(migration.cluster, (*outbound, *inbound))
 
 
-def _cut_one_way(actor: str, aim: Aim) -> Fault:
+def _cut_one_way(actor: str, migration: Migration) -> Fault:
     """Drop what `actor` sends to the other end."""
-    return Cut(aim.cluster, tuple(way for way in aim.ways if way[1] == aim.node(actor)))
+    return Cut(
+        migration.cluster,
+        tuple(path for path in migration.paths if path[1] == migration.node(actor)),
+    )
 
 
-def _cut_network(network: str, aim: Aim) -> Fault:
+def _cut_network(network: str, migration: Migration) -> Fault:
     """Cut one network between all nodes. The coordinator stays reachable."""
-    nodes = list(aim.cluster.machines)
-    ways = ways_of(aim.cluster, nodes, nodes)
-    return Cut(aim.cluster, tuple(way for way in ways if way[0] == network))
+    nodes = list(migration.cluster.machines)
+    paths = paths_between(migration.cluster, nodes, nodes)
+    return Cut(migration.cluster, tuple(path for path in paths if path[0] == network))
 
 
-def _cut_pair(aim: Aim) -> Fault:
-    return cut_between(aim.cluster, aim.source, aim.target)
+def _cut_pair(migration: Migration) -> Fault:
+    return cut_between(migration.cluster, migration.source, migration.target)
 
 
-def _drain(actor: str, aim: Aim) -> Fault:
-    return operators.drain(aim.cluster, aim.node(actor))
+def _drain(actor: str, migration: Migration) -> Fault:
+    return operators.drain(migration.cluster, migration.node(actor))
 
 
-OF_A_MIGRATION: tuple[Hurt, ...] = (
-    Hurt("coordinator", "isolate", USUAL_S, _cut_leader),
-    Hurt("network", "cut", 1.0, _cut_pair),
+MIGRATION_ROWS: tuple[FaultRow, ...] = (
+    FaultRow("coordinator", "isolate", DEFAULT_DURATION_S, _cut_leader),
+    FaultRow("network", "cut", 1.0, _cut_pair),
     # After a cut that lasts a lease, either end may have to leave the view.
-    Hurt("network", "cut", USUAL_S, _cut_pair, moves=ENDS),
-    Hurt("network", "cut-to-target", USUAL_S, partial(_cut_one_way, "source"), moves=ENDS),
-    Hurt("network", "cut-to-source", USUAL_S, partial(_cut_one_way, "target"), moves=ENDS),
-    Hurt(
+    FaultRow("network", "cut", DEFAULT_DURATION_S, _cut_pair, may_lose_vm=ENDS),
+    FaultRow(
+        "network",
+        "cut-to-target",
+        DEFAULT_DURATION_S,
+        partial(_cut_one_way, "source"),
+        may_lose_vm=ENDS,
+    ),
+    FaultRow(
+        "network",
+        "cut-to-source",
+        DEFAULT_DURATION_S,
+        partial(_cut_one_way, "target"),
+        may_lose_vm=ENDS,
+    ),
+    FaultRow(
         "network",
         "cut-migration-network",
-        USUAL_S,
+        DEFAULT_DURATION_S,
         partial(_cut_network, "migration"),
-        Needs.NETWORKS,
+        Requirement.NETWORKS,
     ),
-    Hurt("network", "cut-heartbeat-network", USUAL_S, partial(_cut_network, "lan"), Needs.NETWORKS),
-    Hurt("network", "flap", USUAL_S, lambda aim: Flap(aim.cluster, aim.ways), moves=ENDS),
-    Hurt("network", "delay", USUAL_S, lambda aim: Late(aim.cluster, aim.ways)),
-    Hurt("network", "limit-bandwidth", USUAL_S, lambda aim: Narrow(aim.cluster)),
-    Hurt(
-        "network", "reset-connection", 0.0, lambda aim: Reset(aim.cluster, aim.source, aim.attempt)
+    FaultRow(
+        "network",
+        "cut-heartbeat-network",
+        DEFAULT_DURATION_S,
+        partial(_cut_network, "lan"),
+        Requirement.NETWORKS,
     ),
-    Hurt("operators", "cancel", 0.0, lambda aim: CancelMigration(aim.cluster, aim.attempt)),
-    Hurt("operators", "cancel-twice", 0.0, lambda a: operators.CancelTwice(a.cluster, a.attempt)),
-    Hurt("operators", "stop-vm", USUAL_S, lambda a: operators.stop_vm(a.cluster, a.vm), moves=ENDS),
-    Hurt(
+    FaultRow(
+        "network",
+        "flap",
+        DEFAULT_DURATION_S,
+        lambda migration: Flap(migration.cluster, migration.paths),
+        may_lose_vm=ENDS,
+    ),
+    FaultRow(
+        "network",
+        "delay",
+        DEFAULT_DURATION_S,
+        lambda migration: Delay(migration.cluster, migration.paths),
+    ),
+    FaultRow(
+        "network",
+        "limit-bandwidth",
+        DEFAULT_DURATION_S,
+        lambda migration: LimitBandwidth(migration.cluster),
+    ),
+    FaultRow(
+        "network",
+        "reset-connection",
+        0.0,
+        lambda migration: ResetConnection(migration.cluster, migration.source, migration.attempt),
+    ),
+    FaultRow(
+        "operators",
+        "cancel",
+        0.0,
+        lambda migration: CancelMigration(migration.cluster, migration.attempt),
+    ),
+    FaultRow(
+        "operators", "cancel-twice", 0.0, lambda a: operators.CancelTwice(a.cluster, a.attempt)
+    ),
+    FaultRow(
+        "operators",
+        "stop-vm",
+        DEFAULT_DURATION_S,
+        lambda a: operators.stop_vm(a.cluster, a.vm),
+        may_lose_vm=ENDS,
+    ),
+    FaultRow(
         "operators",
         "migrate-back",
-        USUAL_S,
-        lambda aim: operators.send_back(aim.cluster, aim.vm, aim.source),
-        moves=ENDS,
+        DEFAULT_DURATION_S,
+        lambda migration: operators.migrate_back(migration.cluster, migration.vm, migration.source),
+        may_lose_vm=ENDS,
     ),
-    Hurt("operators", "drain-source", USUAL_S, partial(_drain, "source"), moves=ENDS),
-    Hurt("operators", "drain-target", USUAL_S, partial(_drain, "target"), moves=ENDS),
-    Hurt("operators", "lengthen-leases", USUAL_S, lambda aim: operators.turn_clocks(aim.cluster)),
+    FaultRow(
+        "operators", "drain-source", DEFAULT_DURATION_S, partial(_drain, "source"), may_lose_vm=ENDS
+    ),
+    FaultRow(
+        "operators", "drain-target", DEFAULT_DURATION_S, partial(_drain, "target"), may_lose_vm=ENDS
+    ),
+    FaultRow(
+        "operators",
+        "lengthen-leases",
+        DEFAULT_DURATION_S,
+        lambda migration: operators.lengthen_leases(migration.cluster),
+    ),
 )
 
-HURTS: dict[str, Hurt] = {
-    hurt.name: hurt
+ROWS: dict[str, FaultRow] = {
+    row.name: row
     for actor in ACTORS
-    for hurt in (*_known(), *OF_A_MIGRATION)
-    if hurt.actor == actor
+    for row in (*_catalog_rows(), *MIGRATION_ROWS)
+    if row.actor == actor
 }
 """All rows by name, grouped by actor."""

@@ -8,28 +8,28 @@ from rich.console import Console
 
 from lab.bench.report import as_rich
 from lab.matrix import report
+from lab.matrix.cell_runner import SEED, CellResult, Verdict, run_cell
 from lab.matrix.cells import CELLS
-from lab.matrix.playing import SEED, Played, Verdict, play
-from lab.simulation.runners.display import all_played
+from lab.simulation.runners.display import run_with_progress
 
 
-def play_matrix(
+def run_matrix(
     seed: int | None = None, processes: int = 2, console: Console | None = None
-) -> list[Played]:
+) -> list[CellResult]:
     """Run every cell and print the tables. Another `seed` runs the same cells with other timing."""
-    console, began = console or Console(), time.monotonic()
-    one = partial(play, seed=SEED if seed is None else seed)
-    played = all_played("cells", one, CELLS, processes, console)
-    by_cell = {one.cell: one for one in played}
+    console, started_s = console or Console(), time.monotonic()
+    one = partial(run_cell, seed=SEED if seed is None else seed)
+    results = run_with_progress("cells", one, CELLS, processes, console)
+    by_cell = {one.cell: one for one in results}
     for table in (report.steps_table(by_cell), report.states_table(by_cell)):
-        shown = as_rich(table)
-        shown.box, shown.padding, shown.pad_edge = None, (0, 0, 0, 1), False
-        console.print(shown)
-    for message in report.off(played):
+        rich_table = as_rich(table)
+        rich_table.box, rich_table.padding, rich_table.pad_edge = None, (0, 0, 0, 1), False
+        console.print(rich_table)
+    for message in report.failure_messages(results):
         console.print(message, markup=False, highlight=False, soft_wrap=True)
-    console.print(report.summary(played, time.monotonic() - began), highlight=False)
-    return played
+    console.print(report.summary(results, time.monotonic() - started_s), highlight=False)
+    return results
 
 
-def is_well(played: Sequence[Played]) -> bool:
-    return all(one.verdict is Verdict.KEPT for one in played)
+def all_passed(results: Sequence[CellResult]) -> bool:
+    return all(one.verdict is Verdict.KEPT for one in results)

@@ -12,8 +12,8 @@ from lab.fabric.layout import Ports
 from lab.netns.shaping import TCP, UDP, ports_of
 from lab.topology.networks import TrafficClass
 
-Way = Literal["both", "out", "in"]
-PortOf = Callable[[str, str], str]
+Direction = Literal["both", "out", "in"]
+PortLookup = Callable[[str, str], str]
 """Maps (host, network) to the name of the switch port."""
 
 
@@ -24,7 +24,7 @@ class Cut:
     host: str
     network: str
     peer: str = ""
-    way: Way = "both"
+    way: Direction = "both"
     kind: str = ""
     """A traffic class; empty for all."""
 
@@ -39,13 +39,13 @@ class Cut:
     """If a rate or a delay is set, traffic is throttled or delayed instead of dropped."""
 
     @property
-    def slows(self) -> str:
+    def slowdown(self) -> str:
         """The kind of slowdown: "rate", "delay", or empty if the cut drops packets."""
         return "rate" if self.rate_bytes_per_s else "delay" if self.delay_s else ""
 
     @classmethod
-    def of(cls, words: dict[str, Any]) -> "Cut":
-        return cls(**words)
+    def from_dict(cls, data: dict[str, Any]) -> "Cut":
+        return cls(**data)
 
     def covers(self, other: "Cut") -> bool:
         """Return whether healing this cut also heals `other`. Unset fields match anything."""
@@ -74,23 +74,23 @@ class Rule:
 
 def with_cut(cuts: Iterable[Cut], cut: Cut) -> tuple[Cut, ...]:
     """Return `cuts` plus `cut`, which replaces those of the same kind that it covers."""
-    return (*(one for one in cuts if one.slows != cut.slows or not cut.covers(one)), cut)
+    return (*(one for one in cuts if one.slowdown != cut.slowdown or not cut.covers(one)), cut)
 
 
-def healed(cuts: Iterable[Cut], heal: Cut) -> tuple[Cut, ...]:
+def without_covered(cuts: Iterable[Cut], heal: Cut) -> tuple[Cut, ...]:
     return tuple(one for one in cuts if not heal.covers(one))
 
 
-def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortOf) -> tuple[Rule, ...]:
+def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortLookup) -> tuple[Rule, ...]:
     """Return the rules for `cuts`, highest drop probability first."""
     in_order = sorted(cuts, key=lambda cut: -cut.share)
     return tuple(rule for cut in in_order for rule in _rules(cut, ports, port_of))
 
 
-def _rules(cut: Cut, ports: Ports, port_of: PortOf) -> Iterator[Rule]:
-    here = port_of(cut.host, cut.network)
-    there = port_of(cut.peer, cut.network) if cut.peer else ""
-    for way, start, end in (("out", here, there), ("in", there, here)):
+def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
+    host_port = port_of(cut.host, cut.network)
+    peer_port = port_of(cut.peer, cut.network) if cut.peer else ""
+    for way, start, end in (("out", host_port, peer_port), ("in", peer_port, host_port)):
         if cut.way not in ("both", way):
             continue
         for transport, port in _endpoints(cut, ports):

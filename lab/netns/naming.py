@@ -21,9 +21,9 @@ OPERATORS = "lab.operators"
 """The network from the host to the coordinators. It is not part of the topology."""
 
 OPERATORS_NUMBER = 0
-TAGS = 0x10000
-FIRST_INDEX, INDEXES_OF_HOST = 1000, 100
-NOT_FOR_NETWORKS = frozenset({"lo", "all", "default"})
+TAG_COUNT = 0x10000
+FIRST_INDEX, INDEXES_PER_HOST = 1000, 100
+RESERVED_NAMES = frozenset({"lo", "all", "default"})
 """Interface names that the kernel reserves."""
 
 
@@ -60,11 +60,11 @@ def port_index(port_name: str) -> int:
     The kernel reports a link state change immediately only if the two ends of a veth pair have
     different indexes. Otherwise it takes up to a second.
     """
-    host, network = numbers_of(port_name)
-    return FIRST_INDEX + host * INDEXES_OF_HOST + network
+    host, network = parse_port(port_name)
+    return FIRST_INDEX + host * INDEXES_PER_HOST + network
 
 
-def numbers_of(port_name: str) -> tuple[int, int]:
+def parse_port(port_name: str) -> tuple[int, int]:
     """Return the host number and the network number in a port name."""
     _, host, network = port_name.split(".")
     return int(host), int(network)
@@ -72,7 +72,7 @@ def numbers_of(port_name: str) -> tuple[int, int]:
 
 def nic_name(network: str) -> str:
     """Return a NIC's interface name, after its network. Topologies limit those to 15 characters."""
-    return f"{network}.nic" if network in NOT_FOR_NETWORKS else network
+    return f"{network}.nic" if network in RESERVED_NAMES else network
 
 
 def tags(seed: str) -> Iterator[str]:
@@ -80,4 +80,4 @@ def tags(seed: str) -> Iterator[str]:
     collide.
     """
     start = zlib.crc32(seed.encode())
-    return (f"{(start + offset) % TAGS:04x}" for offset in range(TAGS))
+    return (f"{(start + offset) % TAG_COUNT:04x}" for offset in range(TAG_COUNT))

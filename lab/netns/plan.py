@@ -71,23 +71,23 @@ def hosts(topology: Topology) -> tuple[str, ...]:
     return (*topology.nodes, *topology.all_coordinators, *san)
 
 
-def refusal(topology: Topology) -> str | None:
+def unsupported_reason(topology: Topology) -> str | None:
     """Return why this fabric cannot implement the topology, or None if it can."""
     for name, network in topology.networks.items():
         if network.duplex == "half":
-            return _cannot(f"network {name!r}", "half duplex")
+            return _unsupported(f"network {name!r}", "half duplex")
         for host in hosts_on(topology, name):
             wire = nic(topology, host, name)
-            whose = f"the NIC of {host!r} on {name!r}"
+            subject = f"the NIC of {host!r} on {name!r}"
             if wire.rate is not None and wire.rate > RATE_MAX:
-                return _cannot(whose, f"rates above {exact_bit_rate(RATE_MAX)}")
+                return _unsupported(subject, f"rates above {exact_bit_rate(RATE_MAX)}")
     return None
 
 
-def _cannot(who: str, what: str) -> str:
+def _unsupported(subject: str, feature: str) -> str:
     return (
-        f"{who}: the netns fabric does not support {what}; use --fabric loopback, or remove the "
-        "setting"
+        f"{subject}: the netns fabric does not support {feature}; use --fabric loopback, or "
+        "remove the setting"
     )
 
 
@@ -97,21 +97,21 @@ def port_of(topology: Topology, host: str, network: str) -> str:
 
 def plan(topology: Topology, names: Names, mark: str, operators: str, ports: Ports) -> Plan:
     """Return the lab's plan. `operators` is the first three octets of the operator subnet."""
-    everybody = hosts(topology)
+    all_hosts = hosts(topology)
     return Plan(
         switch=names.switch,
         mark=mark,
-        namespaces=tuple(map(names.namespace, everybody)),
+        namespaces=tuple(map(names.namespace, all_hosts)),
         bridges=(
             *(
                 Bridge(name=network, mtu=max(one.mtu for one in nics))
-                for network, nics in _by_network(topology, names, ports)
+                for network, nics in _nics_by_network(topology, names, ports)
             ),
             Bridge(name=OPERATORS, mtu=MTU),
         ),
         nics=(
-            *(one for _, nics in _by_network(topology, names, ports) for one in nics),
-            *_to_coordinators(topology, names, operators),
+            *(one for _, nics in _nics_by_network(topology, names, ports) for one in nics),
+            *_operator_nics(topology, names, operators),
         ),
         outside=Nic(
             host="",
@@ -126,13 +126,13 @@ def plan(topology: Topology, names: Names, mark: str, operators: str, ports: Por
     )
 
 
-def _by_network(
+def _nics_by_network(
     topology: Topology, names: Names, ports: Ports
 ) -> Iterator[tuple[str, Sequence[Nic]]]:
-    for network, words in topology.networks.items():
-        given = addresses(topology, network)
+    for network, spec in topology.networks.items():
+        assigned = addresses(topology, network)
         nics = []
-        for host, address in given.items():
+        for host, address in assigned.items():
             wire = nic(topology, host, network)
             mtu = wire.mtu or MTU
             nics.append(
@@ -141,18 +141,18 @@ def _by_network(
                     network=network,
                     namespace=names.namespace(host),
                     name=naming.nic_name(network),
-                    address=f"{address}/{words.subnet.prefixlen}",
+                    address=f"{address}/{spec.subnet.prefixlen}",
                     mtu=mtu,
                     port=port_of(topology, host, network),
                     bridge=network,
-                    shape=None if not wire.rate else shape(wire.rate, words.classes, mtu, ports),
+                    shape=None if not wire.rate else shape(wire.rate, spec.classes, mtu, ports),
                     loss=wire.loss or 0.0,
                 )
             )
         yield network, nics
 
 
-def _to_coordinators(topology: Topology, names: Names, operators: str) -> Iterator[Nic]:
+def _operator_nics(topology: Topology, names: Names, operators: str) -> Iterator[Nic]:
     for number, one in enumerate(topology.all_coordinators, start=2):
         yield Nic(
             host=one,
@@ -166,19 +166,19 @@ def _to_coordinators(topology: Topology, names: Names, operators: str) -> Iterat
         )
 
 
-def layout_of(topology: Topology, made: Plan, ports: Ports) -> Layout:
+def layout_of(topology: Topology, net_plan: Plan, ports: Ports) -> Layout:
     """Return the addresses and namespaces that the launcher needs."""
-    given: dict[str, dict[str, str]] = {host: {} for host in hosts(topology)}
-    for one in made.nics:
-        given[one.host][one.network] = one.address.partition("/")[0]
-    api = {one: given[one].pop(OPERATORS) for one in topology.all_coordinators}
-    spaces = dict(zip(hosts(topology), made.namespaces, strict=True))
+    assigned: dict[str, dict[str, str]] = {host: {} for host in hosts(topology)}
+    for one in net_plan.nics:
+        assigned[one.host][one.network] = one.address.partition("/")[0]
+    api = {one: assigned[one].pop(OPERATORS) for one in topology.all_coordinators}
+    spaces = dict(zip(hosts(topology), net_plan.namespaces, strict=True))
     return Layout(
-        nodes={name: given[name] for name in topology.nodes},
-        coordinators={name: given[name] for name in topology.all_coordinators},
+        nodes={name: assigned[name] for name in topology.nodes},
+        coordinators={name: assigned[name] for name in topology.all_coordinators},
         api_addresses=api,
-        loop=made.outside.address.partition("/")[0],
+        loop=net_plan.outside.address.partition("/")[0],
         ports=ports,
-        san=given.get(SAN, {}),
+        san=assigned.get(SAN, {}),
         namespaces=spaces,
     )

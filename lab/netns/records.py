@@ -22,7 +22,7 @@ MARK_DIGITS = 12
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Made:
+class Allocation:
     """The kernel objects reserved for one lab, whether or not they have been created yet."""
 
     lab: str
@@ -40,48 +40,50 @@ class Made:
 
 def mark(home: Home, lab: str, tag: str) -> str:
     """Return the interface alias that identifies the lab and its home."""
-    where = hashlib.sha256(str(home.root).encode()).hexdigest()[:MARK_DIGITS]
-    return f"hvlab:{tag}:{lab}:{where}"
+    home_hash = hashlib.sha256(str(home.root).encode()).hexdigest()[:MARK_DIGITS]
+    return f"hvlab:{tag}:{lab}:{home_hash}"
 
 
 def folder(home: Home) -> Path:
     return home.root / "netns"
 
 
-def write(home: Home, made: Made) -> None:
-    _replace(folder(home) / f"{made.tag}.json", dataclasses.asdict(made))
+def write(home: Home, allocation: Allocation) -> None:
+    _write_atomically(folder(home) / f"{allocation.tag}.json", dataclasses.asdict(allocation))
 
 
-def forget(home: Home, made: Made) -> None:
-    (folder(home) / f"{made.tag}.json").unlink(missing_ok=True)
+def delete(home: Home, allocation: Allocation) -> None:
+    (folder(home) / f"{allocation.tag}.json").unlink(missing_ok=True)
 
 
-def recorded(home: Home) -> Iterator[Made]:
+def read_all(home: Home) -> Iterator[Allocation]:
     """Yield the allocations of this home's labs. Unreadable files are skipped and left in place."""
     for path in sorted(folder(home).glob("*.json")):
         with contextlib.suppress(OSError, ValueError, TypeError, KeyError):
             data = json.loads(path.read_text(encoding="utf-8"))
-            made = Made(**{**data, "namespaces": tuple(data["namespaces"])})
-            if path.stem == made.tag and all(map(made.names.owns, made.namespaces)):
-                yield made
+            allocation = Allocation(**{**data, "namespaces": tuple(data["namespaces"])})
+            if path.stem == allocation.tag and all(
+                map(allocation.names.owns, allocation.namespaces)
+            ):
+                yield allocation
 
 
-def of_lab(home: Home, lab: str) -> Made | None:
-    return next((made for made in recorded(home) if made.lab == lab), None)
+def find_by_lab(home: Home, lab: str) -> Allocation | None:
+    return next((allocation for allocation in read_all(home) if allocation.lab == lab), None)
 
 
 def cuts(state_dir: Path) -> tuple[Cut, ...]:
     with contextlib.suppress(FileNotFoundError):
         text = (state_dir / "cuts.json").read_text(encoding="utf-8")
-        return tuple(Cut.of(words) for words in json.loads(text))
+        return tuple(Cut.from_dict(data) for data in json.loads(text))
     return ()
 
 
-def write_cuts(state_dir: Path, now: tuple[Cut, ...]) -> None:
-    _replace(state_dir / "cuts.json", [dataclasses.asdict(cut) for cut in now])
+def write_cuts(state_dir: Path, active: tuple[Cut, ...]) -> None:
+    _write_atomically(state_dir / "cuts.json", [dataclasses.asdict(cut) for cut in active])
 
 
-def _replace(path: Path, data: object) -> None:
-    draft = path.with_suffix(".json.new")
-    draft.write_text(json.dumps(data), encoding="utf-8")
-    draft.replace(path)
+def _write_atomically(path: Path, data: object) -> None:
+    temporary = path.with_suffix(".json.new")
+    temporary.write_text(json.dumps(data), encoding="utf-8")
+    temporary.replace(path)

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from lab.errors import LabError
 from lab.home import LabRecord
-from lab.netns.entering import CLONE_NEWNET, FOLDER
-from lab.process.procfs import runs
+from lab.netns.namespaces import CLONE_NEWNET, FOLDER
+from lab.process.procfs import is_running
 
 CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000
 MS_REC, MS_PRIVATE = 0x4000, 0x40000
@@ -20,7 +20,7 @@ OUTSIDE = FOLDER / "outside"
 """The network namespace that stands in for the host."""
 
 
-def begin() -> None:
+def create_user_namespace() -> None:
     """Make this process root in a new user namespace."""
     user, group = os.geteuid(), os.getegid()
     libc = ctypes.CDLL(None, use_errno=True)
@@ -29,9 +29,9 @@ def begin() -> None:
             f"cannot create a user namespace ({os.strerror(ctypes.get_errno())}): start the lab "
             "as root without --rootless, or use --fabric loopback"
         )
-    _say("setgroups", "deny")
-    _say("uid_map", f"0 {user} 1")
-    _say("gid_map", f"0 {group} 1")
+    _write_proc("setgroups", "deny")
+    _write_proc("uid_map", f"0 {user} 1")
+    _write_proc("gid_map", f"0 {group} 1")
     _mount(libc, b"none", b"/", None, MS_REC | MS_PRIVATE)
     _mount(libc, b"hvlab", b"/run", b"tmpfs", 0)
     FOLDER.mkdir()
@@ -42,20 +42,23 @@ def begin() -> None:
 
 def join(record: LabRecord) -> None:
     """Join the lab's namespaces if it is rootless and still running."""
-    living = next((process.pid for process in record.processes if runs(process)), None)
-    if living is None or _same(living):
+    pid = next((process.pid for process in record.processes if is_running(process)), None)
+    if pid is None or _shares_user_namespace(pid):
         return
     for kind, flag in (("user", CLONE_NEWUSER), ("mnt", CLONE_NEWNS)):
-        _enter(Path(f"/proc/{living}/ns/{kind}"), flag, record)
+        _enter(Path(f"/proc/{pid}/ns/{kind}"), flag, record)
     _enter(OUTSIDE, CLONE_NEWNET, record)
 
 
-def is_apart(record: LabRecord) -> bool:
+def is_in_other_user_namespace(record: LabRecord) -> bool:
     """Return whether the lab runs in a different user namespace than this process."""
-    return any(runs(process) and not _same(process.pid) for process in record.processes)
+    return any(
+        is_running(process) and not _shares_user_namespace(process.pid)
+        for process in record.processes
+    )
 
 
-def _same(pid: int) -> bool:
+def _shares_user_namespace(pid: int) -> bool:
     try:
         return os.path.samestat(
             Path(f"/proc/{pid}/ns/user").stat(), Path("/proc/self/ns/user").stat()
@@ -77,9 +80,9 @@ def _enter(path: Path, kind: int, record: LabRecord) -> None:
         os.close(file)
 
 
-def _say(file: str, words: str) -> None:
+def _write_proc(file: str, content: str) -> None:
     try:
-        Path(f"/proc/self/{file}").write_text(words, encoding="ascii")
+        Path(f"/proc/self/{file}").write_text(content, encoding="ascii")
     except OSError as exc:
         raise LabError(
             f"cannot become root in a user namespace ({file}: {exc.strerror}): start the lab as "

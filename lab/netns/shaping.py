@@ -24,7 +24,7 @@ RATE_MIN = 250
 PACKET_MAX = 65536
 """The largest unsegmented (GSO) packet, in bytes."""
 
-ROOT_MINOR, FIRST_MINOR, OTHER_MINOR = 0x1, 0x10, 0x7F
+ROOT_MINOR, FIRST_MINOR, DEFAULT_MINOR = 0x1, 0x10, 0x7F
 PACKET_S = 0.0005
 """Target transmission time of one packet, so that heartbeats do not wait behind long ones."""
 
@@ -32,9 +32,9 @@ BURST_S = 0.001
 """The burst allowed after an idle period, as transmission time. Timers are no more precise."""
 
 QUEUE_S = 0.05
-QUEUE_LEAST = 128
-QUEUE_MOST = 1000
-LEFT_OVER = 1000
+QUEUE_PACKETS_MIN = 128
+QUEUE_PACKETS_MAX = 1000
+DEFAULT_RATE_DIVISOR = 1000
 """A class without a minimum gets the link rate divided by this, since HTB needs a non-zero rate."""
 
 
@@ -43,8 +43,8 @@ class ShapedClass:
     """An HTB leaf class, with its guaranteed rate and its ceiling in bytes per second."""
 
     minor: int
-    promised: int
-    most: int
+    guaranteed_rate: int
+    ceiling: int
     prio: int
     """0 is the highest priority."""
 
@@ -76,7 +76,7 @@ class Shape:
     matches: tuple[Match, ...]
 
     @property
-    def other(self) -> int:
+    def default_minor(self) -> int:
         """The class of unmatched packets."""
         return self.classes[-1].minor
 
@@ -103,8 +103,8 @@ def shape(rate: int, queues: Mapping[str, Queue], mtu: int, ports: Ports) -> Sha
         classes.append(_leaf(minor, queues.get(kind.value, Queue()), rate, packet, burst))
         transport, port = ports_of(kind, ports)
         matches.append(Match(minor=minor, transport=transport, port=port))
-    classes.append(_leaf(OTHER_MINOR, Queue(), rate, packet, burst))
-    first = min(classes, key=lambda leaf: (leaf.prio, -leaf.promised))
+    classes.append(_leaf(DEFAULT_MINOR, Queue(), rate, packet, burst))
+    first = min(classes, key=lambda leaf: (leaf.prio, -leaf.guaranteed_rate))
     # ARP must not wait behind other traffic.
     matches.append(Match(minor=first.minor, ethertype=ETHERTYPE_ARP))
     return Shape(
@@ -117,15 +117,15 @@ def shape(rate: int, queues: Mapping[str, Queue], mtu: int, ports: Ports) -> Sha
 
 
 def _leaf(minor: int, queue: Queue, rate: int, packet: int, burst: int) -> ShapedClass:
-    least = burst // BURST_S_MAX + 1
-    most = max(least, min(rate, queue.maximum or rate))
+    floor = burst // BURST_S_MAX + 1
+    ceiling = max(floor, min(rate, queue.maximum or rate))
     return ShapedClass(
         minor=minor,
-        promised=min(most, max(least, queue.minimum or rate // LEFT_OVER)),
-        most=most,
+        guaranteed_rate=min(ceiling, max(floor, queue.minimum or rate // DEFAULT_RATE_DIVISOR)),
+        ceiling=ceiling,
         prio=PRIORITY_MAX - (queue.priority or 0),
         # HTB sends at least one packet per turn, so a smaller quantum would distort the weights.
         quantum=(queue.weight or 1) * PACKET_MAX,
         burst=burst,
-        queue_packets=max(QUEUE_LEAST, min(QUEUE_MOST, int(rate * QUEUE_S / packet))),
+        queue_packets=max(QUEUE_PACKETS_MIN, min(QUEUE_PACKETS_MAX, int(rate * QUEUE_S / packet))),
     )

@@ -24,38 +24,38 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from hvlab._root import ROOT, child_environment
-from lab.process.skip_ca_certs import unread
+from lab.process.skip_ca_certs import without_ca_certs
 
 PROGRAMS = ("coordinator", "agent")
 SHARED = ("protocol.messages", "protocol.io.link")
 """Slow imports that both programs need."""
 
-WORDS_BYTES_MAX = 64 * 1024
-SHOWN_BYTES_MAX = 8 * 1024
+REQUEST_BYTES_MAX = 64 * 1024
+TITLE_BYTES_MAX = 8 * 1024
 
 
-class Nursery:
+class ForkServer:
     """The launcher's handle on the fork server."""
 
     def __init__(self) -> None:
         self._links = dict[str, socket.socket]()
         with contextlib.ExitStack() as opened:
-            theirs = list[int]()
+            server_fds = list[int]()
             for program in PROGRAMS:
                 pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
                 self._links[program] = pair[0]
-                theirs.append(opened.enter_context(pair[1]).fileno())
+                server_fds.append(opened.enter_context(pair[1]).fileno())
             # The last argument reserves space for the children's process titles.
-            words = (*map(str, theirs), " " * SHOWN_BYTES_MAX)
+            args = (*map(str, server_fds), " " * TITLE_BYTES_MAX)
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "lab.process.fork_server", *words],
+                [sys.executable, "-m", "lab.process.fork_server", *args],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,
                 start_new_session=True,
                 cwd=ROOT,
                 env=child_environment(),
-                pass_fds=theirs,
+                pass_fds=server_fds,
             )
 
     def fork(self, argv: Sequence[str], log: int, ready: int) -> int | None:
@@ -76,30 +76,30 @@ class Nursery:
             link.close()
 
 
-_open: list[Nursery] = []
+_active: list[ForkServer] = []
 """This launcher's fork server, if one is running."""
 
 
 @contextlib.contextmanager
-def nursery() -> Iterator[None]:
+def use_fork_server() -> Iterator[None]:
     """Start programs through the fork server while the context is open. Reentrant."""
-    if _open:  # the outermost context closes it
+    if _active:  # the outermost context closes it
         yield
         return
-    _open.append(Nursery())
+    _active.append(ForkServer())
     try:
         yield
     finally:
-        _open.pop().close()
+        _active.pop().close()
 
 
-def forked(argv: Sequence[str], log: int, ready: int) -> int | None:
+def try_fork(argv: Sequence[str], log: int, ready: int) -> int | None:
     """Fork `argv` with its output in `log`.
 
     Return the pid, or None if it must be spawned directly.
     """
     is_known = tuple(argv[:2]) == (sys.executable, "-m") and argv[2] in PROGRAMS
-    return _open[0].fork(argv, log, ready) if is_known and _open else None
+    return _active[0].fork(argv, log, ready) if is_known and _active else None
 
 
 # The rest runs in the fork server and its children.
@@ -108,8 +108,8 @@ def forked(argv: Sequence[str], log: int, ready: int) -> int | None:
 def _serve(link: socket.socket) -> list[str]:
     """Fork on request. Return the argv in each child; never return in the server."""
     while True:
-        order, descriptors, _, _ = socket.recv_fds(link, WORDS_BYTES_MAX, 2)
-        if not order:
+        request, descriptors, _, _ = socket.recv_fds(link, REQUEST_BYTES_MAX, 2)
+        if not request:
             os._exit(0)  # the launcher has exited
         # Reap only now: the launcher may have needed to inspect a child that exited at once.
         with contextlib.suppress(ChildProcessError):
@@ -123,30 +123,30 @@ def _serve(link: socket.socket) -> list[str]:
             os.dup2(log, 1)
             os.dup2(log, 2)
             os.close(log)
-            return [*json.loads(order), "--ready-fd", str(ready)]
+            return [*json.loads(request), "--ready-fd", str(ready)]
         for descriptor in descriptors:
             os.close(descriptor)
         link.send(str(pid).encode())
 
 
-def _show(argv: Sequence[str]) -> None:
+def _set_process_title(argv: Sequence[str]) -> None:
     """Overwrite the command line that `ps` shows, if the kernel permits it."""
     fields = Path("/proc/self/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
     begin, end = int(fields[45]), int(fields[46])  # arg_start and arg_end
-    words = "\0".join(argv).encode()[: end - begin - 1]
+    args = "\0".join(argv).encode()[: end - begin - 1]
     with contextlib.suppress(OSError), Path("/proc/self/mem").open("r+b", 0) as memory:
         memory.seek(begin)
-        memory.write(words.ljust(end - begin, b"\0"))
+        memory.write(args.ljust(end - begin, b"\0"))
 
 
-def _imported(program: str) -> Callable[[], int]:
+def _import_main(program: str) -> Callable[[], int]:
     """Import `program` with its dependencies and return its main function."""
     if program == "agent":
         from agent import __main__ as agent
 
-        agent.imported()
+        agent.import_agent()
         return agent.main
-    with unread():
+    with without_ca_certs():
         from coordinator import __main__ as coordinator
 
     return coordinator.main
@@ -163,13 +163,13 @@ def main() -> int:
     for other in links:
         if other is not link:
             other.close()
-    does = _imported(program)
+    program_main = _import_main(program)
     gc.freeze()  # keep the collector from causing copy-on-write of shared pages
     gc.enable()
     argv = _serve(link)
-    _show(argv)
+    _set_process_title(argv)
     sys.argv[1:] = argv[3:]
-    return does()
+    return program_main()
 
 
 if __name__ == "__main__":

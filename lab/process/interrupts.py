@@ -5,10 +5,10 @@ import signal
 from collections.abc import Iterator
 from typing import Any
 
-ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+TERMINATION_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 _depth = 0
-_before: dict[signal.Signals, Any] = {}
+_saved_handlers: dict[signal.Signals, Any] = {}
 """The signal handlers from before the outermost `uninterrupted` context."""
 
 
@@ -20,24 +20,26 @@ def uninterrupted() -> Iterator[None]:
     """
     global _depth
     if not _depth:
-        _before.update({sig: signal.signal(sig, signal.SIG_IGN) for sig in ENDING_SIGNALS})
+        _saved_handlers.update(
+            {sig: signal.signal(sig, signal.SIG_IGN) for sig in TERMINATION_SIGNALS}
+        )
     _depth += 1
     try:
         yield
     finally:
         _depth -= 1
-        while not _depth and _before:
-            signal.signal(*_before.popitem())
+        while not _depth and _saved_handlers:
+            signal.signal(*_saved_handlers.popitem())
 
 
 @contextlib.contextmanager
-def ending_as_by_ctrl_c() -> Iterator[None]:
+def interrupt_on_termination() -> Iterator[None]:
     """Raise KeyboardInterrupt on termination signals that have no handler, so that clean-up
     runs.
     """
-    others = [sig for sig in ENDING_SIGNALS if signal.getsignal(sig) is signal.SIG_DFL]
+    others = [sig for sig in TERMINATION_SIGNALS if signal.getsignal(sig) is signal.SIG_DFL]
     for sig in others:
-        signal.signal(sig, _ended)
+        signal.signal(sig, _on_signal)
     try:
         yield
     finally:
@@ -45,7 +47,7 @@ def ending_as_by_ctrl_c() -> Iterator[None]:
             signal.signal(sig, signal.SIG_DFL)
 
 
-def _ended(sig: int, frame: object) -> None:
+def _on_signal(sig: int, frame: object) -> None:
     """Raise only once: `timeout` signals both its child and the whole process group."""
     signal.signal(sig, signal.SIG_IGN)
     raise KeyboardInterrupt

@@ -71,7 +71,7 @@ def stat(pid: int) -> Stat | None:
     return Stat(Process(pid, int(fields[19])), fields[0], int(fields[1]), int(fields[3]))
 
 
-def waited_s(pid: int) -> float:
+def run_queue_wait_s(pid: int) -> float:
     """Return how long the main thread has waited on a run queue; 0 without scheduler statistics."""
     try:
         return int(Path(f"/proc/{pid}/schedstat").read_text(encoding="ascii").split()[1]) / 1e9
@@ -95,7 +95,7 @@ def machine_memory_bytes() -> int:
     return psutil.virtual_memory().total
 
 
-def runs(process: Process) -> bool:
+def is_running(process: Process) -> bool:
     """Return whether this exact process is running. A zombie is not."""
     now = stat(process.pid)
     return now is not None and now.process == process and now.state not in "ZX"
@@ -110,14 +110,14 @@ def is_frozen(pid: int) -> bool:
         for line in Path(f"/proc/{pid}/cgroup").read_text(encoding="utf-8").splitlines():
             _, controllers, group = line.split(":", 2)
             if (kind := FREEZERS.get(controllers)) is not None:
-                folder, file, word = kind
+                folder, file, marker = kind
                 path = Path(f"{folder}{group}/{file}")
-                if path.is_file() and word in path.read_text(encoding="ascii"):
+                if path.is_file() and marker in path.read_text(encoding="ascii"):
                     return True
     return False
 
 
-def send(process: Process, sig: signal.Signals) -> bool:
+def send_signal(process: Process, sig: signal.Signals) -> bool:
     """Send `sig` through a pidfd, which is safe against pid reuse.
 
     Return False if the process is gone.
@@ -125,26 +125,26 @@ def send(process: Process, sig: signal.Signals) -> bool:
     from protocol.io.kernel import pidfd_open, pidfd_send_signal  # slow, rarely needed
 
     try:
-        handle = pidfd_open(process.pid)
+        pidfd = pidfd_open(process.pid)
     except OSError:
         return False
     try:
-        if not runs(process):
+        if not is_running(process):
             return False
-        pidfd_send_signal(handle, sig)
+        pidfd_send_signal(pidfd, sig)
     except ProcessLookupError:
         return False
     finally:
-        os.close(handle)
+        os.close(pidfd)
     return True
 
 
-def everybody() -> tuple[Stat, ...]:
+def all_processes() -> tuple[Stat, ...]:
     """Return a snapshot of all processes, for reuse across calls to `descendants`."""
     return tuple(_all())
 
 
-def family(*leaders: Process, among: Iterable[Stat] | None = None) -> tuple[Process, ...]:
+def descendants(*leaders: Process, among: Iterable[Stat] | None = None) -> tuple[Process, ...]:
     """Return the running descendants of `leaders`, even if the leaders have exited.
 
     Each lab program is a session leader, and its children stay in the session when they are

@@ -17,18 +17,18 @@ from lab.home import Home, locked, read_record
 from lab.process.interrupts import uninterrupted
 
 
-class Keeper:
+class Reaper:
     """The owner of the labs listed in the file `path`."""
 
     def __init__(self, home: Home, path: Path) -> None:
         self._home, self._path = home, path
 
-    def keep(self, lab: str) -> None:
+    def register(self, lab: str) -> None:
         """Register a lab. Call this before starting it."""
         with self._path.open("a", encoding="utf-8") as file:
             file.write(f"{lab}\n")
 
-    async def end(self) -> None:
+    async def stop_all(self) -> None:
         """Stop and remove every registered lab that still exists."""
         for lab in self._path.read_text(encoding="utf-8").split():
             with contextlib.suppress(LabError):  # one failure must not spare the other labs
@@ -37,41 +37,41 @@ class Keeper:
                     await stop_lab(record)
                 elif folder.exists():  # the launcher was killed after creating only the networks
                     for fabric in FABRICS.values():
-                        fabric().give_back(self._home, lab)
-                    self._home.forget(lab)
-            with self._home.guarded():
+                        fabric().release(self._home, lab)
+                    self._home.remove(lab)
+            with self._home.lock():
                 self._home.start_lock(lab).unlink(missing_ok=True)
         self._path.unlink()
 
 
 @contextlib.contextmanager
-def keeping(home: Home) -> Iterator[Keeper]:
+def reaping(home: Home) -> Iterator[Reaper]:
     """Yield a reaper that stops its labs on exit. Orphaned labs are stopped first."""
-    folder = _files(home)
+    folder = _registry_dir(home)
     for ours in (home.root, folder):
-        home.private(ours)
-    run(clear(home))
+        home.make_private_dir(ours)
+    run(reap_orphans(home))
     path = folder / secrets.token_hex(8)
     with contextlib.ExitStack() as stack:
-        with home.guarded():  # or `reap_orphans` could find the file before it is locked
+        with home.lock():  # or `reap_orphans` could find the file before it is locked
             stack.enter_context(locked(path))
-        keeper = Keeper(home, path)
+        reaper = Reaper(home, path)
         try:
-            yield keeper
+            yield reaper
         finally:
             with uninterrupted():
-                run(keeper.end())
+                run(reaper.stop_all())
 
 
-async def clear(home: Home) -> None:
+async def reap_orphans(home: Home) -> None:
     """Stop the labs of reapers that have died."""
-    for path in _files(home).glob("*"):
+    for path in _registry_dir(home).glob("*"):
         with contextlib.ExitStack() as stack:
-            with home.guarded():
+            with home.lock():
                 is_free = stack.enter_context(locked(path, wait=False))
             if is_free:
-                await Keeper(home, path).end()
+                await Reaper(home, path).stop_all()
 
 
-def _files(home: Home) -> Path:
+def _registry_dir(home: Home) -> Path:
     return home.root / "kept"

@@ -7,20 +7,20 @@ import contextlib
 import os
 from collections.abc import Iterator
 
-PLACE = "SSL_CERT_FILE"
+CERT_FILE_VARIABLE = "SSL_CERT_FILE"
 
 
 @contextlib.contextmanager
-def unread() -> Iterator[None]:
+def without_ca_certs() -> Iterator[None]:
     """Hide the CA certificates inside the context.
 
     Code that needs them loads them through `ssl`.
     """
-    before = os.environ.get(PLACE)
-    os.environ[PLACE] = os.devnull
+    before = os.environ.get(CERT_FILE_VARIABLE)
+    os.environ[CERT_FILE_VARIABLE] = os.devnull
     try:
         yield
     finally:
-        del os.environ[PLACE]
+        del os.environ[CERT_FILE_VARIABLE]
         if before is not None:
-            os.environ[PLACE] = before
+            os.environ[CERT_FILE_VARIABLE] = before

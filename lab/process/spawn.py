@@ -13,21 +13,21 @@ from typing import IO, Any
 
 from hvlab._root import ROOT, child_environment
 from lab.errors import LabError, StartFailed
-from lab.netns.entering import inside
+from lab.netns.namespaces import run_in_namespace
 from lab.process import fork_server
-from lab.process.procfs import Process, family, runs, send, stat
+from lab.process.procfs import Process, descendants, is_running, send_signal, stat
 
 READY_LINE_BYTES_MAX = 64 * 1024
 LOG_TAIL_BYTES = 16 * 1024
-POLL_S = 0.01
-KILL_PATIENCE_S = 10.0
+POLL_INTERVAL_S = 0.01
+KILL_TIMEOUT_S = 10.0
 
 _children: dict[int, "subprocess.Popen[bytes]"] = {}
 """This launcher's unreaped children. A zombie would still appear in the process table."""
 
 
 @dataclass(frozen=True, slots=True)
-class Started:
+class SpawnedProcess:
     """A spawned process and the pipe on which it reports readiness."""
 
     name: str
@@ -43,9 +43,9 @@ def spawn(
     argv: Sequence[str],
     log: Path,
     *,
-    says_ready: bool = True,
+    reports_ready: bool = True,
     namespace: str = "",
-) -> Started:
+) -> SpawnedProcess:
     """Start `argv --ready-fd N` in a new session, with its output in `log`.
 
     `namespace` names the network namespace to run in, if any. Third-party programs send no ready
@@ -59,19 +59,19 @@ def spawn(
 
             def begin() -> "subprocess.Popen[bytes]":
                 return subprocess.Popen(
-                    [*argv, *(("--ready-fd", str(writer)) if says_ready else ())],
+                    [*argv, *(("--ready-fd", str(writer)) if reports_ready else ())],
                     stdin=subprocess.DEVNULL,
                     stdout=output,
                     stderr=subprocess.STDOUT,
-                    pass_fds=(writer,) if says_ready else (),
+                    pass_fds=(writer,) if reports_ready else (),
                     start_new_session=True,
                     cwd=ROOT,
                     env=child_environment(),
                 )
 
-            pid = fork_server.forked(argv, output.fileno(), writer) if not namespace else None
+            pid = fork_server.try_fork(argv, output.fileno(), writer) if not namespace else None
             if pid is None:
-                child = inside(namespace, begin) if namespace else begin()
+                child = run_in_namespace(namespace, begin) if namespace else begin()
                 _children[child.pid] = child
                 pid = child.pid
     except OSError as exc:
@@ -79,31 +79,31 @@ def spawn(
         raise StartFailed(f"cannot start {name} ({argv[0]}: {exc.strerror or exc})") from exc
     finally:
         os.close(writer)
-    if not says_ready:
+    if not reports_ready:
         pipe.close()
     now = stat(pid)
     assert now is not None, "a child stays in the table until it is reaped"
-    return Started(name, now.process, pipe, log, log_from)
+    return SpawnedProcess(name, now.process, pipe, log, log_from)
 
 
-async def ready(started: Started, within_s: float) -> dict[str, Any]:
+async def wait_until_ready(started: SpawnedProcess, within_s: float) -> dict[str, Any]:
     """Return the parsed ready line. Raise StartFailed on exit, timeout or a malformed line."""
     try:
         async with asyncio.timeout(within_s):
             line = await _first_line(started.pipe)
             if not line:
-                await _until_gone([started.process])
+                await _until_exited([started.process])
     except TimeoutError:
         raise StartFailed(
-            f"{started.name} was not ready within {within_s:g} s{_last_words(started)}"
+            f"{started.name} was not ready within {within_s:g} s{_log_tail(started)}"
         ) from None
     if not line:
-        raise StartFailed(f"{started.name} exited before it was ready{_last_words(started)}")
+        raise StartFailed(f"{started.name} exited before it was ready{_log_tail(started)}")
     with contextlib.suppress(ValueError):
         word, _, rest = line.decode().partition(" ")
-        said = json.loads(rest)
-        if word == "ready" and isinstance(said, dict):
-            return said
+        reported = json.loads(rest)
+        if word == "ready" and isinstance(reported, dict):
+            return reported
     raise StartFailed(f"{started.name} sent {line[:100]!r} instead of 'ready {{...}}'")
 
 
@@ -117,36 +117,36 @@ async def _first_line(pipe: IO[bytes]) -> bytes:
         while b"\n" not in line and len(line) < READY_LINE_BYTES_MAX:
             await readable.wait()
             readable.clear()
-            piece = pipe.read(READY_LINE_BYTES_MAX)
-            if piece == b"":
+            chunk = pipe.read(READY_LINE_BYTES_MAX)
+            if chunk == b"":
                 break
-            line += piece or b""  # None: spurious wake-up
+            line += chunk or b""  # None: spurious wake-up
         return line
     finally:
         loop.remove_reader(pipe)
         pipe.close()
 
 
-def _last_words(started: Started) -> str:
+def _log_tail(started: SpawnedProcess) -> str:
     """Return this run's last log line as a suffix for an error message."""
     with started.log.open("rb") as log:
         size = log.seek(0, os.SEEK_END)
         log.seek(max(started.log_from, size - LOG_TAIL_BYTES))
         lines = log.read().decode(errors="replace").split("\n")
-    said = next((line.strip() for line in reversed(lines) if line.strip()), "")
-    return f": {said}" if said else " and printed nothing"
+    reported = next((line.strip() for line in reversed(lines) if line.strip()), "")
+    return f": {reported}" if reported else " and printed nothing"
 
 
-async def end(leaders: Iterable[Process], timeout_s: float) -> None:
+async def terminate(leaders: Iterable[Process], timeout_s: float) -> None:
     """Send SIGTERM to `leaders`, wait up to `timeout_s`, then kill them and their descendants."""
     leaders = list(leaders)
     for leader in leaders:
-        send(leader, signal.SIGTERM)
-    for process in (*leaders, *family(*leaders)):
-        send(process, signal.SIGCONT)  # a stopped process cannot handle SIGTERM
+        send_signal(leader, signal.SIGTERM)
+    for process in (*leaders, *descendants(*leaders)):
+        send_signal(process, signal.SIGCONT)  # a stopped process cannot handle SIGTERM
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(timeout_s):
-            await _until_gone(leaders)
+            await _until_exited(leaders)
     await kill(leaders)
 
 
@@ -156,20 +156,20 @@ async def kill(leaders: Iterable[Process]) -> tuple[Process, ...]:
     killed: set[Process] = set()
     while True:
         # Kill the leaders first, so that only forks already in flight can add descendants.
-        alive = {leader for leader in leaders if send(leader, signal.SIGKILL)}
-        alive |= {member for member in family(*leaders) if send(member, signal.SIGKILL)}
+        alive = {leader for leader in leaders if send_signal(leader, signal.SIGKILL)}
+        alive |= {member for member in descendants(*leaders) if send_signal(member, signal.SIGKILL)}
         killed |= alive
         try:
-            async with asyncio.timeout(KILL_PATIENCE_S):
-                await _until_gone(alive)
+            async with asyncio.timeout(KILL_TIMEOUT_S):
+                await _until_exited(alive)
         except TimeoutError:
-            pids = ", ".join(str(process.pid) for process in alive if runs(process))
+            pids = ", ".join(str(process.pid) for process in alive if is_running(process))
             raise LabError(f"pid {pids} did not exit after SIGKILL") from None
         if not alive:
             return tuple(killed)
 
 
-async def _until_gone(processes: Iterable[Process]) -> None:
+async def _until_exited(processes: Iterable[Process]) -> None:
     """Poll until the processes have exited and our own children are reaped.
 
     A multithreaded process can appear dead before its last thread exits. Processes that are not our
@@ -178,10 +178,10 @@ async def _until_gone(processes: Iterable[Process]) -> None:
     left = list(processes)
     while True:
         _reap()
-        left = [process for process in left if runs(process) or process.pid in _children]
+        left = [process for process in left if is_running(process) or process.pid in _children]
         if not left:
             return
-        await asyncio.sleep(POLL_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def _reap() -> None:

@@ -5,7 +5,7 @@ import os
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from agent.guests.disk_queue import Deed
+from agent.guests.disk_queue import DiskOp
 from agent.storage.vdisk.io.access_log import Access as Logged
 from agent.storage.vdisk.io.ring import Ring
 from lab.checker.record import Access, Line
@@ -14,7 +14,7 @@ from lab.recording.worker_probe import WorkerProbe
 RING = "/memfd:ring-"
 
 
-class Accesses:
+class AccessRecorder:
     """Records the accesses of one worker.
 
     Call `sample` before the log wraps, and `end` when the worker or the recording ends. `wall_s` is
@@ -23,46 +23,46 @@ class Accesses:
 
     def __init__(self, worker: WorkerProbe, write: Callable[[Line], None], wall_s: float) -> None:
         self._worker, self._write, self._wall_s = worker, write, wall_s
-        self._ring = _ring_of(worker.process.pid)
-        self._seen = 0
+        self._ring = _open_ring(worker.process.pid)
+        self._read_count = 0
 
-    def look(self, now_s: float) -> None:
-        if self._ring is None or self._ring.log.count == self._seen:
+    def sample(self, now_s: float) -> None:
+        if self._ring is None or self._ring.log.count == self._read_count:
             return
-        missed, found = self._ring.log.since(self._seen)
-        self._seen += missed + len(found)
-        self._tell(found, now_s, missed)
+        missed, found = self._ring.log.read_since(self._read_count)
+        self._read_count += missed + len(found)
+        self._write_accesses(found, now_s, missed)
 
     def end(self, now_s: float) -> None:
         """Record the remaining accesses, including those whose outcome is unknown, and close the
         ring.
         """
         if self._ring is not None:
-            self.look(now_s)
-            self._tell(self._ring.left(), now_s)
+            self.sample(now_s)
+            self._write_accesses(self._ring.unfinished_writes(), now_s)
             self._ring.close()
 
-    def _tell(self, found: Iterable[Logged], now_s: float, missed: int = 0) -> None:
-        for one in found:
+    def _write_accesses(self, found: Iterable[Logged], now_s: float, missed: int = 0) -> None:
+        for logged in found:
             access = Access(
                 at=now_s + self._wall_s,
                 vm=self._worker.vm,
                 copy=self._worker.copy,
-                block=one.block,
-                does="reads" if one.deed is Deed.READ else "writes",
-                value=f"{one.value:016x}",
-                began_s=self._when_s(one.began_ns),
-                ended_s=None if one.ended_ns is None else self._when_s(one.ended_ns),
+                block=logged.block,
+                does="reads" if logged.operation is DiskOp.READ else "writes",
+                value=f"{logged.value:016x}",
+                began_s=self._to_wall_s(logged.began_ns),
+                ended_s=None if logged.ended_ns is None else self._to_wall_s(logged.ended_ns),
                 missed=missed,
             )
             self._write(access)
             missed = 0
 
-    def _when_s(self, shown_ns: int) -> float:
-        return self._worker.true_s(shown_ns / 1e9) + self._wall_s
+    def _to_wall_s(self, node_ns: int) -> float:
+        return self._worker.to_boottime_s(node_ns / 1e9) + self._wall_s
 
 
-def _ring_of(pid: int) -> Ring | None:
+def _open_ring(pid: int) -> Ring | None:
     """Open a worker's ring. Return None if its guest has no disk or the worker has exited."""
     with contextlib.suppress(OSError):
         for entry in Path(f"/proc/{pid}/fd").iterdir():

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from cli.errors import BadWords
-from lab.checker.record import Line, as_text
+from cli.errors import UsageError
+from lab.checker.record import Line, serialize_line
 
 
 @contextlib.contextmanager
@@ -18,12 +18,12 @@ def new_record(path: Path) -> Iterator[Callable[[Line], None]]:
     try:
         file = path.open("x", buffering=1, encoding="utf-8")  # line-buffered, to survive a kill
     except FileExistsError as exc:
-        raise BadWords(f"{path} already exists: choose a new file name") from exc
+        raise UsageError(f"{path} already exists: choose a new file name") from exc
     except OSError as exc:
-        raise BadWords(f"cannot write {path}: {exc.strerror}") from exc
+        raise UsageError(f"cannot write {path}: {exc.strerror}") from exc
 
     def write(line: Line) -> None:
-        file.write(as_text(line))
+        file.write(serialize_line(line))
 
     try:
         with file:
@@ -33,17 +33,17 @@ def new_record(path: Path) -> Iterator[Callable[[Line], None]]:
             path.unlink()
 
 
-class Changes:
+class ChangeFilter:
     """Writes a line only if it differs, apart from its time, from the last one on the same
     subject.
     """
 
     def __init__(self, write: Callable[[Line], None]) -> None:
         self.write = write
-        self._told: dict[tuple[str, str], Line] = {}
+        self._last: dict[tuple[str, str], Line] = {}
 
-    def tell(self, subject: str, line: Line) -> None:
-        before = self._told.get((line.what, subject))
+    def write_if_changed(self, subject: str, line: Line) -> None:
+        before = self._last.get((line.what, subject))
         if before is None or replace(before, at=line.at) != line:
-            self._told[line.what, subject] = line
+            self._last[line.what, subject] = line
             self.write(line)

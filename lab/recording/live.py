@@ -5,29 +5,29 @@ import contextlib
 import time
 from collections.abc import Awaitable, Callable, Iterator
 
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.io.client import Client
 from lab.checker.record import End, Keys, Line, Write
 from lab.home import LabRecord, read_record
 from lab.process.procfs import newest_pid
-from lab.recording.answers import Answers, lab_line
-from lab.recording.file import Changes
-from lab.recording.programs import Programs
-from lab.recording.workers import Workers
+from lab.recording.api import ApiRecorder, lab_line
+from lab.recording.file import ChangeFilter
+from lab.recording.programs import ProgramRecorder
+from lab.recording.workers import WorkerRecorder
 from protocol.io.clock import boottime
-from san.io.evidence import KeysSeen, read_evidence
+from san.io.write_log import KeysEntry, read_write_log
 
-LOOK_EVERY_S = 0.01
+SAMPLE_INTERVAL_S = 0.01
 """A running guest updates its heartbeat at least this often."""
 
-FIND_EVERY_S = 0.2
-ASK_EVERY_S = 0.5
+DISCOVERY_INTERVAL_S = 0.2
+POLL_INTERVAL_S = 0.5
 
-SETTLES_S = 0.5
+FORK_SETTLE_S = 0.5
 """For this long after a fork, a process may still look like its parent."""
 
 
-class Recorder:
+class LiveRecorder:
     """Records `lab` until `stop` is set or the lab ends."""
 
     def __init__(self, lab: LabRecord, api: Client, write: Callable[[Line], None]) -> None:
@@ -35,10 +35,10 @@ class Recorder:
         self.stop = asyncio.Event()
         self._began_s = boottime()
         self._wall_s = time.time() - self._began_s
-        self._changes = Changes(write)
-        self._programs = Programs(self._changes)
-        self._workers = Workers(write, self._wall_s)
-        self._answers = Answers(api, self._changes, self._programs.votes, self._now)
+        self._changes = ChangeFilter(write)
+        self._programs = ProgramRecorder(self._changes)
+        self._workers = WorkerRecorder(write, self._wall_s)
+        self._api_recorder = ApiRecorder(api, self._changes, self._programs.votes, self._now)
         self._newest_pid, self._search_until_s = 0, 0.0
 
     async def record(self) -> None:
@@ -47,31 +47,31 @@ class Recorder:
         An API error is raised only at the start; later ones are ignored.
         """
         self._write(await lab_line(self._api, self.lab.name, self._now()))
-        await self._answers.begin()
+        await self._api_recorder.begin()
         try:
             async with asyncio.TaskGroup() as group:
-                group.create_task(self._again(self._look, LOOK_EVERY_S))
-                group.create_task(self._again(self._find, FIND_EVERY_S))
-                for look in (self._wires, self._ask):  # these may block on a reply
-                    group.create_task(self._again(look, ASK_EVERY_S))
+                group.create_task(self._repeat(self._sample_workers, SAMPLE_INTERVAL_S))
+                group.create_task(self._repeat(self._discover, DISCOVERY_INTERVAL_S))
+                for sample in (self._sample_links, self._poll_api):  # these may block on a reply
+                    group.create_task(self._repeat(sample, POLL_INTERVAL_S))
         finally:
             self._workers.close()
-        for line in disks_of(self.lab, self._began_s, self._wall_s):
+        for line in read_san_log(self.lab, self._began_s, self._wall_s):
             self._write(line)
         self._write(End(at=self._now()))
 
     def _now(self) -> float:
         return boottime() + self._wall_s
 
-    async def _again(self, look: Callable[[], Awaitable[None]], every_s: float) -> None:
+    async def _repeat(self, sample: Callable[[], Awaitable[None]], interval_s: float) -> None:
         while not self.stop.is_set():
-            await look()
-            await asyncio.sleep(every_s)
+            await sample()
+            await asyncio.sleep(interval_s)
 
-    async def _look(self) -> None:
-        self._workers.look(boottime())
+    async def _sample_workers(self) -> None:
+        self._workers.sample(boottime())
 
-    async def _find(self) -> None:
+    async def _discover(self) -> None:
         """Look for new workers and sample the programs.
 
         The lab record is reread to see restarts.
@@ -82,20 +82,20 @@ class Recorder:
             return
         now_s, newest = boottime(), newest_pid()
         if newest != self._newest_pid:
-            self._newest_pid, self._search_until_s = newest, now_s + SETTLES_S
+            self._newest_pid, self._search_until_s = newest, now_s + FORK_SETTLE_S
         if now_s < self._search_until_s:  # scanning all processes takes 10 ms
-            self._workers.find(self.lab, now_s)
-        self._programs.look(self.lab, self._now())
+            self._workers.discover(self.lab, now_s)
+        self._programs.sample(self.lab, self._now())
 
-    async def _wires(self) -> None:
-        await self._programs.look_at_wires(self.lab, self._now)
+    async def _sample_links(self) -> None:
+        await self._programs.sample_links(self.lab, self._now)
 
-    async def _ask(self) -> None:
-        with contextlib.suppress(ShellError):  # no leader; the program lines show why
-            self._workers.ledgers = await self._answers.ask()
+    async def _poll_api(self) -> None:
+        with contextlib.suppress(CliError):  # no leader; the program lines show why
+            self._workers.ledgers = await self._api_recorder.poll()
 
 
-def disks_of(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys | Write]:
+def read_san_log(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys | Write]:
     """Yield from the SAN's log all registrations, and the writes since `began_s`, in the SAN's
     order.
 
@@ -104,11 +104,11 @@ def disks_of(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys | W
     if not lab.sans:
         return
     names = list(lab.san.ready["luns"])
-    for seen in read_evidence(lab.san_dir / "evidence"):
-        at_s, disk = seen.at_ns / 1e9, names[seen.lun]
-        if isinstance(seen, KeysSeen):
+    for logged in read_write_log(lab.san_dir / "evidence"):
+        at_s, disk = logged.at_ns / 1e9, names[logged.lun]
+        if isinstance(logged, KeysEntry):
             # Keep older registrations, since a recorded write may depend on one.
-            keys = tuple(f"{writer} {key:016x}" for writer, key in seen.keys)
+            keys = tuple(f"{writer} {key:016x}" for writer, key in logged.keys)
             yield Keys(at=at_s + wall_s, disk=disk, keys=keys)
         elif at_s >= began_s:
-            yield Write(at=at_s + wall_s, disk=disk, key=f"{seen.writer} {seen.key:016x}")
+            yield Write(at=at_s + wall_s, disk=disk, key=f"{logged.writer} {logged.key:016x}")

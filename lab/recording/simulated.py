@@ -26,23 +26,23 @@ from lab.checker.record import (
     Write,
 )
 from lab.recording.file import new_record
-from lab.recording.simulated_guests import SimGuests
+from lab.recording.simulated_guests import SimGuestRecorder
 from lab.simulation.agent import SimAgent
-from lab.simulation.cluster import SimCluster, Watched, unwatched
+from lab.simulation.cluster import ClusterHook, SimCluster, no_hook
 from lab.simulation.coordinator import CoordinatorProcess
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.storage.san import Accepted
+from lab.simulation.storage.san import AcceptedWrite
 
-PEACE_S = 120.0
+SETTLE_S = 120.0
 
 
 @contextlib.contextmanager
-def recorded(file: Path | None) -> Iterator[Watched]:
+def recording(file: Path | None) -> Iterator[ClusterHook]:
     """Yield a callback that starts recording a new cluster to `file`, or does nothing if that is
     None.
     """
     if file is None:
-        yield unwatched
+        yield no_hook
         return
     with new_record(file) as write:
         recorders: list[SimRecorder] = []
@@ -58,49 +58,49 @@ class SimRecorder:
 
     def __init__(self, cluster: SimCluster, write: Callable[[Line], None]) -> None:
         self._cluster, self._world, self._write = cluster, cluster.world, write
-        self._guests = SimGuests(cluster, write)
-        self._told: dict[str, dict[str, Any]] = {}
+        self._guests = SimGuestRecorder(cluster, write)
+        self._last_fields: dict[str, dict[str, Any]] = {}
         """The fields last written for each program and witness."""
 
-        self._hurt = -1
+        self._fault_count = -1
         self._began: dict[int, float] = {}
         self._ended: dict[int, float] = {}
-        timing = cluster.setting.timing
+        timing = cluster.config.timing
         write(Lab(at=0.0, name="simulated", delay_s=timing.delay_s, threshold=timing.threshold))
-        truth = cluster.truth
-        for prefix, tell in (
-            ("term", self._term),
-            ("view", self._view),
-            ("vm/", partial(self._owner, "vm")),
-            ("disk/", partial(self._owner, "volume")),
-            ("attempt/", self._attempt),
-            ("event/", self._event),
+        truth = cluster.store
+        for prefix, handler in (
+            ("term", self._on_term),
+            ("view", self._on_view),
+            ("vm/", partial(self._on_owner, "vm")),
+            ("disk/", partial(self._on_owner, "volume")),
+            ("attempt/", self._on_attempt),
+            ("event/", self._on_event),
         ):
-            truth.on_change(prefix, tell)
+            truth.on_change(prefix, handler)
         if cluster.san is not None:
-            self._took_before = cluster.san.on_accepted
-            cluster.san.on_accepted = self._took
-        self._checked = self._world.after_event
-        self._world.after_event = self._look
+            self._previous_on_accepted = cluster.san.on_accepted
+            cluster.san.on_accepted = self._on_write_accepted
+        self._previous_hook = self._world.after_event
+        self._world.after_event = self._sample
 
-    def end(self, peace_s: float = PEACE_S) -> None:
+    def end(self, settle_s: float = SETTLE_S) -> None:
         """Run `settle_s` longer without faults, so that the record shows the recovery, then finish
         it.
         """
         with contextlib.suppress(Violation):  # it has already ended the run
-            self._cluster.run(peace_s)
+            self._cluster.run(settle_s)
         for access in self._cluster.disk_history.lines():
             self._write(access)
         self._write(End(at=self._world.now))
 
     # ---- store rows
 
-    def _term(self, row: Row) -> None:
+    def _on_term(self, row: Row) -> None:
         assert row.value is not None
         term, leader = row.value["term"], row.value["leader"]
         self._write(Leader(at=self._world.now, name=leader, term=term))
 
-    def _view(self, row: Row) -> None:
+    def _on_view(self, row: Row) -> None:
         if row.value is None:
             return
         votes = row.value["votes"]
@@ -116,7 +116,7 @@ class SimRecorder:
         )
         self._write(view)
 
-    def _owner(self, kind: Literal["vm", "volume"], row: Row) -> None:
+    def _on_owner(self, kind: Literal["vm", "volume"], row: Row) -> None:
         value = row.value
         if value is None or value["owner_incarnation"] is None:
             return
@@ -130,7 +130,7 @@ class SimRecorder:
         )
         self._write(owner)
 
-    def _attempt(self, row: Row) -> None:
+    def _on_attempt(self, row: Row) -> None:
         value = row.value
         if value is None or value["target"] is None:
             return
@@ -153,7 +153,7 @@ class SimRecorder:
         )
         self._write(attempt)
 
-    def _event(self, row: Row) -> None:
+    def _on_event(self, row: Row) -> None:
         if row.value is not None:
             known = {
                 key: row.value[key] for key in ("id", "term", "node", "vm", "epoch", "attempt")
@@ -162,48 +162,63 @@ class SimRecorder:
 
     # ---- SAN writes
 
-    def _took(self, seen: Accepted) -> None:
-        self._took_before(seen)
-        match seen.stamp:
-            case ("head", disk, epoch, life):
+    def _on_write_accepted(self, accepted: AcceptedWrite) -> None:
+        self._previous_on_accepted(accepted)
+        match accepted.stamp:
+            case ("head", disk, epoch, incarnation):
                 kind, name = "volume", disk
-            case ("file", vm, epoch, life):
+            case ("file", vm, epoch, incarnation):
                 kind, name = "vm", vm
             case _:
                 return
-        words: dict[str, Any] = {"kind": kind, "name": str(name), "epoch": epoch, "life": str(life)}
-        self._write(Write(at=self._world.now, disk=seen.disk, key=f"{seen.key:016x}", **words))
+        fields: dict[str, Any] = {
+            "kind": kind,
+            "name": str(name),
+            "epoch": epoch,
+            "life": str(incarnation),
+        }
+        self._write(
+            Write(at=self._world.now, disk=accepted.disk, key=f"{accepted.key:016x}", **fields)
+        )
 
     # ---- program states
 
-    def _look(self) -> None:
-        self._checked()
-        self._guests.look()
+    def _sample(self) -> None:
+        self._previous_hook()
+        self._guests.sample()
         cluster = self._cluster
-        hurt = cluster.net.cuts + (cluster.san is not None and not cluster.san.is_well)
+        fault_count = cluster.net.cut_count + (
+            cluster.san is not None and not cluster.san.is_healthy
+        )
         for node, machine in cluster.machines.items():
-            does, disk = _does([machine.agent]), machine.disk
-            self._tell(Program, node, does=does, term=disk.highest_term, view=disk.view)
-        places = cluster.coordinators.values()
+            state, disk = _process_state([machine.agent]), machine.disk
+            self._write_if_changed(
+                Program, node, state=state, term=disk.highest_term, view=disk.view
+            )
+        coordinators = cluster.coordinators.values()
         # One running coordinator is enough: the other is a standby.
-        self._tell(Program, "coordinator", does=_does([place.process for place in places]))
-        hurt += sum(place.store.is_out for place in places)
+        self._write_if_changed(
+            Program,
+            "coordinator",
+            state=_process_state([coordinator.process for coordinator in coordinators]),
+        )
+        fault_count += sum(coordinator.store.is_in_outage for coordinator in coordinators)
         for path, witness in cluster.witnesses.items():
-            hurt += witness.is_down or witness.trouble is not witness.CALM
+            fault_count += witness.is_down or witness.noise is not witness.RELIABLE
             known = 0 if witness.record is None else witness.record.view
-            self._tell(Witness, path, view=known)
-        if hurt != self._hurt:
-            self._hurt = hurt
-            self._write(Wires(at=self._world.now, hurt=hurt))
+            self._write_if_changed(Witness, path, view=known)
+        if fault_count != self._fault_count:
+            self._fault_count = fault_count
+            self._write(Wires(at=self._world.now, hurt=fault_count))
 
-    def _tell(self, kind: type[Program] | type[Witness], name: str, **now: Any) -> None:
+    def _write_if_changed(self, kind: type[Program] | type[Witness], name: str, **now: Any) -> None:
         """Write a line if its fields have changed. This is called after every event."""
-        if self._told.get(name) != now:
-            self._told[name] = now
+        if self._last_fields.get(name) != now:
+            self._last_fields[name] = now
             self._write(kind(at=self._world.now, name=name, **now))
 
 
-def _does(
+def _process_state(
     processes: Sequence[SimAgent | CoordinatorProcess | None],
 ) -> Literal["runs", "frozen", "gone"]:
     """Return the state of the healthiest of these processes."""

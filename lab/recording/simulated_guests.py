@@ -9,7 +9,7 @@ from lab.simulation.cluster import SimCluster
 from lab.simulation.guest import SimWorker
 from protocol.names import Hold
 
-Does = Literal["runs", "stands", "gone"]
+GuestState = Literal["runs", "stands", "gone"]
 
 
 @dataclass(slots=True)
@@ -24,7 +24,7 @@ class Copy:
     told: tuple[object, ...] = ()
 
 
-class SimGuests:
+class SimGuestRecorder:
     """Samples all workers after every event.
 
     Between events, only a lease can expire, and the time of that is known.
@@ -33,48 +33,48 @@ class SimGuests:
     def __init__(self, cluster: SimCluster, write: Callable[[Line], None]) -> None:
         self._cluster, self._write = cluster, write
         self._copies: dict[SimWorker, Copy] = {}
-        self._made = 0
+        self._copy_count = 0
 
-    def look(self) -> None:
+    def sample(self) -> None:
         now = self._cluster.world.now
         for node, machine in self._cluster.machines.items():
             for worker in machine.workers:
                 if worker not in self._copies:
-                    self._made += 1
-                    name = f"{worker.incarnation}/{self._made}"
+                    self._copy_count += 1
+                    name = f"{worker.incarnation}/{self._copy_count}"
                     self._copies[worker] = Copy(name, node, worker, now)
         for copy in list(self._copies.values()):
-            self._look_at(copy, now)
+            self._sample_copy(copy, now)
             if not copy.worker.alive:
                 del self._copies[copy.worker]
 
-    def _look_at(self, copy: Copy, now: float) -> None:
+    def _sample_copy(self, copy: Copy, now: float) -> None:
         worker = copy.worker
-        until_s = worker.clock.in_world(worker.lease.end_s)
+        until_s = worker.clock.to_world_time(worker.lease.end_s)
         runs = worker.running and worker.alive
         if runs and not worker.frozen:
             runs = worker.may_run()
             # If it has paused itself since the last sample, it did so when its lease expired.
             ran_s = now if runs else min(now, until_s)
             copy.ran_s = max(copy.ran_s or copy.since_s, ran_s)
-        does: Does = "runs" if runs else "stands" if worker.alive else "gone"
+        state: GuestState = "runs" if runs else "stands" if worker.alive else "gone"
         held = bool(worker.holds & Hold.ATTEMPT)
-        told = (does, worker.epoch, held, worker.throttle, until_s if runs else 0.0)
-        if told == copy.told:
+        fields = (state, worker.epoch, held, worker.throttle, until_s if runs else 0.0)
+        if fields == copy.told:
             return
-        if not copy.told or does != copy.told[0]:
+        if not copy.told or state != copy.told[0]:
             copy.since_s = now
             if runs:
                 copy.ran_s = now
-        copy.told = told
-        ledger = self._cluster.ledger_of(worker)
+        copy.told = fields
+        ledger = self._cluster.find_ledger(worker)
         guest = Guest(
             at=now,
             vm=worker.vm,
             copy=copy.name,
             node=copy.node,
             epoch=worker.epoch,
-            does=does,
+            does=state,
             since_s=copy.since_s,
             ran_s=copy.ran_s,
             until_s=until_s,

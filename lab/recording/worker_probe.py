@@ -14,9 +14,9 @@ from typing import Self
 
 from agent.io.clock import ClockPage
 from agent.vm.io.control_block import ControlBlock, WorkerState
-from lab.faults.clock_control import clock_of
+from lab.faults.clock_control import open_clock
 from lab.home import LabRecord
-from lab.process.procfs import Process, everybody, family, runs, stat
+from lab.process.procfs import Process, all_processes, descendants, is_running, stat
 
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _MEMORY, _DELETED = "/memfd:vm-", " (deleted)"
@@ -61,42 +61,42 @@ class WorkerProbe:
     @property
     def changed_s(self) -> float:
         """When its guest last paused or resumed, on CLOCK_BOOTTIME."""
-        return self.true_s(self.control.changed_ns / 1e9)
+        return self.to_boottime_s(self.control.changed_ns / 1e9)
 
     @property
     def beat_s(self) -> float:
         """When its guest was last known to run, on CLOCK_BOOTTIME."""
-        return self.true_s(self.control.beat_ns / 1e9)
+        return self.to_boottime_s(self.control.beat_ns / 1e9)
 
-    def true_s(self, shown_s: float) -> float:
+    def to_boottime_s(self, node_s: float) -> float:
         """Convert a time on the node's clock to CLOCK_BOOTTIME. 0 means never and stays 0."""
-        return self.clock.true_s(shown_s) if self.clock is not None and shown_s else shown_s
+        return self.clock.machine_time_s(node_s) if self.clock is not None and node_s else node_s
 
     @property
     def runs(self) -> bool:
-        return runs(self.process) and self.control.reply.state is WorkerState.RUNNING
+        return is_running(self.process) and self.control.reply.state is WorkerState.RUNNING
 
 
 def workers(lab: LabRecord, vm: str) -> list[WorkerProbe]:
     """Return a probe for each worker of this VM, on any node."""
-    return list(_found(lab, vm))
+    return list(_find_workers(lab, vm))
 
 
 def all_workers(lab: LabRecord) -> dict[str, list[WorkerProbe]]:
     """Return the probes of all workers by VM, from a single scan of the host's processes."""
     found: dict[str, list[WorkerProbe]] = {}
-    for witness in _found(lab):
-        found.setdefault(witness.vm, []).append(witness)
+    for probe in _find_workers(lab):
+        found.setdefault(probe.vm, []).append(probe)
     return found
 
 
 def running_on(lab: LabRecord, vm: str) -> list[str]:
     """Return the nodes on which a guest of this VM is running."""
     nodes = []
-    for witness in workers(lab, vm):
-        with witness:
-            if witness.runs:
-                nodes.append(witness.node)
+    for probe in workers(lab, vm):
+        with probe:
+            if probe.runs:
+                nodes.append(probe.node)
     return nodes
 
 
@@ -116,26 +116,26 @@ def cpu_s(process: Process) -> float:
     return 0.0
 
 
-def open_files(process: Process) -> int:
+def count_open_files(process: Process) -> int:
     return len(list(Path(f"/proc/{process.pid}/fd").iterdir()))
 
 
-def _found(lab: LabRecord, vm: str | None = None) -> Iterator[WorkerProbe]:
-    machine = everybody()
+def _find_workers(lab: LabRecord, vm: str | None = None) -> Iterator[WorkerProbe]:
+    machine = all_processes()
     parents = {entry.process: entry.parent for entry in machine}
     for node in lab.nodes:
-        for process in family(node.process, among=machine):
+        for process in descendants(node.process, among=machine):
             # Workers are never direct children of an agent. Such a child holds the agent's
             # descriptors until it calls exec, and would look like a second copy of a VM.
             if parents[process] == node.pid:
                 continue
             with contextlib.suppress(OSError):  # it exited during the scan
-                if witness := _witness(node.name, process, vm):
-                    witness.clock = clock_of(lab, node.name)
-                    yield witness
+                if probe := _open_probe(node.name, process, vm):
+                    probe.clock = open_clock(lab, node.name)
+                    yield probe
 
 
-def _witness(node: str, process: Process, wanted: str | None) -> WorkerProbe | None:
+def _open_probe(node: str, process: Process, wanted: str | None) -> WorkerProbe | None:
     """Open a probe, or return None if the process is not a worker of the wanted VM.
 
     The fork server is excluded because it has no VM memory open.

@@ -12,12 +12,12 @@ from typing import Literal
 from agent.vm.io.control_block import LeasePage, WorkerState
 from lab.checker.record import Guest, Line
 from lab.home import LabRecord
-from lab.process.procfs import Process, runs
-from lab.recording.accesses import Accesses
+from lab.process.procfs import Process, is_running
+from lab.recording.accesses import AccessRecorder
 from lab.recording.worker_probe import WorkerProbe, all_workers
 from protocol.names import Hold
 
-TELL_EVERY_S = 0.25
+REFRESH_INTERVAL_S = 0.25
 """The interval at which an unchanged guest is written again, to update its steps and lease."""
 
 LEASE = "/memfd:lease (deleted)"
@@ -28,16 +28,16 @@ class Copy:
     """One worker and its last sample. Times are on CLOCK_BOOTTIME."""
 
     worker: WorkerProbe
-    accesses: Accesses
+    accesses: AccessRecorder
     alive_s: float
     changed_s: float = 0.0
     beat_s: float = 0.0
     ran_s: float | None = None
     told: tuple[object, ...] = ()
-    told_s: float = 0.0
+    written_s: float = 0.0
 
 
-class Workers:
+class WorkerRecorder:
     """Records the guests of one lab. Call `discover` periodically and `sample` as often as
     possible.
 
@@ -52,28 +52,28 @@ class Workers:
         self._leases: dict[Process, LeasePage] = {}
         self._agents: dict[str, Process] = {}
 
-    def find(self, lab: LabRecord, now_s: float) -> None:
+    def discover(self, lab: LabRecord, now_s: float) -> None:
         for copies in all_workers(lab).values():
-            for one in copies:
-                if one.process in self._copies:
-                    one.close()
+            for probe in copies:
+                if probe.process in self._copies:
+                    probe.close()
                 else:
-                    accesses = Accesses(one, self._write, self._wall_s)
-                    self._copies[one.process] = Copy(one, accesses, now_s)
+                    accesses = AccessRecorder(probe, self._write, self._wall_s)
+                    self._copies[probe.process] = Copy(probe, accesses, now_s)
         self._agents = {node.name: node.process for node in lab.nodes}
         for agent in self._agents.values():
-            if agent not in self._leases and (page := _lease_of(agent)) is not None:
+            if agent not in self._leases and (page := _open_lease(agent)) is not None:
                 self._leases[agent] = page
 
-    def look(self, now_s: float) -> None:
+    def sample(self, now_s: float) -> None:
         for process, copy in list(self._copies.items()):
-            if runs(process):
+            if is_running(process):
                 copy.alive_s = now_s
-                self._look_at(copy, now_s)
-                copy.accesses.look(now_s)
+                self._sample_copy(copy, now_s)
+                copy.accesses.sample(now_s)
             else:
                 copy.accesses.end(now_s)
-                self._tell(copy, "gone", copy.alive_s, now_s)
+                self._write_guest(copy, "gone", copy.alive_s, now_s)
                 copy.worker.close()
                 del self._copies[process]
 
@@ -84,12 +84,12 @@ class Workers:
         for page in self._leases.values():
             page.close()
 
-    def _look_at(self, copy: Copy, now_s: float) -> None:
+    def _sample_copy(self, copy: Copy, now_s: float) -> None:
         control = copy.worker.control
         reply, changed_ns, beat_s = control.reply, control.changed_ns, copy.worker.beat_s
         if control.reply != reply or control.changed_ns != changed_ns:
             return  # torn read; the next sample will be consistent
-        answered_s = copy.worker.true_s(changed_ns / 1e9)
+        answered_s = copy.worker.to_boottime_s(changed_ns / 1e9)
         changed_s = answered_s or copy.worker.began_s  # 0 until its first reply
         is_running = reply.state is WorkerState.RUNNING
         if changed_s != copy.changed_s:
@@ -99,17 +99,17 @@ class Workers:
             # The newest heartbeat may be from the step boundary at which it pauses, so only the
             # previous one proves that it ran.
             copy.ran_s, copy.beat_s = max(copy.beat_s, changed_s), beat_s
-        self._tell(copy, "runs" if is_running else "stands", changed_s, now_s)
+        self._write_guest(copy, "runs" if is_running else "stands", changed_s, now_s)
 
-    def _tell(
-        self, copy: Copy, does: Literal["runs", "stands", "gone"], since_s: float, now_s: float
+    def _write_guest(
+        self, copy: Copy, state: Literal["runs", "stands", "gone"], since_s: float, now_s: float
     ) -> None:
         worker, control = copy.worker, copy.worker.control
         held, slowed = bool(control.command.holds & Hold.ATTEMPT), control.throttle
-        told = (does, since_s if does != "gone" else 0.0, control.epoch, held, slowed)
-        if told == copy.told and now_s < copy.told_s + TELL_EVERY_S:
+        fields = (state, since_s if state != "gone" else 0.0, control.epoch, held, slowed)
+        if fields == copy.told and now_s < copy.written_s + REFRESH_INTERVAL_S:
             return
-        copy.told, copy.told_s = told, now_s
+        copy.told, copy.written_s = fields, now_s
         lease = self._leases.get(self._agents.get(worker.node, worker.process))
         guest = Guest(
             at=now_s + self._wall_s,
@@ -117,10 +117,10 @@ class Workers:
             copy=worker.copy,
             node=worker.node,
             epoch=control.epoch,
-            does=does,
+            does=state,
             since_s=since_s + self._wall_s,
             ran_s=None if copy.ran_s is None else copy.ran_s + self._wall_s,
-            until_s=0.0 if lease is None else worker.true_s(lease.end_s) + self._wall_s,
+            until_s=0.0 if lease is None else worker.to_boottime_s(lease.end_s) + self._wall_s,
             # A guest that has just started publishes its step count at its first step boundary.
             steps=control.steps if control.beat_ns >= control.changed_ns else None,
             entries=control.steps if worker.vm in self.ledgers else None,
@@ -130,10 +130,10 @@ class Workers:
         self._write(guest)
 
 
-def _lease_of(agent: Process) -> LeasePage | None:
+def _open_lease(agent: Process) -> LeasePage | None:
     """Open an agent's lease page. Return None if it has none yet or has exited."""
     with contextlib.suppress(OSError):
         for entry in Path(f"/proc/{agent.pid}/fd").iterdir():
             if str(entry.readlink()) == LEASE:
-                return LeasePage.watched(os.open(entry, os.O_RDONLY | os.O_CLOEXEC))
+                return LeasePage.open_readonly(os.open(entry, os.O_RDONLY | os.O_CLOEXEC))
     return None

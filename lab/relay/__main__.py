@@ -13,7 +13,7 @@ from lab.relay.io.program import run
 from lab.topology.topology import load_topology
 
 
-def options() -> argparse.Namespace:
+def parse_args() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m lab.relay",
         description="Forward traffic between a lab's programs with the link settings of its "
@@ -44,16 +44,18 @@ def options() -> argparse.Namespace:
 
 
 def main() -> int:
-    chosen = options()
+    args = parse_args()
     os.umask(0o077)
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each connection uses six descriptors
+    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(
+        resource.RLIMIT_NOFILE, (hard_limit, hard_limit)
+    )  # each connection uses six descriptors
     try:
         doors = None
-        if not chosen.switch:
-            doors = plan.load(json.loads(chosen.doors.read_text(encoding="utf-8")))
-        vms = [plan.VmNetwork(**json.loads(words)) for words in chosen.vms]
-        run(load_topology(chosen.topology), doors, vms, chosen.socket, chosen.ready_fd)
+        if not args.switch:
+            doors = plan.load(json.loads(args.doors.read_text(encoding="utf-8")))
+        vms = [plan.VmNetwork(**json.loads(text)) for text in args.vms]
+        run(load_topology(args.topology), doors, vms, args.socket, args.ready_fd)
     except (LabError, OSError, ValueError, KeyError, TypeError) as error:
         sys.stderr.write(f"relay: {error}\n")
         return 1

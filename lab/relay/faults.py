@@ -6,12 +6,12 @@ from typing import Any
 
 from lab.links.impairment import CLEAN, Impairment
 from lab.netns.cuts import Cut
-from lab.relay.plan import Door
+from lab.relay.plan import Listener
 from lab.topology.networks import TrafficClass
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class NetworkPath:
     """The directed path from one host to another on a network."""
 
     network: str
@@ -30,29 +30,29 @@ class Fault:
     kinds: tuple[TrafficClass, ...] = ()
     """The affected classes; empty for the whole link, whose rate all classes share."""
 
-    def hits(self, way: Way) -> bool:
+    def matches(self, path: NetworkPath) -> bool:
         return (
-            self.network == way.network
-            and self.sender in ("", way.sender)
-            and self.receiver in ("", way.receiver)
+            self.network == path.network
+            and self.sender in ("", path.sender)
+            and self.receiver in ("", path.receiver)
         )
 
 
 @dataclass(frozen=True, slots=True)
-class Hurt:
+class PathImpairment:
     """The combined effect of all faults on one path."""
 
     whole: Impairment = CLEAN
-    of_class: Mapping[TrafficClass, Impairment] = field(default_factory=dict)
+    by_class: Mapping[TrafficClass, Impairment] = field(default_factory=dict)
 
 
-def classes_of(cut: Cut, doors: Iterable[Door]) -> tuple[TrafficClass, ...]:
+def classes_of(cut: Cut, doors: Iterable[Listener]) -> tuple[TrafficClass, ...]:
     """Return the traffic classes that match the cut's port and class; either may be unset."""
     by_port = {door.kind for door in doors if cut.port in (0, door.port)}
     return tuple(kind for kind in TrafficClass if kind in by_port and cut.kind in ("", kind.value))
 
 
-def faults_of(cut: Cut, doors: Iterable[Door]) -> Iterator[Fault]:
+def faults_of(cut: Cut, doors: Iterable[Listener]) -> Iterator[Fault]:
     """Yield one fault for each direction of the cut."""
     kinds = classes_of(cut, doors) if cut.port or cut.kind else ()
     if not kinds and (cut.port or cut.kind):
@@ -67,22 +67,24 @@ def faults_of(cut: Cut, doors: Iterable[Door]) -> Iterator[Fault]:
         yield Fault(cut.network, cut.peer, cut.host, impairment, kinds)
 
 
-def hurts(faults: Iterable[Fault], ways: Iterable[Way]) -> dict[Way, Hurt]:
+def impairments_by_path(
+    faults: Iterable[Fault], paths: Iterable[NetworkPath]
+) -> dict[NetworkPath, PathImpairment]:
     """Return the combined impairment of each affected path."""
-    found: dict[Way, Hurt] = {}
+    found: dict[NetworkPath, PathImpairment] = {}
     faults = tuple(faults)
-    for way in ways:
-        on_it = [fault for fault in faults if fault.hits(way)]
-        if not on_it:
+    for path in paths:
+        matching = [fault for fault in faults if fault.matches(path)]
+        if not matching:
             continue
         whole = CLEAN
-        for fault in on_it:
-            whole = whole if fault.kinds else whole.before(fault.impairment)
-        of_class: dict[TrafficClass, Impairment] = {}
-        for fault in on_it:
+        for fault in matching:
+            whole = whole if fault.kinds else whole.combine(fault.impairment)
+        by_class: dict[TrafficClass, Impairment] = {}
+        for fault in matching:
             for kind in fault.kinds:
-                of_class[kind] = of_class.get(kind, whole).before(fault.impairment)
-        found[way] = Hurt(whole, of_class)
+                by_class[kind] = by_class.get(kind, whole).combine(fault.impairment)
+        found[path] = PathImpairment(whole, by_class)
     return found
 
 

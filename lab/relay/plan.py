@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
-from lab.links.impairment import Impairment, path
+from lab.links.impairment import Impairment, impairment_between
 from lab.topology.networks import TrafficClass, hosts_on, nic
 from protocol.units import exact_bit_rate
 
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from lab.fabric.layout import Layout, Ports
     from lab.topology.topology import Topology
 
-BEHIND_BY = 100
+NODE_BACKEND_OFFSET = 100
 """Nodes have host numbers 1 to 64, and backend addresses 101 to 164."""
 
-BEHIND_FROM_TOP = 50
+SERVICE_BACKEND_OFFSET = 50
 """Coordinators and the SAN count down from 250, and their backend addresses from 200."""
 
 RATE_BYTES_PER_S_MAX = 312_500_000
@@ -56,7 +56,7 @@ class VmNetwork:
 
 
 @dataclass(frozen=True, slots=True)
-class Door:
+class Listener:
     """A relay listener for one port of `host` on `network`; forwards `address` to `behind`."""
 
     network: str
@@ -68,20 +68,21 @@ class Door:
     is_stream: bool
 
 
-def behind(address: str) -> str:
+def backend_address(address: str) -> str:
     """Return the backend address of the program whose `address` the relay owns."""
     start, _, last = address.rpartition(".")
     number = int(last)
-    return f"{start}.{number + BEHIND_BY if number <= 64 else number - BEHIND_FROM_TOP}"
+    backend = number + NODE_BACKEND_OFFSET if number <= 64 else number - SERVICE_BACKEND_OFFSET
+    return f"{start}.{backend}"
 
 
-def carried(impairment: Impairment) -> Impairment:
+def effective_impairment(impairment: Impairment) -> Impairment:
     """Return `impairment` without its rate limit if that is more than the relay can forward."""
     too_fast = impairment.rate_bytes_per_s > RATE_BYTES_PER_S_MAX
     return replace(impairment, rate_bytes_per_s=0) if too_fast else impairment
 
 
-def remarks(topology: "Topology") -> tuple[str, ...]:
+def loopback_warnings(topology: "Topology") -> tuple[str, ...]:
     """Return warnings about network settings that the loopback fabric ignores."""
     found = []
     for network in topology.networks:
@@ -103,12 +104,14 @@ def shaped_networks(topology: "Topology") -> tuple[str, ...]:
     """Return the networks that have traffic classes or an impaired link."""
     return tuple(
         network
-        for network, words in topology.networks.items()
-        if words.classes
+        for network, spec in topology.networks.items()
+        if spec.classes
         or any(
-            not carried(path(topology, network, here, there)).is_clean
-            for here in hosts_on(topology, network)
-            for there in hosts_on(topology, network)
+            not effective_impairment(
+                impairment_between(topology, network, sender, receiver)
+            ).is_clean
+            for sender in hosts_on(topology, network)
+            for receiver in hosts_on(topology, network)
         )
     )
 
@@ -118,33 +121,33 @@ def relayed_networks(topology: "Topology") -> tuple[str, ...]:
     return tuple(topology.networks) if topology.relay else shaped_networks(topology)
 
 
-def doors_of(layout: "Layout") -> list[Door]:
+def layout_listeners(layout: "Layout") -> list[Listener]:
     """Return all listeners of a lab's relay; empty if it has no relay."""
     networks = dict.fromkeys(net for own in layout.nodes.values() for net in own)
-    found: list[Door] = []
+    found: list[Listener] = []
     for network in networks:
-        addresses = layout.on(network)
+        addresses = layout.hosts_on(network)
         if layout.behind.keys() >= {*addresses.values()}:
-            found += doors(network, addresses, set(layout.nodes), layout.ports)
+            found += network_listeners(network, addresses, set(layout.nodes), layout.ports)
             if network in layout.vms:
-                found.append(_vm_door(network, addresses, layout.vms[network]))
+                found.append(_vm_listener(network, addresses, layout.vms[network]))
     return found
 
 
-def _vm_door(network: str, addresses: dict[str, str], vms: VmNetwork) -> Door:
+def _vm_listener(network: str, addresses: dict[str, str], vms: VmNetwork) -> Listener:
     """Return the virtual switch's listener.
 
     Clients count as being on the host with that address, so their traffic to a VM crosses the links
     between that host and the VM's node.
     """
     host = next(host for host, address in addresses.items() if address == vms.address)
-    words = (vms.address, vms.behind, vms.port, TrafficClass.CLIENT, True)
-    return Door(network, host, *words)
+    spec = (vms.address, vms.behind, vms.port, TrafficClass.CLIENT, True)
+    return Listener(network, host, *spec)
 
 
-def doors(
+def network_listeners(
     network: str, addresses: dict[str, str], nodes: set[str], ports: "Ports"
-) -> Iterator[Door]:
+) -> Iterator[Listener]:
     """Yield the listeners for the hosts of one network."""
     stream = {
         TrafficClass.MIGRATION: ports.migration,
@@ -161,12 +164,12 @@ def doors(
         for kind, port in PROBES.items():
             wanted += [(kind, port, False), (kind, port, True)]
         for kind, port, is_stream in wanted:
-            yield Door(network, host, address, behind(address), port, kind, is_stream)
+            yield Listener(network, host, address, backend_address(address), port, kind, is_stream)
 
 
-def dump(all_doors: list[Door]) -> list[dict[str, Any]]:
-    return [{**dataclasses.asdict(door), "kind": door.kind.value} for door in all_doors]
+def dump(listeners: list[Listener]) -> list[dict[str, Any]]:
+    return [{**dataclasses.asdict(listener), "kind": listener.kind.value} for listener in listeners]
 
 
-def load(rows: list[dict[str, Any]]) -> list[Door]:
-    return [Door(**{**row, "kind": TrafficClass(row["kind"])}) for row in rows]
+def load(rows: list[dict[str, Any]]) -> list[Listener]:
+    return [Listener(**{**row, "kind": TrafficClass(row["kind"])}) for row in rows]

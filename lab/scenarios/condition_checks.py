@@ -1,51 +1,62 @@
 """Static checks that find conditions which can never hold, such as unknown names."""
 
-from lab.scenarios.conditions import COMPARE, Comparison, Condition, Ended, Reached, RunsOn
+from lab.scenarios.conditions import (
+    COMPARE,
+    AttemptEnded,
+    Comparison,
+    Condition,
+    RunsOn,
+    StepReached,
+)
 from lab.scenarios.script import Script
 from lab.topology.marked_yaml import did_you_mean
 from protocol.units import plural
 
-MOVING = ("migrate", "drain", "stop-node")
+MIGRATING_COMMANDS = ("migrate", "drain", "stop-node")
 """Commands that can start a migration."""
 
-OF_MIGRATIONS = ("blackout", "rounds", "round", "sent")
+MIGRATION_METRICS = ("blackout", "rounds", "round", "sent")
 
 
-def impossible(condition: Condition, script: Script) -> str:
+def check_satisfiable(condition: Condition, script: Script) -> str:
     """Return why the condition can never hold in this script, or an empty string if it can."""
-    migrations = sum(line.words.startswith("migrate ") for line in script.lines)
+    migrations = sum(line.text.startswith("migrate ") for line in script.lines)
     match condition:
         case RunsOn(vm, node):
-            vms = [line.words.split()[1] for line in script.lines if line.words.startswith("vm ")]
-            for word, known in ((vm, vms), (node, (*script.nodes, *script.spares))):
-                if word not in known:
-                    return f"unknown name {word!r}: {did_you_mean(word, known)}"
-        case Ended(attempt) if not script.has("drain") and not 1 <= attempt <= migrations:
+            vms = [line.text.split()[1] for line in script.lines if line.text.startswith("vm ")]
+            for name, known in ((vm, vms), (node, (*script.nodes, *script.spares))):
+                if name not in known:
+                    return f"unknown name {name!r}: {did_you_mean(name, known)}"
+        case AttemptEnded(attempt) if (
+            not script.has_command("drain") and not 1 <= attempt <= migrations
+        ):
             return (
                 f"there is no attempt {attempt}: the script requests "
                 f"{plural(migrations, 'migration')}"
             )
-        case Reached(attempt) if not (attempt and any(map(script.has, MOVING))):
-            return f"the script starts no migration, so there is no attempt {attempt}"
-        case Comparison(figure) if figure in OF_MIGRATIONS and not (
-            migrations or script.has("drain")
+        case StepReached(attempt) if not (
+            attempt and any(map(script.has_command, MIGRATING_COMMANDS))
         ):
-            return f"the script starts no migration, so {figure!r} is never measured"
-        case Comparison(figure, how, bound):
-            most = _most(figure, script)
-            values = [0.0, min(bound, most), max(0.0, bound - 1), most]
-            if not any(COMPARE[how](value, bound) for value in values if value <= most):
-                return f"{figure} is never {how} {bound:g}"
+            return f"the script starts no migration, so there is no attempt {attempt}"
+        case Comparison(metric) if metric in MIGRATION_METRICS and not (
+            migrations or script.has_command("drain")
+        ):
+            return f"the script starts no migration, so {metric!r} is never measured"
+        case Comparison(metric, operator, bound):
+            limit = _upper_limit(metric, script)
+            values = [0.0, min(bound, limit), max(0.0, bound - 1), limit]
+            if not any(COMPARE[operator](value, bound) for value in values if value <= limit):
+                return f"{metric} is never {operator} {bound:g}"
     return ""
 
 
-def _most(figure: str, script: Script) -> float:
+def _upper_limit(metric: str, script: Script) -> float:
     """Return the largest value that the metric can have in this script."""
-    match figure:
+    match metric:
         case "sent":
             return 1.0
         case "members":
             return float(len(script.nodes) + len(script.spares))
         case "running":
-            return float(sum(line.words.startswith("vm ") for line in script.lines))
+            return float(sum(line.text.startswith("vm ") for line in script.lines))
     return float("inf")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from lab.scenarios.standing import Places
+from lab.scenarios.lab_state import Placement
 from lab.topology.marked_yaml import did_you_mean
 from protocol.names import Outcome, Step
 from protocol.units import parse_seconds
@@ -32,7 +32,7 @@ class Unit(enum.Enum):
     TIME = "a duration, such as 200ms or 30s"
 
 
-Figures = Mapping[str, Unit]
+MetricUnits = Mapping[str, Unit]
 """The metrics that may be compared, and the unit of each."""
 
 
@@ -43,21 +43,21 @@ class Comparison:
     Times are in seconds and fractions range from 0 to 1.
     """
 
-    figure: str
-    how: str
+    metric: str
+    operator: str
     bound: float
 
 
 @dataclass(frozen=True, slots=True)
-class Logged:
+class EventLogged:
     """The event log has an event with this id, or one whose text contains this string."""
 
-    what: int | str
+    pattern: int | str
 
-    def is_told_by(self, event: Mapping[str, Any]) -> bool:
-        if isinstance(self.what, int):
-            return bool(event["id"] == self.what)
-        return self.what.lower() in str(event["text"]).lower()
+    def matches(self, event: Mapping[str, Any]) -> bool:
+        if isinstance(self.pattern, int):
+            return bool(event["id"] == self.pattern)
+        return self.pattern.lower() in str(event["text"]).lower()
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class RunsOn:
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class AttemptEnded:
     """A migration attempt has ended with this outcome."""
 
     attempt: int
@@ -77,106 +77,108 @@ class Ended:
 
 
 @dataclass(frozen=True, slots=True)
-class Reached:
+class StepReached:
     """A migration attempt is at this step (a value of `Step`)."""
 
     attempt: int
     step: str
 
 
-Condition = Comparison | Logged | RunsOn | Ended | Reached
+Condition = Comparison | EventLogged | RunsOn | AttemptEnded | StepReached
 
 
 @dataclass(frozen=True, slots=True)
-class Sight:
+class Observation:
     """The cluster state against which conditions are evaluated.
 
     Metrics that could not be measured are absent.
     """
 
-    figures: Mapping[str, float]
-    runs: Places
+    metrics: Mapping[str, float]
+    running_on: Placement
     events: Sequence[Mapping[str, Any]]
     outcomes: Mapping[int, str | None]
     steps: Mapping[int, Collection[str]] = field(default_factory=dict)
     """The current step of each attempt or, for a whole run, all steps that it has reached."""
 
 
-def holds(condition: Condition, sight: Sight) -> bool | None:
+def evaluate(condition: Condition, observation: Observation) -> bool | None:
     """Evaluate a condition. Return None if its metric was not measured."""
     match condition:
-        case Comparison(figure, how, bound):
-            value = sight.figures.get(figure)
-            return None if value is None else COMPARE[how](value, bound)
-        case Logged():
-            return any(map(condition.is_told_by, sight.events))
+        case Comparison(metric, comparator, bound):
+            value = observation.metrics.get(metric)
+            return None if value is None else COMPARE[comparator](value, bound)
+        case EventLogged():
+            return any(map(condition.matches, observation.events))
         case RunsOn(vm, node):
-            return node in sight.runs.get(vm, ())
-        case Ended(attempt, outcome):
-            return sight.outcomes.get(attempt) == outcome
-        case Reached(attempt, step):
-            return step in sight.steps.get(attempt, ())
+            return node in observation.running_on.get(vm, ())
+        case AttemptEnded(attempt, outcome):
+            return observation.outcomes.get(attempt) == outcome
+        case StepReached(attempt, step):
+            return step in observation.steps.get(attempt, ())
 
 
-def read_conditions(words: Sequence[str], figures: Figures) -> tuple[tuple[Condition, ...], int]:
+def parse_conditions(
+    tokens: Sequence[str], metrics: MetricUnits
+) -> tuple[tuple[Condition, ...], int]:
     """Parse conditions joined by `and`. Return them and the number of tokens consumed.
 
     Raises ValueError on invalid syntax.
     """
-    found: list[Condition] = []
-    at = 0
+    conditions: list[Condition] = []
+    position = 0
     while True:
-        condition, taken = _condition(words[at:], figures)
-        found.append(condition)
-        at += taken
-        if at == len(words) or words[at] != "and":
-            return tuple(found), at
-        at += 1
+        condition, consumed = _parse_condition(tokens[position:], metrics)
+        conditions.append(condition)
+        position += consumed
+        if position == len(tokens) or tokens[position] != "and":
+            return tuple(conditions), position
+        position += 1
 
 
-def _condition(words: Sequence[str], figures: Figures) -> tuple[Condition, int]:
-    match words:
-        case ["event", what, *_]:
-            return Logged(int(what) if what.isdecimal() else what), 2
+def _parse_condition(tokens: Sequence[str], metrics: MetricUnits) -> tuple[Condition, int]:
+    match tokens:
+        case ["event", pattern, *_]:
+            return EventLogged(int(pattern) if pattern.isdecimal() else pattern), 2
         case ["attempt", number, "at", step, *_] if number.isdecimal():
             if step not in STEPS:
                 raise ValueError(f"unknown migration step {step!r}: {did_you_mean(step, STEPS)}")
-            return Reached(int(number), step), 4
+            return StepReached(int(number), step), 4
         case ["attempt", number, outcome, *_] if number.isdecimal():
             if outcome not in OUTCOMES:
                 raise ValueError(
                     f"unknown migration outcome {outcome!r}: {did_you_mean(outcome, OUTCOMES)}"
                 )
-            return Ended(int(number), outcome), 3
+            return AttemptEnded(int(number), outcome), 3
         case [vm, "on", node, *_]:
             return RunsOn(vm, node), 3
-        case [figure, how, bound, *_] if how in COMPARE:
-            if figure not in figures:
-                raise ValueError(f"unknown metric {figure!r}: {did_you_mean(figure, figures)}")
-            return Comparison(figure, how, bound_of(bound, figures[figure])), 3
-    said = " ".join(words[:3]) or "nothing"
+        case [metric, comparator, bound, *_] if comparator in COMPARE:
+            if metric not in metrics:
+                raise ValueError(f"unknown metric {metric!r}: {did_you_mean(metric, metrics)}")
+            return Comparison(metric, comparator, parse_bound(bound, metrics[metric])), 3
+    text = " ".join(tokens[:3]) or "nothing"
     raise ValueError(
-        f"invalid condition {said!r}: expected one such as {next(iter(figures))} < 3, sql01 on "
+        f"invalid condition {text!r}: expected one such as {next(iter(metrics))} < 3, sql01 on "
         "node1, event 1135 or attempt 1 completed"
     )
 
 
-def bound_of(word: str, unit: Unit) -> float:
+def parse_bound(token: str, unit: Unit) -> float:
     """Parse a bound in the given unit. Raises ValueError on invalid syntax."""
     try:
         match unit:
-            case Unit.COUNT if re.fullmatch("[0-9]{1,9}", word):
-                return float(word)
-            case Unit.SHARE if re.fullmatch(r"[0-9]{1,3}(\.[0-9]+)?%", word):
-                return float(word.removesuffix("%")) / 100
+            case Unit.COUNT if re.fullmatch("[0-9]{1,9}", token):
+                return float(token)
+            case Unit.SHARE if re.fullmatch(r"[0-9]{1,3}(\.[0-9]+)?%", token):
+                return float(token.removesuffix("%")) / 100
             case Unit.TIME:
-                return parse_seconds(word)
+                return parse_seconds(token)
     except ValueError:
         pass
-    raise ValueError(f"invalid bound {word!r}: expected {unit.value}")
+    raise ValueError(f"invalid bound {token!r}: expected {unit.value}")
 
 
-def said(value: float, unit: Unit) -> str:
+def format_metric(value: float, unit: Unit) -> str:
     """Format the value of a metric for display."""
     match unit:
         case Unit.COUNT:

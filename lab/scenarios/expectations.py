@@ -5,23 +5,23 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.scenarios.conditions import (
+    AttemptEnded,
     Comparison,
     Condition,
-    Ended,
-    Logged,
-    Reached,
+    EventLogged,
+    Observation,
     RunsOn,
-    Sight,
+    StepReached,
     Unit,
-    holds,
-    read_conditions,
-    said,
+    evaluate,
+    format_metric,
+    parse_conditions,
 )
 from protocol.units import plural
 
 BLACKOUT = "blackout"
 CLIENT_GAP = "client-gap"
-OVERALL: Mapping[str, Unit] = {
+RUN_METRICS: Mapping[str, Unit] = {
     BLACKOUT: Unit.TIME,
     "failover": Unit.TIME,
     "gap": Unit.TIME,
@@ -57,72 +57,76 @@ class Verdict(enum.Enum):
 class Expectation:
     """An `expect` line: a condition that must hold, or with `expect no`, must not."""
 
-    words: str
+    text: str
     condition: Condition
-    is_wanted: bool = True
+    must_hold: bool = True
     line: int = 1
 
     @property
-    def asks_clients(self) -> bool:
+    def needs_clients(self) -> bool:
         """Whether it needs clients that measure the VMs' reply gaps."""
-        return self._is_of(CLIENT_GAP)
+        return self._uses_metric(CLIENT_GAP)
 
     @property
     def limits_blackouts(self) -> bool:
-        return self._is_of(BLACKOUT)
+        return self._uses_metric(BLACKOUT)
 
-    def _is_of(self, figure: str) -> bool:
-        return isinstance(self.condition, Comparison) and self.condition.figure == figure
+    def _uses_metric(self, metric: str) -> bool:
+        return isinstance(self.condition, Comparison) and self.condition.metric == metric
 
 
 @dataclass(frozen=True, slots=True)
-class Judged:
+class ExpectationResult:
     """The verdict on an expectation, and the value that was observed."""
 
-    words: str
+    text: str
     verdict: Verdict
-    found: str
+    observed: str
 
     @property
-    def is_off(self) -> bool:
+    def is_unmet(self) -> bool:
         return self.verdict is not Verdict.PASS
 
 
-def read_expectation(words: Sequence[str], text: str, line: int) -> Expectation:
+def parse_expectation(tokens: Sequence[str], text: str, line: int) -> Expectation:
     """Parse the tokens after `expect`. Raises ValueError on invalid syntax."""
-    if list(words) == ["no", "false", "down"]:
+    if list(tokens) == ["no", "false", "down"]:
         return Expectation(text, NO_FALSE_DOWN, line=line)
-    is_wanted = words[0] != "no"
-    conditions, taken = read_conditions(words if is_wanted else words[1:], OVERALL)
-    if len(conditions) > 1 or taken + (not is_wanted) < len(words):
+    must_hold = tokens[0] != "no"
+    conditions, consumed = parse_conditions(tokens if must_hold else tokens[1:], RUN_METRICS)
+    if len(conditions) > 1 or consumed + (not must_hold) < len(tokens):
         raise ValueError(
             f"unexpected text after the condition in 'expect {text}': write one expectation per "
             "line"
         )
-    return Expectation(text, conditions[0], is_wanted, line)
+    return Expectation(text, conditions[0], must_hold, line)
 
 
-def judge(expectation: Expectation, sight: Sight) -> Judged:
+def check_expectation(expectation: Expectation, observation: Observation) -> ExpectationResult:
     """Check an expectation against a whole run. An unmeasured metric makes it inconclusive."""
-    held = holds(expectation.condition, sight)
+    held = evaluate(expectation.condition, observation)
     if held is None:
-        return Judged(expectation.words, Verdict.INCONCLUSIVE, "there was nothing to measure")
-    verdict = Verdict.PASS if held is expectation.is_wanted else Verdict.FAIL
-    return Judged(expectation.words, verdict, _found(expectation.condition, sight))
+        return ExpectationResult(
+            expectation.text, Verdict.INCONCLUSIVE, "there was nothing to measure"
+        )
+    verdict = Verdict.PASS if held is expectation.must_hold else Verdict.FAIL
+    return ExpectationResult(
+        expectation.text, verdict, _describe_observed(expectation.condition, observation)
+    )
 
 
-def _found(condition: Condition, sight: Sight) -> str:
+def _describe_observed(condition: Condition, observation: Observation) -> str:
     match condition:
-        case Comparison(figure):
-            return said(sight.figures[figure], OVERALL.get(figure, Unit.COUNT))
-        case Logged():
-            return f"{plural(sum(map(condition.is_told_by, sight.events)), 'matching event')}"
+        case Comparison(metric):
+            return format_metric(observation.metrics[metric], RUN_METRICS.get(metric, Unit.COUNT))
+        case EventLogged():
+            return f"{plural(sum(map(condition.matches, observation.events)), 'matching event')}"
         case RunsOn(vm):
-            return f"{vm} runs on {', '.join(sight.runs.get(vm, ())) or 'no node'}"
-        case Ended(attempt):
-            return f"attempt {attempt}: {sight.outcomes.get(attempt) or 'not ended'}"
-        case Reached(attempt):
+            return f"{vm} runs on {', '.join(observation.running_on.get(vm, ())) or 'no node'}"
+        case AttemptEnded(attempt):
+            return f"attempt {attempt}: {observation.outcomes.get(attempt) or 'not ended'}"
+        case StepReached(attempt):
             return (
                 f"steps reached by attempt {attempt}: "
-                f"{', '.join(sight.steps.get(attempt, ())) or 'none'}"
+                f"{', '.join(observation.steps.get(attempt, ())) or 'none'}"
             )

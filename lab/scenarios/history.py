@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.scenarios.aliases import NAMED_CUTS, spellings, standard_form
-from lab.scenarios.conditions import Sight
-from lab.scenarios.standing import Standing
+from lab.scenarios.conditions import Observation
+from lab.scenarios.lab_state import LabState
 
 JOINED, REMOVED, LEFT, EVICTED = 1062, 1135, 9024, 1011
 COMMITTED = 20418
@@ -37,7 +37,7 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
-class Break:
+class Interruption:
     """The interval between two consecutive spans of a VM."""
 
     before: Span
@@ -51,18 +51,18 @@ class Break:
 
 
 @dataclass(frozen=True, slots=True)
-class Deed:
+class ExecutedCommand:
     """A script command and the time at which it ran."""
 
     at_s: float
-    words: str
+    text: str
 
 
 @dataclass(frozen=True, slots=True)
-class Spell:
+class FaultPeriod:
     """An interval in which a fault was active or a host was out of service."""
 
-    words: str
+    text: str
     hosts: tuple[str, ...]
     began_s: float
     ended_s: float
@@ -75,30 +75,30 @@ class History:
     Spans are sorted by VM and time; events and attempts have the format of the API.
     """
 
-    lasted_s: float
+    duration_s: float
     spans: tuple[Span, ...]
-    deeds: tuple[Deed, ...]
+    commands: tuple[ExecutedCommand, ...]
     events: tuple[Event, ...]
     attempts: tuple[Mapping[str, Any], ...]
-    end: Standing
+    end: LabState
     client_gap_s: float | None = None
     """None if the run had no clients. The longest gap between spans is then used instead."""
 
-    def sight(self) -> Sight:
+    def summarize(self) -> Observation:
         """Summarize the whole run for checking expectations."""
         outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in self.attempts}
         steps = {attempt["attempt"]: tuple(attempt.get("steps", ())) for attempt in self.attempts}
-        return Sight(figures_of(self), self.end.runs, self.events, outcomes, steps)
+        return Observation(compute_metrics(self), self.end.running_on, self.events, outcomes, steps)
 
 
-def history_since(
+def build_history(
     began_s: float,
-    lasted_s: float,
+    duration_s: float,
     spans: Iterable[Span],
-    deeds: Iterable[Deed],
+    commands: Iterable[ExecutedCommand],
     events: Iterable[Event],
     attempts: Iterable[Event],
-    end: Standing,
+    end: LabState,
 ) -> History:
     """Build a history, making event and attempt times relative to `began_s`, when the cluster
     formed.
@@ -108,108 +108,110 @@ def history_since(
         return {**row, **{key: row[key] - began_s for key in keys if row[key] is not None}}
 
     return History(
-        lasted_s,
+        duration_s,
         tuple(sorted(spans, key=lambda span: (span.vm, span.began_s))),
-        tuple(deeds),
+        tuple(commands),
         tuple(since(event, "at") for event in events),
         tuple(since(attempt, "asked_at", "ended_at") for attempt in attempts),
         end,
     )
 
 
-def figures_of(history: History) -> dict[str, float]:
+def compute_metrics(history: History) -> dict[str, float]:
     """Compute the metrics of a run. Those of things that never happened are absent."""
     completed = [one for one in history.attempts if one["outcome"] == "completed"]
     blackouts = [one["blackout_s"] for one in completed if one["blackout_s"] is not None]
     rounds = [len(one["rounds"]) for one in history.attempts if one["rounds"]]
-    breaks = list(breaks_of(history))
-    restarts = [one.gap_s for one in breaks if one.is_restart]
-    gap_s = max((one.gap_s for one in breaks), default=0.0)
-    figures = {
+    interruptions = list(find_interruptions(history))
+    restarts = [one.gap_s for one in interruptions if one.is_restart]
+    gap_s = max((one.gap_s for one in interruptions), default=0.0)
+    metrics = {
         "gap": gap_s,
         "client-gap": gap_s if history.client_gap_s is None else history.client_gap_s,
         "restarts": float(len(restarts)),
-        "running": float(len(history.end.runs)),
-        "false-downs": float(sum(1 for _ in false_downs(history))),
+        "running": float(len(history.end.running_on)),
+        "false-downs": float(sum(1 for _ in find_false_downs(history))),
     }
-    most = {"blackout": blackouts, "rounds": rounds, "failover": restarts}
-    figures |= {name: float(max(found)) for name, found in most.items() if found}
+    samples = {"blackout": blackouts, "rounds": rounds, "failover": restarts}
+    metrics |= {name: float(max(found)) for name, found in samples.items() if found}
     if history.end.rows is not None:
-        figures["members"] = float(len(history.end.rows.members))
-    return figures
+        metrics["members"] = float(len(history.end.rows.members))
+    return metrics
 
 
-def breaks_of(history: History) -> Iterator[Break]:
+def find_interruptions(history: History) -> Iterator[Interruption]:
     """Yield the interruption between each two consecutive spans of a VM."""
     moved = {(event["vm"], event["epoch"]) for event in history.events if event["id"] == COMMITTED}
     for before, after in itertools.pairwise(history.spans):
         if before.vm == after.vm:
-            is_other = before.copy != after.copy and (after.vm, after.epoch) not in moved
-            yield Break(before, after, is_other)
+            is_restart = before.copy != after.copy and (after.vm, after.epoch) not in moved
+            yield Interruption(before, after, is_restart)
 
 
-def false_downs(history: History) -> Iterator[Event]:
+def find_false_downs(history: History) -> Iterator[Event]:
     """Yield the removals of nodes that had no fault since they last joined."""
     joined: dict[str, float] = {}
     for event in history.events:
         node, at_s = event["node"], event["at"]
         if event["id"] == JOINED:
             joined[node] = at_s
-        elif event["id"] == REMOVED and not _was_hurt(history, node, joined.get(node, 0.0), at_s):
+        elif event["id"] == REMOVED and not _had_fault(history, node, joined.get(node, 0.0), at_s):
             yield event
 
 
-def _was_hurt(history: History, node: str, since_s: float, until_s: float) -> bool:
+def _had_fault(history: History, node: str, since_s: float, until_s: float) -> bool:
     """Return whether a fault was active on the node at any time from `since_s` to `until_s`."""
     return any(
-        node in spell.hosts and spell.began_s <= until_s and spell.ended_s >= since_s
-        for spell in spells(history)
+        node in period.hosts and period.began_s <= until_s and period.ended_s >= since_s
+        for period in find_fault_periods(history)
     )
 
 
-def spells(history: History) -> Iterator[Spell]:
+def find_fault_periods(history: History) -> Iterator[FaultPeriod]:
     """Yield the period of each fault, which lasts until its heal command or the end of the run."""
-    for number, deed in enumerate(history.deeds):
-        hosts, ends = _undone_by(standard_form(deed.words.split()))
-        if ends:
-            later = (one.at_s for one in history.deeds[number:] if _standard(one.words) in ends)
-            yield Spell(deed.words, hosts, deed.at_s, next(later, history.lasted_s))
+    for number, executed in enumerate(history.commands):
+        hosts, undo = _fault_hosts_and_undo(standard_form(executed.text.split()))
+        if undo:
+            later = (
+                one.at_s for one in history.commands[number:] if _standardize(one.text) in undo
+            )
+            yield FaultPeriod(executed.text, hosts, executed.at_s, next(later, history.duration_s))
 
 
-def healings(words: str) -> tuple[str, ...]:
+def undo_commands(command: str) -> tuple[str, ...]:
     """Return every spelling of the command that undoes this one, the standard one first.
 
     The result is empty if there is nothing to undo.
     """
-    match standard_form(words.split()):
+    match standard_form(command.split()):
         case ["stop", vm]:
             return (f"start {vm}",)
         case ["drain", node]:
             return (f"resume {node}",)
-        case said:
-            return tuple(one for end in _undone_by(said)[1] for one in spellings(end))
+        case tokens:
+            return tuple(one for end in _fault_hosts_and_undo(tokens)[1] for one in spellings(end))
 
 
-def _standard(words: str) -> str:
-    return " ".join(standard_form(words.split()))
+def _standardize(command: str) -> str:
+    return " ".join(standard_form(command.split()))
 
 
-def _undone_by(words: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _fault_hosts_and_undo(command: Sequence[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the hosts that a fault command affects and the commands that undo it.
 
     Both are empty for other commands.
     """
-    match words:
-        case ["kill", who]:
-            return (who,), (f"restart {who}",)
-        case ["pause" | "pause-agent", who]:
-            return (who,), (f"unpause {who}",)
+    match command:
+        case ["kill", target]:
+            return (target,), (f"restart {target}",)
+        case ["pause" | "pause-agent", target]:
+            return (target,), (f"unpause {target}",)
         case ["stop-node", node]:
             return (node,), (f"start-node {node}",)
         case ["evict", node]:
             return (node,), (f"add {node}",)
-        case [how, node] if how in NAMED_CUTS:
-            return (node,), (f"heal {how} {node}",)
+        case [verb, node] if verb in NAMED_CUTS:
+            return (node,), (f"heal {verb} {node}",)
         case ["redirect", volume]:
             return (volume,), (f"direct {volume}",)
         case ["witness", "down"]:

@@ -2,27 +2,32 @@
 
 from collections.abc import Sequence
 
-from lab.bench.report import Machine, Section, Table, page
-from lab.scenarios.played import Played
-from lab.scenarios.time_line import time_line
+from lab.bench.report import Machine, Section, Table, render_page
+from lab.scenarios.results import ScenarioResult
+from lab.scenarios.time_line import render_time_line
 
 TITLE = "hvlab play: scenario results"
 CAPTION = "Scroll to zoom, drag to pan, double-click to reset. Hover over a bar for details."
 
 
-def report(machine: Machine, command: str, played: Sequence[Played]) -> str:
+def render_report(machine: Machine, command: str, results: Sequence[ScenarioResult]) -> str:
     """Return the complete HTML document."""
-    sections = [_section(one) for one in played]
-    return page(TITLE, machine, command, sections, "scenarios/report.html")
+    sections = [_section(result) for result in results]
+    return render_page(TITLE, machine, command, sections, "scenarios/report.html")
 
 
-def _section(one: Played) -> Section:
-    rows = [(judged.words, judged.verdict.value, judged.found) for judged in one.judged]
-    drawn = [] if one.history is None else [(time_line(one.history), CAPTION)]
-    about = f"{one.script.promise} Fabric: {one.fabric}. Duration: {one.seconds:.1f} s."
+def _section(result: ScenarioResult) -> Section:
+    rows = [
+        (expectation.text, expectation.verdict.value, expectation.observed)
+        for expectation in result.expectations
+    ]
+    figures = [] if result.history is None else [(render_time_line(result.history), CAPTION)]
+    summary = (
+        f"{result.script.description} Fabric: {result.fabric}. Duration: {result.seconds:.1f} s."
+    )
     return Section(
-        f"{one.verdict.value}: {one.name}",
-        about,
+        f"{result.verdict.value}: {result.name}",
+        summary,
         [Table("", ("expected", "verdict", "found"), rows)],
-        drawn,
+        figures,
     )

@@ -10,18 +10,27 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from lab.scenarios.aliases import standard_form, standard_setting
-from lab.scenarios.expectations import Expectation, read_expectation
-from lab.scenarios.triggers import Trigger, read_trigger
+from lab.scenarios.expectations import Expectation, parse_expectation
+from lab.scenarios.triggers import Trigger, parse_trigger
 from protocol.names import Step, VolumeName
 
 STEPS = {step.value: step for step in Step}
-MADE_OF = ("nodes", "volumes", "mode", "coordinator-host", "grace", "personality", "noise", "seed")
+SETTING_KEYS = (
+    "nodes",
+    "volumes",
+    "mode",
+    "coordinator-host",
+    "grace",
+    "personality",
+    "noise",
+    "seed",
+)
 
 WHEN = re.compile(r"""((?:[^":]|"[^"]*")+): *(.+)""")
 """Matches `CONDITIONS: COMMAND`. A colon inside quotes does not end the conditions."""
 
 
-class Mistake(ValueError):
+class ScriptError(ValueError):
     """An error in a script. `line` counts from 1."""
 
     def __init__(self, line: int, message: str) -> None:
@@ -36,164 +45,170 @@ class Line:
     """
 
     when: float | Step | Trigger
-    words: str
+    text: str
     number: int = 1
     """The line number in the file."""
 
     @property
     def command(self) -> list[str]:
         """The tokens in standard form, whichever aliases the script uses."""
-        return standard_form(self.words.split())
+        return standard_form(self.text.split())
 
     @property
     def repeats(self) -> bool:
         """Whether its trigger has an `every`, `times` or `chance` modifier."""
-        return isinstance(self.when, Trigger) and not self.when.is_plain
+        return isinstance(self.when, Trigger) and not self.when.is_one_shot
 
 
 @dataclass(frozen=True, slots=True)
 class Script:
     """A parsed script."""
 
-    made_of: Mapping[str, str]
+    settings: Mapping[str, str]
     lines: tuple[Line, ...]
-    tells_more: bool
+    has_verbose_log: bool
     """Whether the log also shows views and the witness's holder. Any `with` line turns this on."""
 
-    anywhere: frozenset[str] = frozenset()
+    any_node_vms: frozenset[str] = frozenset()
     """VMs whose placement depends on a race, so that live and simulated runs may differ."""
 
-    expected: tuple[Expectation, ...] = ()
-    said_at: Mapping[str, int] = field(default_factory=dict)
+    expectations: tuple[Expectation, ...] = ()
+    setting_lines: Mapping[str, int] = field(default_factory=dict)
     """The line number of each key of `settings`."""
 
-    promise: str = ""
+    description: str = ""
     """The comment in the first line."""
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        return tuple(f"node{number}" for number in range(1, int(self.made_of["nodes"]) + 1))
+        return tuple(f"node{number}" for number in range(1, int(self.settings["nodes"]) + 1))
 
     @property
     def volumes(self) -> tuple[VolumeName, ...]:
         """The shared volumes on the SAN. Each VM gets a disk on one of them."""
-        count = int(self.made_of.get("volumes", "0"))
+        count = int(self.settings.get("volumes", "0"))
         return tuple(VolumeName(f"Volume{number}") for number in range(1, count + 1))
 
     @property
     def seed(self) -> int:
         """The default seed of the simulation."""
-        return int(self.made_of.get("seed", "0"))
+        return int(self.settings.get("seed", "0"))
 
     @property
     def steps(self) -> frozenset[Step]:
         """The migration steps that trigger a command."""
-        of_lines = frozenset(line.when for line in self.lines if isinstance(line.when, Step))
-        return of_lines.union(*(trigger.steps for trigger in self.triggers))
+        line_steps = frozenset(line.when for line in self.lines if isinstance(line.when, Step))
+        return line_steps.union(*(trigger.steps for trigger in self.triggers))
 
     @property
-    def demands(self) -> frozenset[str]:
+    def expectation_texts(self) -> frozenset[str]:
         """The text of each `expect` line."""
-        return frozenset(one.words for one in self.expected)
+        return frozenset(expectation.text for expectation in self.expectations)
 
     @property
     def limits_blackouts(self) -> bool:
         """Whether an expectation bounds the blackout."""
-        return any(one.limits_blackouts for one in self.expected)
+        return any(expectation.limits_blackouts for expectation in self.expectations)
 
     @property
-    def asks_clients(self) -> bool:
+    def needs_clients(self) -> bool:
         """Whether clients must send requests to the VMs during the run."""
-        return any(one.asks_clients for one in self.expected)
+        return any(expectation.needs_clients for expectation in self.expectations)
 
     @property
     def triggers(self) -> tuple[Trigger, ...]:
         return tuple(line.when for line in self.lines if isinstance(line.when, Trigger))
 
-    def has(self, *words: str) -> bool:
+    def has_command(self, *tokens: str) -> bool:
         """Return whether any command, in standard form, begins with these tokens."""
-        return any(tuple(line.command[: len(words)]) == words for line in self.lines)
+        return any(tuple(line.command[: len(tokens)]) == tokens for line in self.lines)
 
     @property
     def spares(self) -> tuple[str, ...]:
         """Nodes that the script adds and that are not initial members."""
-        added = [" ".join(line.command[1:]) for line in self.lines if _adds(line)]
+        added = [" ".join(line.command[1:]) for line in self.lines if _is_add(line)]
         return tuple(node for node in dict.fromkeys(added) if node not in self.nodes)
 
 
-def _adds(line: Line) -> bool:
+def _is_add(line: Line) -> bool:
     return line.command[0] == "add"
 
 
 def parse(text: str) -> Script:
     """Parse a script. Raises ScriptError for the first invalid line."""
-    made_of, said_at = {"nodes": "3"}, dict[str, int]()
+    settings, setting_lines = {"nodes": "3"}, dict[str, int]()
     lines: list[Line] = []
-    expected: list[Expectation] = []
-    anywhere = set[str]()
+    expectations: list[Expectation] = []
+    any_node_vms = set[str]()
     for number, raw in enumerate(text.splitlines(), 1):
-        words = raw.partition("#")[0].split(maxsplit=1)
-        if not words:
+        tokens = raw.partition("#")[0].split(maxsplit=1)
+        if not tokens:
             continue
         try:
             if not raw.replace("\t", " ").isprintable():
                 raise ValueError("the line contains a non-printable character")
-            if len(words) == 1:
+            if len(tokens) == 1:
                 raise ValueError(
-                    f"incomplete line {words[0]!r}: expected a time or trigger, followed by a "
+                    f"incomplete line {tokens[0]!r}: expected a time or trigger, followed by a "
                     "command"
                 )
-            match words[0], words[1].strip():
+            match tokens[0], tokens[1].strip():
                 case "with", rest:
-                    said = _pairs(rest)
-                    made_of.update(said)
-                    said_at.update(dict.fromkeys(said, number))
+                    pairs = _parse_settings(rest)
+                    settings.update(pairs)
+                    setting_lines.update(dict.fromkeys(pairs, number))
                 case "any-node" | "anywhere", rest:
-                    anywhere.update(rest.split())
+                    any_node_vms.update(rest.split())
                 case "expect", rest:
-                    expected.append(read_expectation(_words(rest), rest, number))
+                    expectations.append(parse_expectation(_tokenize(rest), rest, number))
                 case when, rest:
-                    lines.append(read_line(when, rest, number))
+                    lines.append(parse_line(when, rest, number))
         except ValueError as exc:
-            raise Mistake(number, str(exc)) from exc
+            raise ScriptError(number, str(exc)) from exc
     first = text.partition("\n")[0]
-    promise = (
+    description = (
         first.removeprefix("#").strip()
         if first.startswith("#")
         else "The cluster is healthy at the end."
     )
     return Script(
-        made_of, tuple(lines), bool(said_at), frozenset(anywhere), tuple(expected), said_at, promise
+        settings,
+        tuple(lines),
+        bool(setting_lines),
+        frozenset(any_node_vms),
+        tuple(expectations),
+        setting_lines,
+        description,
     )
 
 
-def read_line(when: str, rest: str, number: int = 1) -> Line:
+def parse_line(when: str, rest: str, number: int = 1) -> Line:
     """Parse a command line from its first token and the remainder.
 
     Raises ValueError on invalid syntax.
     """
-    return Line(*_moment(when, rest), number)
+    return Line(*_parse_when(when, rest), number)
 
 
-def _pairs(rest: str) -> dict[str, str]:
-    words = rest.split()
-    if len(words) % 2:
+def _parse_settings(rest: str) -> dict[str, str]:
+    tokens = rest.split()
+    if len(tokens) % 2:
         raise ValueError(f"missing value in 'with {rest}': expected pairs such as nodes 3")
-    said = dict(map(standard_setting, words[::2], words[1::2]))
-    if unknown := sorted(said.keys() - set(MADE_OF)):
+    pairs = dict(map(standard_setting, tokens[::2], tokens[1::2]))
+    if unknown := sorted(pairs.keys() - set(SETTING_KEYS)):
         raise ValueError(
-            f"unknown setting {', '.join(unknown)}: expected one of {', '.join(MADE_OF)}"
+            f"unknown setting {', '.join(unknown)}: expected one of {', '.join(SETTING_KEYS)}"
         )
-    return said
+    return pairs
 
 
-def _moment(when: str, rest: str) -> tuple[float | Step | Trigger, str]:
+def _parse_when(when: str, rest: str) -> tuple[float | Step | Trigger, str]:
     """Return the time, step or trigger of a line, and its command."""
     if when == "when":
         found = WHEN.fullmatch(rest)
         if found is None:
             raise ValueError(f"missing command in 'when {rest}': write it after a colon")
-        return read_trigger(_words(found[1])), found[2]
+        return parse_trigger(_tokenize(found[1])), found[2]
     if when in STEPS:
         return STEPS[when], rest
     try:
@@ -204,7 +219,7 @@ def _moment(when: str, rest: str) -> tuple[float | Step | Trigger, str]:
         ) from None
 
 
-def _words(text: str) -> list[str]:
+def _tokenize(text: str) -> list[str]:
     """Split text into tokens.
 
     A quoted string is one token, and operators such as < need no spaces.

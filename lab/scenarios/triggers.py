@@ -9,18 +9,18 @@ from random import Random
 from lab.scenarios.conditions import (
     Comparison,
     Condition,
-    Logged,
-    Reached,
-    Sight,
+    EventLogged,
+    Observation,
+    StepReached,
     Unit,
-    bound_of,
-    holds,
-    read_conditions,
+    evaluate,
+    parse_bound,
+    parse_conditions,
 )
 from lab.topology.marked_yaml import did_you_mean
 from protocol.names import Step
 
-NOW: Mapping[str, Unit] = {
+TRIGGER_METRICS: Mapping[str, Unit] = {
     "round": Unit.COUNT,
     "sent": Unit.SHARE,
     "members": Unit.COUNT,
@@ -30,8 +30,8 @@ NOW: Mapping[str, Unit] = {
 sent, the members of the committed view, and the running VMs.
 """
 
-OF_MIGRATION = frozenset({"round", "sent"})
-MORE: Mapping[str, Unit] = {"every": Unit.COUNT, "times": Unit.COUNT, "chance": Unit.SHARE}
+MIGRATION_METRICS = frozenset({"round", "sent"})
+MODIFIERS: Mapping[str, Unit] = {"every": Unit.COUNT, "times": Unit.COUNT, "chance": Unit.SHARE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +50,14 @@ class Trigger:
     @property
     def steps(self) -> frozenset[Step]:
         """The migration steps that it waits for."""
-        return frozenset(Step(one.step) for one in self.conditions if isinstance(one, Reached))
+        return frozenset(
+            Step(condition.step)
+            for condition in self.conditions
+            if isinstance(condition, StepReached)
+        )
 
     @property
-    def is_plain(self) -> bool:
+    def is_one_shot(self) -> bool:
         """Whether it fires on the first match and never again."""
         return (self.every, self.times, self.chance) == (1, 1, 1.0)
 
@@ -61,7 +65,8 @@ class Trigger:
     def watches_rounds(self) -> bool:
         """Whether it depends on the round or progress of the newest migration."""
         return any(
-            isinstance(one, Comparison) and one.figure in OF_MIGRATION for one in self.conditions
+            isinstance(condition, Comparison) and condition.metric in MIGRATION_METRICS
+            for condition in self.conditions
         )
 
     @property
@@ -70,55 +75,61 @@ class Trigger:
 
     @property
     def waits_for_events(self) -> bool:
-        return any(isinstance(one, Logged) for one in self.conditions)
+        return any(isinstance(condition, EventLogged) for condition in self.conditions)
 
 
-def read_trigger(words: Sequence[str]) -> Trigger:
+def parse_trigger(tokens: Sequence[str]) -> Trigger:
     """Parse the tokens between `when` and the colon. Raises ValueError on invalid syntax."""
-    conditions, taken = read_conditions(words, NOW)
-    more = words[taken:]
-    said: dict[str, float] = {}
-    for key, value in zip(more[::2], [*more[1::2], ""], strict=False):
-        if key not in MORE:
+    conditions, consumed = parse_conditions(tokens, TRIGGER_METRICS)
+    rest = tokens[consumed:]
+    modifiers: dict[str, float] = {}
+    for key, value in zip(rest[::2], [*rest[1::2], ""], strict=False):
+        if key not in MODIFIERS:
             raise ValueError(
-                f"unexpected {key!r} after a condition: {did_you_mean(key, ('and', *MORE))}"
+                f"unexpected {key!r} after a condition: {did_you_mean(key, ('and', *MODIFIERS))}"
             )
-        said[key] = bound_of(value, MORE[key])
-        if not said[key]:
+        modifiers[key] = parse_bound(value, MODIFIERS[key])
+        if not modifiers[key]:
             raise ValueError(f"'{key} {value}' would never fire: use a value above 0")
     return Trigger(
-        conditions, int(said.get("every", 1)), int(said.get("times", 1)), said.get("chance", 1.0)
+        conditions,
+        int(modifiers.get("every", 1)),
+        int(modifiers.get("times", 1)),
+        modifiers.get("chance", 1.0),
     )
 
 
-def chance_of(seed: int, line: int) -> Callable[[], float]:
+def line_random(seed: int, line: int) -> Callable[[], float]:
     """Return the random source of one script line. It yields the same sequence on every fabric."""
     return Random(f"{seed}/triggers/{line}").random
 
 
-class Watch:
+class TriggerMonitor:
     """The firing state of one trigger. `draw` returns a random number from 0 to 1 for `chance`."""
 
     def __init__(self, trigger: Trigger, draw: Callable[[], float]) -> None:
         self.trigger = trigger
-        self.done = 0
+        self.fire_count = 0
         self._draw = draw
-        self._came = 0
+        self._match_count = 0
         self._held = False
 
-    def comes(self, sight: Sight) -> bool:
+    def should_fire(self, observation: Observation) -> bool:
         """Process an observation and return whether the trigger fires.
 
         Conditions on state match when they become true. Conditions on events match once per event.
         """
         trigger = self.trigger
-        if self.done == trigger.times:
+        if self.fire_count == trigger.times:
             return False
-        held, self._held = self._held, all(holds(one, sight) for one in trigger.conditions)
+        held, self._held = (
+            self._held,
+            all(evaluate(condition, observation) for condition in trigger.conditions),
+        )
         if not self._held or (held and not trigger.waits_for_events):
             return False
-        self._came += 1
-        if self._came % trigger.every or self._draw() >= trigger.chance:
+        self._match_count += 1
+        if self._match_count % trigger.every or self._draw() >= trigger.chance:
             return False
-        self.done += 1
+        self.fire_count += 1
         return True

@@ -10,28 +10,34 @@ from agent.events import Event
 from agent.witness.db_copy_record import DatabaseCopy
 from lab.simulation import saved
 from lab.simulation.guest import LeasePage, SimWorker
-from lab.simulation.migration import SourceStreams, Streams, TargetStreams, digest, resuming
-from lab.simulation.net import End, Link
-from lab.simulation.pulling import SimPulls
-from lab.simulation.sampling import answering
+from lab.simulation.migration import (
+    SourceStreams,
+    Streams,
+    TargetStreams,
+    digest,
+    reconnect_handlers,
+)
+from lab.simulation.net import Link, LinkEnd
+from lab.simulation.postcopy import SimPostcopy
+from lab.simulation.sampling import query_handlers
 from lab.simulation.storage.disks import SimDisks
 from lab.simulation.storage.ledger import take_over
 from lab.simulation.vms import SimVms
-from lab.simulation.witness import Failed, Seen
-from protocol.messages import Consented, Progress
+from lab.simulation.witness import Failed, ReadResult
+from protocol.messages import CommitRequest, Progress
 from protocol.names import AttemptId, Incarnation, NetworkName, Step
 
 if TYPE_CHECKING:
     from lab.simulation.node import SimMachine
 
-SOCKET_BUFFER = 100
+SOCKET_BUFFER_DATAGRAMS = 100
 """Datagrams that are buffered for a frozen agent; further ones are dropped."""
 
-REDIAL_S = 0.4
+RECONNECT_DELAY_S = 0.4
 
 
 @dataclass(slots=True)
-class Waiting:
+class Backlog:
     """Calls that queue up while the process is frozen."""
 
     calls: list[tuple[Callable[..., None], tuple[Any, ...]]]
@@ -51,33 +57,33 @@ class SimAgent:
         self.lease = LeasePage()
         self.vms = SimVms(self)
         self.streams: dict[AttemptId, Streams] = {}
-        self.pulls = SimPulls(self)
+        self.postcopy = SimPostcopy(self)
         self.core = AgentCore(machine.config, machine.disk, incarnation, machine.clock.now)
-        self._link: tuple[Link, End] | None = None
-        self._dials = machine.lives
-        self._waiting = Waiting([])
+        self._link: tuple[Link, LinkEnd] | None = None
+        self._connect_count = machine.start_count
+        self._backlog = Backlog([])
         self._wakes_at = float("inf")
-        self._perform: dict[type[Any], Callable[[Any], None]] = {
+        self._handlers: dict[type[Any], Callable[[Any], None]] = {
             actions.Persist: self._persist,
-            actions.SendToCoordinator: self._tell,
+            actions.SendToCoordinator: self._send_to_coordinator,
             actions.CloseLink: self._close_link,
-            actions.SendBeat: self._send_beat,
+            actions.SendHeartbeat: self._send_heartbeat,
             actions.SetLease: self._set_lease,
             actions.ReadWitness: self._read_witness,
             actions.WriteWitness: self._write_witness,
-            actions.StoreCopy: self._store_copy,
-            actions.FetchCopy: self._fetch_copy,
-            actions.CreateVm: self.vms.make,
+            actions.StoreDbCopy: self._store_copy,
+            actions.FetchDbCopy: self._fetch_copy,
+            actions.CreateVm: self.vms.create,
             actions.SetHolds: self.vms.set_holds,
             actions.SetThrottle: self.vms.set_throttle,
             actions.DestroyVm: self._destroy,
             actions.ObserveGuests: self._observe,
-            **answering(self),
+            **query_handlers(self),
             actions.Connect: self._connect,
             actions.SendRound: self._send_round,
-            **resuming(self),
+            **reconnect_handlers(self),
             actions.SendLastPages: self._send_last,
-            actions.SendToPeer: self._say_to_peer,
+            actions.SendToPeer: self._send_to_peer,
             actions.Reserve: self._reserve,
             actions.DigestMemory: self._digest,
             actions.OpenStorage: self._open_storage,
@@ -85,28 +91,28 @@ class SimAgent:
             actions.CloseAttempt: self._close_attempt,
             actions.Announce: self._announce,
             actions.Rejoin: self._rejoin,
-            actions.Log: self._note,
-            **self.pulls.perform(),
-            **saved.perform(self),
+            actions.Log: self._log,
+            **self.postcopy.handlers(),
+            **saved.handlers(self),
         }
         san = self.cluster.san
         self.disks: SimDisks | None = None if san is None else SimDisks(self, san)
         if self.disks is not None:
-            self._perform.update(self.disks.perform())
+            self._handlers.update(self.disks.handlers())
 
     # ---- process lifecycle
 
-    def begin(self) -> None:
-        self.later(0.01, self._dial)
+    def start(self) -> None:
+        self.call_later(0.01, self._connect_to_coordinator)
         if self.disks is not None:
-            self.disks.begin()
+            self.disks.start()
         self._schedule()
 
-    def die(self) -> None:
+    def terminate(self) -> None:
         self.alive = False
         if self._link is not None:
             self._link[0].close(self._link[1], "the agent exited")
-        self.pulls.die()
+        self.postcopy.terminate()
         for streams in list(self.streams.values()):
             streams.close("the peer exited")
 
@@ -118,15 +124,15 @@ class SimAgent:
         """
         self.frozen = False
         if self.disks is not None:
-            self.disks.wake()
-        calls, self._waiting = self._waiting.calls, Waiting([])
+            self.disks.flush_outbox()
+        calls, self._backlog = self._backlog.calls, Backlog([])
         if self.machine.random.random() < 0.5:
             self.feed(events.Tick())
         for call, args in calls:
-            self.soon(call, *args)
+            self.call_soon(call, *args)
         self._schedule()
 
-    def soon(self, call: Callable[..., None], *args: Any) -> None:
+    def call_soon(self, call: Callable[..., None], *args: Any) -> None:
         """Run `call` in this process: now, after the thaw if it is frozen, or never if it is
         dead.
         """
@@ -135,15 +141,15 @@ class SimAgent:
         if not self.frozen:
             call(*args)
             return
-        if call == self._beat:
-            self._waiting.datagrams += 1
-            if self._waiting.datagrams > SOCKET_BUFFER:
+        if call == self._on_heartbeat:
+            self._backlog.datagrams += 1
+            if self._backlog.datagrams > SOCKET_BUFFER_DATAGRAMS:
                 return
-        self._waiting.calls.append((call, args))
-        self.cluster.held_up[self.node] += 1
+        self._backlog.calls.append((call, args))
+        self.cluster.delayed[self.node] += 1
 
-    def later(self, delay_s: float, call: Callable[..., None], *args: Any) -> None:
-        self.cluster.world.after(delay_s, self.soon, call, *args)
+    def call_later(self, delay_s: float, call: Callable[..., None], *args: Any) -> None:
+        self.cluster.world.after(delay_s, self.call_soon, call, *args)
 
     # ---- events and timers
 
@@ -151,33 +157,33 @@ class SimAgent:
         if not self.alive:
             return
         if self.frozen:
-            self.soon(self.feed, event)
+            self.call_soon(self.feed, event)
             return
-        perform = self._perform
+        handlers = self._handlers
         for action in self.core.handle(event, self.machine.clock.now):
-            perform[type(action)](action)
+            handlers[type(action)](action)
             if not self.alive:
                 return  # a crash can happen between any two actions
         self._schedule()
 
-    def datagram(self, network: NetworkName, message: Any) -> None:
-        self.soon(self._beat, network, message)
+    def on_datagram(self, network: NetworkName, message: Any) -> None:
+        self.call_soon(self._on_heartbeat, network, message)
 
-    def _beat(self, network: NetworkName, message: Any) -> None:
+    def _on_heartbeat(self, network: NetworkName, message: Any) -> None:
         """Handle a heartbeat.
 
         Skips rescheduling: heartbeats are frequent and never make the next Tick earlier.
         """
-        event = events.BeatReceived(network, message)
+        event = events.HeartbeatReceived(network, message)
         for action in self.core.handle(event, self.machine.clock.now):
-            self._perform[type(action)](action)
+            self._handlers[type(action)](action)
 
     def _schedule(self) -> None:
         at = self.core.wake_at()
         if at < self._wakes_at:
             self._wakes_at = at
-            when = self.machine.clock.in_world(at) + 1e-6
-            self.cluster.world.at(when, self.soon, self._tick, at)
+            when = self.machine.clock.to_world_time(at) + 1e-6
+            self.cluster.world.at(when, self.call_soon, self._tick, at)
 
     def _tick(self, planned: float) -> None:
         if planned == self._wakes_at:
@@ -186,55 +192,55 @@ class SimAgent:
 
     # ---- the control link
 
-    def _dial(self) -> None:
+    def _connect_to_coordinator(self) -> None:
         if self._link is None:
-            self._dials += 1
-            self.cluster.dial(self, self._dials)
+            self._connect_count += 1
+            self.cluster.connect_agent(self, self._connect_count)
 
-    def linked(self, link: Link, end: End) -> None:
+    def on_link_up(self, link: Link, end: LinkEnd) -> None:
         self._link = (link, end)
         self.feed(events.LinkUp())
 
-    def not_linked(self) -> None:
-        self.later(REDIAL_S, self._dial)
+    def schedule_reconnect(self) -> None:
+        self.call_later(RECONNECT_DELAY_S, self._connect_to_coordinator)
 
-    def unlinked(self, link: Link, reason: str) -> None:
+    def on_link_down(self, link: Link, reason: str) -> None:
         if self._link is not None and self._link[0] is link:
             self._link = None
             self.feed(events.LinkDown(reason))
-            self.not_linked()
+            self.schedule_reconnect()
 
-    def heard(self, message: Any) -> None:
+    def on_message(self, message: Any) -> None:
         self.feed(events.MessageReceived(message))
 
-    def control_end(self) -> End:
+    def new_control_end(self) -> LinkEnd:
         """Create this agent's end of a new control link; its callbacks run in this process."""
         holder: list[Link] = []
-        end = End(
+        end = LinkEnd(
             self.node,
-            lambda message: self.soon(self._heard_on, holder, message),
-            lambda reason: self.soon(self._closed_on, holder, reason),
+            lambda message: self.call_soon(self._on_link_message, holder, message),
+            lambda reason: self.call_soon(self._on_link_closed, holder, reason),
         )
-        end.holder = holder
+        end.link_ref = holder
         return end
 
-    def _heard_on(self, holder: list[Link], message: Any) -> None:
+    def _on_link_message(self, holder: list[Link], message: Any) -> None:
         if self._link is not None and holder and self._link[0] is holder[0]:
-            self.heard(message)
+            self.on_message(message)
 
-    def _closed_on(self, holder: list[Link], reason: str) -> None:
+    def _on_link_closed(self, holder: list[Link], reason: str) -> None:
         if holder:
-            self.unlinked(holder[0], reason)
+            self.on_link_down(holder[0], reason)
 
-    def _tell(self, action: actions.SendToCoordinator) -> None:
+    def _send_to_coordinator(self, action: actions.SendToCoordinator) -> None:
         message = action.message
-        self.cluster.agent_says(self, message)
+        self.cluster.on_agent_message(self, message)
         if self._link is not None and self.alive:
-            self._link[0].send(self._link[1], self.cluster.wire(message))
+            self._link[0].send(self._link[1], self.cluster.round_trip(message))
         if isinstance(message, Progress):
-            self.cluster.reached(message.step, message.attempt)
-        elif isinstance(message, Consented):
-            self.cluster.reached(Step.COMMIT, message.attempt)
+            self.cluster.mark_step(message.step, message.attempt)
+        elif isinstance(message, CommitRequest):
+            self.cluster.mark_step(Step.COMMIT, message.attempt)
 
     def _close_link(self, action: actions.CloseLink) -> None:
         if self._link is not None:
@@ -242,17 +248,17 @@ class SimAgent:
             link.close(end, action.reason)
             # Messages sent from here on are dropped. The core gets LinkDown after the current
             # event.
-            self.cluster.world.after(0.0, self.soon, self.unlinked, link, action.reason)
+            self.cluster.world.after(0.0, self.call_soon, self.on_link_down, link, action.reason)
 
     # ---- membership and witness
 
     def _persist(self, action: actions.Persist) -> None:
-        self.cluster.checker.persisted(self.node, self.machine.disk, action.record)
+        self.cluster.checker.on_persist(self.node, self.machine.disk, action.record)
         self.machine.disk = action.record
 
-    def _send_beat(self, action: actions.SendBeat) -> None:
+    def _send_heartbeat(self, action: actions.SendHeartbeat) -> None:
         receiver = self.cluster.node_at(action.address)
-        message = self.cluster.wire(action.message)
+        message = self.cluster.round_trip(action.message)
         self.cluster.net.send(action.network, self.node, receiver, message)
 
     def _set_lease(self, action: actions.SetLease) -> None:
@@ -260,21 +266,21 @@ class SimAgent:
             worker.advance()
         self.lease.end_s = action.end_s
         for worker in self.vms.workers():
-            worker.look()
+            worker.update_run_state()
 
     def _read_witness(self, action: actions.ReadWitness) -> None:
-        def answered(answer: Seen | Failed) -> None:
+        def on_answer(answer: ReadResult | Failed) -> None:
             match answer:
-                case Seen(version, record):
+                case ReadResult(version, record):
                     self.feed(events.WitnessRead(version, record, action.begun_at))
                 case Failed(reason):
                     self.feed(events.WitnessFailed(reason, action.begun_at))
 
         witness = self.cluster.witnesses[action.witness.path]
-        witness.read(self.node, lambda answer: self.soon(answered, answer))
+        witness.read(self.node, lambda answer: self.call_soon(on_answer, answer))
 
     def _write_witness(self, action: actions.WriteWitness) -> None:
-        def answered(answer: bool | Failed) -> None:
+        def on_answer(answer: bool | Failed) -> None:
             if isinstance(answer, Failed):
                 self.feed(events.WitnessFailed(answer.reason, action.begun_at))
             else:
@@ -282,36 +288,39 @@ class SimAgent:
 
         witness = self.cluster.witnesses[action.witness.path]
         witness.write_if(
-            self.node, action.version, action.record, lambda answer: self.soon(answered, answer)
+            self.node,
+            action.version,
+            action.record,
+            lambda answer: self.call_soon(on_answer, answer),
         )
 
-    def _store_copy(self, action: actions.StoreCopy) -> None:
-        def answered(answer: Failed | None) -> None:
+    def _store_copy(self, action: actions.StoreDbCopy) -> None:
+        def on_answer(answer: Failed | None) -> None:
             if answer is None:
-                self.feed(events.CopyStored(action))
+                self.feed(events.DbCopyStored(action))
             else:
-                self.feed(events.CopyFailed(action, answer.reason))
+                self.feed(events.DbCopyFailed(action, answer.reason))
 
         witness = self.cluster.witnesses[action.witness.path]
-        witness.keep_copy(self.node, action.copy, lambda answer: self.soon(answered, answer))
+        witness.store_copy(self.node, action.copy, lambda answer: self.call_soon(on_answer, answer))
 
-    def _fetch_copy(self, action: actions.FetchCopy) -> None:
-        def answered(answer: DatabaseCopy | Failed | None) -> None:
+    def _fetch_copy(self, action: actions.FetchDbCopy) -> None:
+        def on_answer(answer: DatabaseCopy | Failed | None) -> None:
             if isinstance(answer, Failed):
-                self.feed(events.CopyFailed(action, answer.reason))
+                self.feed(events.DbCopyFailed(action, answer.reason))
             else:
-                self.feed(events.CopyFetched(action, answer))
+                self.feed(events.DbCopyFetched(action, answer))
 
         witness = self.cluster.witnesses[action.witness.path]
-        witness.newest_copy(self.node, lambda answer: self.soon(answered, answer))
+        witness.fetch_copy(self.node, lambda answer: self.call_soon(on_answer, answer))
 
     def _rejoin(self, action: actions.Rejoin) -> None:
-        self.cluster.tell(f"{self.incarnation} must rejoin: {action.reason}")
+        self.cluster.log(f"{self.incarnation} must rejoin: {action.reason}")
         self.machine.kill()
         self.cluster.world.after(0.2, self.machine.start)
 
-    def _note(self, action: actions.Log) -> None:
-        self.cluster.detail(f"{self.incarnation}: {action.text}")
+    def _log(self, action: actions.Log) -> None:
+        self.cluster.log_verbose(f"{self.incarnation}: {action.text}")
 
     # ---- VMs
 
@@ -328,17 +337,17 @@ class SimAgent:
         worker = self.vms.worker(action.vm)
         if worker is None:
             gone = events.PeerLost(action.attempt, f"{action.vm} is no longer on this node")
-            self.later(0.01, self.feed, gone)
+            self.call_later(0.01, self.feed, gone)
             return
         streams = SourceStreams(self, action.attempt, worker)
         self.streams[action.attempt] = streams
-        self.pulls.connects(action)
+        self.postcopy.on_connect(action)
         streams.connect(action)
 
     def _send_round(self, action: actions.SendRound) -> None:
         streams = self.streams.get(action.attempt)
         if isinstance(streams, SourceStreams):
-            self.cluster.reached(Step.ROUND if action.round else Step.FIRST_ROUND, action.attempt)
+            self.cluster.mark_step(Step.ROUND if action.round else Step.FIRST_ROUND, action.attempt)
             streams.send_round(action.round, action.rate_bytes_per_s)
 
     def _send_last(self, action: actions.SendLastPages) -> None:
@@ -346,58 +355,62 @@ class SimAgent:
         if isinstance(streams, SourceStreams):
             streams.send_last(action.round, action.verify, action.rate_bytes_per_s)
 
-    def _say_to_peer(self, action: actions.SendToPeer) -> None:
+    def _send_to_peer(self, action: actions.SendToPeer) -> None:
         streams = self.streams.get(action.attempt)
         if streams is not None:
-            streams.say(action.message)
+            streams.send_control(action.message)
 
     def _reserve(self, action: actions.Reserve) -> None:
-        self.cluster.reached(Step.RESERVE, action.attempt)
-        self.vms.make(action)
+        self.cluster.mark_step(Step.RESERVE, action.attempt)
+        self.vms.create(action)
 
-    def reserved(self, order: actions.Reserve, worker: SimWorker) -> None:
+    def on_reserved(self, order: actions.Reserve, worker: SimWorker) -> None:
         self.streams[order.attempt] = TargetStreams(self, order, worker)
         self.feed(events.ReserveDone(order.attempt))
 
-    def greeted(
-        self, order: actions.Connect, network: NetworkName, source: SourceStreams, turn: int
+    def on_handshake(
+        self, order: actions.Connect, network: NetworkName, source: SourceStreams, generation: int
     ) -> None:
         streams = self.streams.get(order.attempt)
         if isinstance(streams, TargetStreams) and order.target.incarnation == self.incarnation:
-            streams.greeted(order, network, source, turn)
+            streams.on_handshake(order, network, source, generation)
             return
         refused = "the target rejected the handshake"
-        self.cluster.world.after(0.002, source.agent.soon, source.refused, refused, turn)
+        self.cluster.world.after(
+            0.002, source.agent.call_soon, source.on_rejected, refused, generation
+        )
 
     def _digest(self, action: actions.DigestMemory) -> None:
         streams = self.streams.get(action.attempt)
         if streams is not None and streams.worker.alive:
-            proof = digest(streams.worker, action.verify, self.pulls.missing(action.attempt))
-            done = events.MemoryDigested(action.attempt, proof, 0.001)
-            self.later(0.001, self.feed, done)
+            memory_digest = digest(
+                streams.worker, action.verify, self.postcopy.missing(action.attempt)
+            )
+            done = events.MemoryDigested(action.attempt, memory_digest, 0.001)
+            self.call_later(0.001, self.feed, done)
 
     def _open_storage(self, action: actions.OpenStorage) -> None:
-        self.cluster.reached(Step.STORAGE, action.attempt)
-        self.later(self.machine.random.uniform(0.001, 0.02), self._storage, action)
+        self.cluster.mark_step(Step.STORAGE, action.attempt)
+        self.call_later(self.machine.random.uniform(0.001, 0.02), self._finish_open_storage, action)
 
-    def _storage(self, action: actions.OpenStorage) -> None:
-        if self.machine.fails_storage:
-            self.machine.fails_storage -= 1
-            self.machine.storage_failed += 1
+    def _finish_open_storage(self, action: actions.OpenStorage) -> None:
+        if self.machine.storage_failures_left:
+            self.machine.storage_failures_left -= 1
+            self.machine.storage_failure_count += 1
             self.feed(events.StorageFailed(action.attempt, "the LUN is in use"))
         elif (ledger := self.vms.ledger(action.vm)) is not None:
             take_over(self, ledger, action)
         elif action.attempt in self.streams and self.streams[action.attempt].worker.alive:
-            self.feed(events.StorageDone(action.attempt))
+            self.feed(events.StorageReady(action.attempt))
 
     def _close_storage(self, _: actions.CloseStorage) -> None:
         """Do nothing: simulated disks need no closing."""
 
     def _close_attempt(self, action: actions.CloseAttempt) -> None:
-        self.pulls.close(action.attempt)
+        self.postcopy.close(action.attempt)
         streams = self.streams.pop(action.attempt, None)
         if streams is not None:
             streams.close()
 
     def _announce(self, action: actions.Announce) -> None:
-        self.cluster.reached(Step.ANNOUNCE, self.cluster.attempt_of(action.vm))
+        self.cluster.mark_step(Step.ANNOUNCE, self.cluster.current_attempt(action.vm))

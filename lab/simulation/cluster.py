@@ -14,13 +14,13 @@ from lab.simulation.guest import SimWorker
 from lab.simulation.invariants.checker import CheckedStore, Checker
 from lab.simulation.invariants.storage import StorageChecks
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.net import End, Link, Network, Weather
+from lab.simulation.net import Link, LinkEnd, Network, NetworkNoise
 from lab.simulation.node import SimMachine
 from lab.simulation.saved import SavedFiles
 from lab.simulation.storage.disk_history import DiskHistory
 from lab.simulation.storage.ledger import Ledger
 from lab.simulation.storage.san import SimSan
-from lab.simulation.store import HONEST, SimStore, Trouble
+from lab.simulation.store import RELIABLE, RequestNoise, SimStore
 from lab.simulation.witness import SimWitness
 from lab.simulation.world import Clock, World
 from protocol.codec import decode, encode
@@ -39,24 +39,24 @@ from protocol.names import (
     Witness,
     WitnessKind,
 )
-from protocol.processors import PROCESSORS, USUAL
+from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 
-DIAL_TIMEOUT_S = 2.0
+CONNECT_TIMEOUT_S = 2.0
 MEMORY_BYTES = 4096 * PAGE_BYTES
 LUN_BLOCKS = 1 << 20
-DISK = Witness("Cluster Disk 1", WitnessKind.DISK, "/disk")
-SHARE = Witness("File Share Witness", WitnessKind.SHARE, "/share")
-WITNESS_OF = {
+DISK_WITNESS = Witness("Cluster Disk 1", WitnessKind.DISK, "/disk")
+SHARE_WITNESS = Witness("File Share Witness", WitnessKind.SHARE, "/share")
+WITNESS_BY_MODE = {
     QuorumMode.NODE_MAJORITY: None,
-    QuorumMode.NODE_AND_DISK: DISK,
-    QuorumMode.NODE_AND_SHARE: SHARE,
-    QuorumMode.DISK_ONLY: DISK,
+    QuorumMode.NODE_AND_DISK: DISK_WITNESS,
+    QuorumMode.NODE_AND_SHARE: SHARE_WITNESS,
+    QuorumMode.DISK_ONLY: DISK_WITNESS,
 }
 """The witness of each quorum mode."""
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class SimConfig:
     """Configuration of a simulated cluster.
 
     The defaults have no message loss and no clock drift.
@@ -68,20 +68,20 @@ class Setting:
 
     networks: tuple[str, ...] = ("lan",)
     timing: Timing = Timing(2.0, 3)
-    rates: tuple[float, ...] = ()
+    clock_rates: tuple[float, ...] = ()
     """Clock rate of each node, then of each coordinator. Missing entries are 1.0."""
 
-    weather: Weather = field(default_factory=Weather)
-    trouble: Trouble = HONEST
+    network_noise: NetworkNoise = field(default_factory=NetworkNoise)
+    store_noise: RequestNoise = RELIABLE
     pages_per_s: float = 40.0
     """Migration throughput."""
 
-    is_coded: bool = False
+    use_codec: bool = False
     """Encode and decode every message, as a real lab does. This slows the simulation."""
 
     mode: QuorumMode = QuorumMode.NODE_MAJORITY
     personality: Personality = Personality.R2008
-    homes: tuple[str, str] = ("c1", "c2")
+    coordinator_hosts: tuple[str, str] = ("c1", "c2")
     """The host of each of the two coordinators: a node, whose NICs it shares, or a dedicated
     host.
     """
@@ -96,25 +96,25 @@ class Setting:
 class SimCluster:
     """All parts of a simulated cluster; the entry point for faults, scenarios and tests."""
 
-    def __init__(self, seed: int, setting: Setting | None = None) -> None:
-        self.setting = setting or Setting()
+    def __init__(self, seed: int, config: SimConfig | None = None) -> None:
+        self.config = config or SimConfig()
         self.world = World(seed)
-        self.net = Network(self.world, self.setting.weather)
-        self.networks = tuple(NetworkName(name) for name in self.setting.networks)
-        self.pages_per_s = self.setting.pages_per_s
-        self.truth = CheckedStore()
-        self.checker = Checker(self.world, self.truth)
-        self.checker.on_open = self._opened
+        self.net = Network(self.world, self.config.network_noise)
+        self.networks = tuple(NetworkName(name) for name in self.config.networks)
+        self.pages_per_s = self.config.pages_per_s
+        self.store = CheckedStore()
+        self.checker = Checker(self.world, self.store)
+        self.checker.on_attempt_opened = self._on_attempt_opened
         self.world.after_event = self.checker.after_event
         self.san: SimSan | None = None
-        if self.setting.luns:
-            disks = tuple(DiskId(f"6{number:031x}") for number in range(1, self.setting.luns + 1))
+        if self.config.luns:
+            disks = tuple(DiskId(f"6{number:031x}") for number in range(1, self.config.luns + 1))
             self.san = SimSan(self.world, disks, LUN_BLOCKS)
-            self._checks = StorageChecks(self.san, self.truth, self.checker.vms)
+            self._checks = StorageChecks(self.san, self.store, self.checker.vms)
             self._checks.has_key = self._has_key
         self.disk_history = DiskHistory(self.world)
         self.saved = SavedFiles()
-        self.held_up: collections.Counter[str] = collections.Counter()
+        self.delayed: collections.Counter[str] = collections.Counter()
         """Number of calls delayed by a freeze, by node or coordinator name.
 
         The key "pages" counts sends at reduced bandwidth.
@@ -126,25 +126,27 @@ class SimCluster:
         self.past_pause: set[AttemptId] = set()
         self.on_step: list[Callable[[Step, AttemptId], None]] = []
         self.is_verbose = False
-        self._names = [NodeName(n) for n in (*self.setting.nodes, *self.setting.spares)]
+        self._names = [NodeName(n) for n in (*self.config.nodes, *self.config.spares)]
         clocks = self._clocks()
-        has = itertools.chain(self.setting.processors, itertools.repeat(USUAL.name))
+        processor_names = itertools.chain(
+            self.config.processors, itertools.repeat(DEFAULT_PROCESSOR.name)
+        )
         self.machines = {
             name: SimMachine(self, name, next(clocks), MEMORY_BYTES, PROCESSORS[processor])
-            for name, processor in zip(self._names, has, strict=False)
+            for name, processor in zip(self._names, processor_names, strict=False)
         }
         self.checker.machines = self.machines
-        self.checker.expected = {NodeName(name) for name in self.setting.nodes}
+        self.checker.expected_members = {NodeName(name) for name in self.config.nodes}
         self.coordinators = {
-            name: SimCoordinator(self, name, home, next(clocks), self._way_to_store(name))
-            for name, home in zip(("c1", "c2"), self.setting.homes, strict=True)
+            name: SimCoordinator(self, name, home, next(clocks), self._new_store_client(name))
+            for name, home in zip(("c1", "c2"), self.config.coordinator_hosts, strict=True)
         }
         self.witnesses = {
             witness.path: SimWitness(self.world, self.net, witness.path)
-            for witness in (DISK, SHARE)
+            for witness in (DISK_WITNESS, SHARE_WITNESS)
         }
         for witness in self.witnesses.values():
-            self.checker.ballots.watch(witness)
+            self.checker.votes.watch(witness)
         for machine in self.machines.values():
             self.net.listen(machine.node, self._receiver(machine))
 
@@ -153,18 +155,18 @@ class SimCluster:
         assert self.san is not None, "this lab has no shared disks"
         return self._checks
 
-    def ledger_of(self, worker: SimWorker) -> Ledger | None:
+    def find_ledger(self, worker: SimWorker) -> Ledger | None:
         """Return the ledger of a live worker, or None."""
         for machine in self.machines.values():
             if machine.agent is not None and worker in machine.workers:
                 return machine.agent.vms.ledger(worker.vm)
         return None
 
-    def _has_key(self, disk: DiskId, life: str) -> bool:
+    def _has_key(self, disk: DiskId, incarnation: str) -> bool:
         """Return whether the incarnation is running and still has a key registered on the disk."""
         for machine in self.machines.values():
             agent = machine.agent
-            if agent is not None and agent.incarnation == life and agent.disks is not None:
+            if agent is not None and agent.incarnation == incarnation and agent.disks is not None:
                 assert self.san is not None
                 keys = self.san.units.units[self.san.lun_of[disk]].reservations.keys
                 return agent.disks.paths[disk].nexus in keys
@@ -173,7 +175,7 @@ class SimCluster:
     @property
     def hosts(self) -> list[str]:
         """Everything that has NICs: the nodes and the coordinators' hosts."""
-        return list(dict.fromkeys([*self.machines, *self.setting.homes]))
+        return list(dict.fromkeys([*self.machines, *self.config.coordinator_hosts]))
 
     def address(self, node: NodeName, network: NetworkName) -> str:
         """Return the IP address of `node` on `network`.
@@ -188,17 +190,17 @@ class SimCluster:
 
     def _clocks(self) -> Iterator[Clock]:
         random = self.world.stream("clocks")
-        rates = itertools.chain(self.setting.rates, itertools.repeat(1.0))
+        rates = itertools.chain(self.config.clock_rates, itertools.repeat(1.0))
         return (Clock(self.world, rate, random.uniform(1000.0, 100_000.0)) for rate in rates)
 
-    def _way_to_store(self, name: str) -> SimStore:
+    def _new_store_client(self, name: str) -> SimStore:
         random = self.world.stream(f"store {name}")
-        return SimStore(self.truth, random, self.world.after, self.setting.trouble)
+        return SimStore(self.store, random, self.world.after, self.config.store_noise)
 
     def _receiver(self, machine: SimMachine) -> Callable[[str, object], None]:
         def receive(network: str, message: object) -> None:
             if machine.agent is not None:
-                machine.agent.datagram(NetworkName(network), message)
+                machine.agent.on_datagram(NetworkName(network), message)
 
         return receive
 
@@ -211,22 +213,22 @@ class SimCluster:
         self.coordinators[coordinator].start()
         for machine in self.machines.values():
             machine.start()
-        setting = self.setting
+        config = self.config
         form = FormCluster(
             "lab",
-            tuple(map(NodeName, setting.nodes)),
-            setting.timing,
-            setting.mode,
-            WITNESS_OF[setting.mode],
-            setting.personality,
+            tuple(map(NodeName, config.nodes)),
+            config.timing,
+            config.mode,
+            WITNESS_BY_MODE[config.mode],
+            config.personality,
         )
         for _ in range(60):
             self.run(1.0)
             if self.checker.view is None:
-                self.ask(form)
-            elif not self.checker.complaints():
+                self.submit(form)
+            elif not self.checker.problems():
                 return
-        raise AssertionError(f"the cluster did not form: {self.checker.complaints()}")
+        raise AssertionError(f"the cluster did not form: {self.checker.problems()}")
 
     def run(self, seconds: float) -> None:
         self.world.run(self.world.now + seconds)
@@ -237,10 +239,10 @@ class SimCluster:
         Return the remaining problems.
         """
         until_s = self.world.now + within_s
-        self.world.run_while(lambda: bool(self.checker.complaints()), until_s)
-        return self.checker.complaints()
+        self.world.run_while(lambda: bool(self.checker.problems()), until_s)
+        return self.checker.problems()
 
-    def ask(self, request: Request, answered: Callable[[Response], None] | None = None) -> bool:
+    def submit(self, request: Request, on_answer: Callable[[Response], None] | None = None) -> bool:
         """Submit an operator request, to the leader if it runs.
 
         Return False if no coordinator is running and unfrozen.
@@ -248,119 +250,121 @@ class SimCluster:
         for name in sorted(self.coordinators, key=lambda name: name != self.leader):
             process = self.coordinators[name].process
             if process is not None and not process.frozen:
-                process.ask(request, answered or _ignore)
+                process.submit(request, on_answer or _ignore)
                 return True
         return False
 
-    def holder(self, witness: Witness | None) -> str:
+    def witness_holder(self, witness: Witness | None) -> str:
         """Return the node that holds the witness, or "" if none does."""
         if witness is None:
             return ""
         record = self.witnesses[witness.path].record
         return "" if record is None or not record.holder else str(record.node)
 
-    def unjoined(self) -> list[NodeName]:
+    def unjoined_nodes(self) -> list[NodeName]:
         """Return the nodes that have no row in the store."""
-        return [node for node in self.machines if self.truth.get(f"node/{node}").value is None]
+        return [node for node in self.machines if self.store.get(f"node/{node}").value is None]
 
-    def start_a_coordinator(self, name: str) -> None:
+    def ensure_coordinator(self, name: str) -> None:
         """Start coordinator `name` unless a coordinator is already running, as a supervisor
         would.
         """
-        if all(place.process is None for place in self.coordinators.values()):
+        if all(coordinator.process is None for coordinator in self.coordinators.values()):
             self.coordinators[name].start()
 
     @property
     def leader(self) -> str:
         """The coordinator that took the latest term."""
-        row = self.truth.get("term")
+        row = self.store.get("term")
         return "c1" if row.value is None else str(row.value["leader"])
 
     # ---- hooks for the simulated processes
 
-    def wire(self, message: Message) -> Message:
+    def round_trip(self, message: Message) -> Message:
         """Return `message` as the receiver gets it: after a codec round trip, if that is
         enabled.
         """
-        if not self.setting.is_coded:
+        if not self.config.use_codec:
             return message
-        arrives = decode(encode(message))
-        if arrives != message:
+        received = decode(encode(message))
+        if received != message:
             raise Violation(
-                "I31", f"a message changed in the codec: sent {message}, received {arrives}"
+                "I31", f"a message changed in the codec: sent {message}, received {received}"
             )
-        return arrives
+        return received
 
-    def dial(self, agent: SimAgent, nth: int) -> None:
+    def connect_agent(self, agent: SimAgent, nth: int) -> None:
         """Make the agent's `nth` connection attempt.
 
         Attempts cycle through the coordinators, then the networks.
         """
         names = sorted(self.coordinators)
-        place = self.coordinators[names[nth % len(names)]]
+        coordinator = self.coordinators[names[nth % len(names)]]
         network = self.networks[nth // len(names) % len(self.networks)]
-        ways = ((network, agent.node, place.home), (network, place.home, agent.node))
-        if any([self.net.blocks(way) for way in ways]):
-            agent.later(DIAL_TIMEOUT_S, agent.not_linked)
+        paths = ((network, agent.node, coordinator.host), (network, coordinator.host, agent.node))
+        if any([self.net.blocks(path) for path in paths]):
+            agent.call_later(CONNECT_TIMEOUT_S, agent.schedule_reconnect)
         else:
-            self.world.after(0.002, self._connected, agent, place, network)
+            self.world.after(0.002, self._on_connected, agent, coordinator, network)
 
-    def _connected(self, agent: SimAgent, place: SimCoordinator, network: NetworkName) -> None:
-        process = place.process
+    def _on_connected(
+        self, agent: SimAgent, coordinator: SimCoordinator, network: NetworkName
+    ) -> None:
+        process = coordinator.process
         if not agent.alive:
             return
         if process is None:
-            agent.soon(agent.not_linked)
+            agent.call_soon(agent.schedule_reconnect)
             return
-        mine = agent.control_end()
-        theirs = End(place.home, _ignore, _ignore)
-        link = Link(self.net, network, mine, theirs)
-        mine.holder.append(link)
-        theirs.holder.append(link)
-        process.accept(theirs)
-        agent.soon(agent.linked, link, mine)
+        agent_end = agent.new_control_end()
+        coordinator_end = LinkEnd(coordinator.host, _ignore, _ignore)
+        link = Link(self.net, network, agent_end, coordinator_end)
+        agent_end.link_ref.append(link)
+        coordinator_end.link_ref.append(link)
+        process.accept(coordinator_end)
+        agent.call_soon(agent.on_link_up, link, agent_end)
 
-    def wire_now(self) -> float:
+    def current_pages_per_s(self) -> float:
         """Return the current throughput in pages per second, and count the send if bandwidth is
         limited.
         """
-        if self.pages_per_s < self.setting.pages_per_s:
-            self.held_up["pages"] += 1
+        if self.pages_per_s < self.config.pages_per_s:
+            self.delayed["pages"] += 1
         return self.pages_per_s
 
-    def agent_says(self, agent: SimAgent, message: FromAgent) -> None:
-        self.checker.agent_says(agent.node, agent.incarnation, message)
+    def on_agent_message(self, agent: SimAgent, message: FromAgent) -> None:
+        self.checker.on_agent_message(agent.node, agent.incarnation, message)
 
-    def _opened(self, attempt: AttemptId) -> None:
-        self.reached(Step.ADMISSION, attempt)
+    def _on_attempt_opened(self, attempt: AttemptId) -> None:
+        self.mark_step(Step.ADMISSION, attempt)
 
-    def attempt_of(self, vm: VmName) -> AttemptId | None:
-        return self.checker.attempt_of(vm)
+    def current_attempt(self, vm: VmName) -> AttemptId | None:
+        return self.checker.current_attempt(vm)
 
-    def reached(self, step: Step, attempt: AttemptId | None) -> None:
+    def mark_step(self, step: Step, attempt: AttemptId | None) -> None:
         """Record that an attempt has reached `step` and call the `on_step` hooks."""
         if attempt is None or self.steps.get(attempt) is step:
             return
         self.steps[attempt] = step
         if step is Step.PAUSE:
             self.past_pause.add(attempt)
-        self.detail(f"attempt {attempt}: {step.description} ({step.value})")
+        self.log_verbose(f"attempt {attempt}: {step.description} ({step.value})")
         for call in list(self.on_step):
             call(step, attempt)
 
-    def tell(self, words: str) -> None:
-        self.world.say(words)
+    def log(self, text: str) -> None:
+        self.world.write_log(text)
 
-    def detail(self, words: str) -> None:
+    def log_verbose(self, text: str) -> None:
         if self.is_verbose:
-            self.world.say(f"  {words}")
+            self.world.write_log(f"  {text}")
 
 
-Watched = Callable[[SimCluster], None]
+ClusterHook = Callable[[SimCluster], None]
 """A hook that receives a new cluster before it starts."""
 
 
-def unwatched(_: SimCluster) -> None:
+def no_hook(_: SimCluster) -> None:
     """Do nothing; the default `ClusterHook`."""
 
 

@@ -20,7 +20,7 @@ class LeasePage:
     end_s: float = 0.0
 
 
-def wave_is_whole(pages: Sequence[int]) -> bool:
+def is_wave_consistent(pages: Sequence[int]) -> bool:
     """Return whether every page matches the step count on page 0."""
     rounds, position = divmod(pages[0], len(pages) - 1)
     return pages[1 : position + 1] == [rounds + 1] * position and pages[position + 1 :] == [
@@ -35,9 +35,9 @@ class SimWorker:
     """
 
     __slots__ = (
+        "advanced_to_s",
         "alive",
         "attempt",
-        "begins",
         "clock",
         "dirty",
         "epoch",
@@ -48,16 +48,16 @@ class SimWorker:
         "is_restored",
         "lease",
         "missing",
-        "on_begin",
         "on_missing",
+        "on_resumed",
+        "on_start",
+        "on_stop",
         "origin",
-        "owed",
         "pages",
-        "ran_to",
+        "pending_steps",
         "rate",
         "running",
         "spec",
-        "stops",
         "throttle",
         "vm",
         "world",
@@ -98,13 +98,13 @@ class SimWorker:
         self.attempt: AttemptId | None = None
         """The attempt that fills its pages; None once it has run here."""
 
-        self.begins: Callable[[SimWorker], None] = _nothing
+        self.on_start: Callable[[SimWorker], None] = _ignore
         """Checker hook, called when the guest starts or resumes."""
 
-        self.stops: Callable[[SimWorker], None] = _nothing
+        self.on_stop: Callable[[SimWorker], None] = _ignore
         """Called when the guest stops. A lease expiry is noticed only at the next `advance`."""
 
-        self.on_begin: Callable[[], None] | None = None
+        self.on_resumed: Callable[[], None] | None = None
         """One-shot agent hook, called when the guest next starts running."""
 
         self.missing = 0
@@ -113,12 +113,12 @@ class SimWorker:
         `on_missing` gets the page that the guest blocks on.
         """
 
-        self.on_missing: Callable[[int], None] = _nothing
+        self.on_missing: Callable[[int], None] = _ignore
         self.origin: SimWorker | None = None
         """The post-copy source, which has the missing pages."""
 
-        self.ran_to = world.now
-        self.owed = 0.0
+        self.advanced_to_s = world.now
+        self.pending_steps = 0.0
 
     @property
     def steps(self) -> int:
@@ -161,16 +161,20 @@ class SimWorker:
             until = now
             if not self.frozen and not self.may_run():
                 self._stop()
-                until = min(now, max(self.ran_to, self.clock.in_world(self.lease.end_s)))
+                until = min(
+                    now, max(self.advanced_to_s, self.clock.to_world_time(self.lease.end_s))
+                )
             if not self.frozen:
-                self.owed += (until - self.ran_to) * self.rate * (1.0 - self.throttle)
-                if self.owed >= 1.0:
-                    count = int(self.owed)
-                    self.owed -= count
+                self.pending_steps += (
+                    (until - self.advanced_to_s) * self.rate * (1.0 - self.throttle)
+                )
+                if self.pending_steps >= 1.0:
+                    count = int(self.pending_steps)
+                    self.pending_steps -= count
                     self.step(count)
-        self.ran_to = now
+        self.advanced_to_s = now
 
-    def _reachable(self, count: int) -> int:
+    def _steps_before_fault(self, count: int) -> int:
         """Return how many of `count` steps can be made before the first missing page."""
         size = len(self.pages) - 1
         for done in range(count):
@@ -182,7 +186,7 @@ class SimWorker:
 
     def step(self, count: int) -> None:
         if self.missing:
-            count = self._reachable(count)
+            count = self._steps_before_fault(count)
         pages = self.pages
         size = len(pages) - 1
         rounds, rest = divmod(count, size)
@@ -198,29 +202,29 @@ class SimWorker:
             self.dirty |= 1 << index
         self.dirty |= 1
 
-    def look(self) -> None:
+    def update_run_state(self) -> None:
         """Start or stop the guest according to its pause reasons and lease, as at an instruction
         boundary.
         """
         self.advance()
         if not self.running and self.may_run():
             self.running = True
-            self.begins(self)
+            self.on_start(self)
             self.is_cold, self.attempt = False, None
-            if self.on_begin is not None:
-                tell, self.on_begin = self.on_begin, None
-                tell()
+            if self.on_resumed is not None:
+                callback, self.on_resumed = self.on_resumed, None
+                callback()
 
-    def obey(self, epoch: Epoch, holds: Hold) -> None:
+    def set_holds(self, epoch: Epoch, holds: Hold) -> None:
         """Apply a new epoch and pause reasons immediately."""
         self.advance()
         self.epoch, self.holds = epoch, holds
         if holds:
             self._stop()
         else:
-            self.look()
+            self.update_run_state()
 
-    def slow(self, share: float) -> None:
+    def set_throttle(self, share: float) -> None:
         """Take `share` (0 to 1) of the guest's CPU time from now on."""
         self.advance()
         self.throttle = share
@@ -228,15 +232,15 @@ class SimWorker:
     def freeze(self) -> None:
         self.advance()
         self.frozen = True
-        self.stops(self)
+        self.on_stop(self)
 
     def thaw(self) -> None:
         self.frozen = False
-        self.ran_to = self.world.now
+        self.advanced_to_s = self.world.now
         if self.running:
             # It was frozen while running, so it must check the lease before its next step.
             self._stop()
-            self.look()
+            self.update_run_state()
 
     def end(self) -> None:
         self.advance()
@@ -245,8 +249,8 @@ class SimWorker:
 
     def _stop(self) -> None:
         self.running = False
-        self.stops(self)
+        self.on_stop(self)
 
 
-def _nothing(_: SimWorker | int) -> None:
+def _ignore(_: SimWorker | int) -> None:
     pass

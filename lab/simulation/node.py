@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 HEARTBEAT_PORT, MIGRATION_PORT = 3343, 6600
 
-BOUND_ROUNDS = 30
+MAX_ROUNDS = 30
 """Round limit.
 
 Simulated links are slow, so a policy that does not converge must end within a run.
@@ -41,16 +41,16 @@ class SimMachine:
         self.clock = clock
         self.random: Random = cluster.world.stream(f"machine {node}")
         self.disk = NodeRecord()
-        self.lives = 0
+        self.start_count = 0
         self.agent: SimAgent | None = None
         self.workers: list[SimWorker] = []
         """Every worker process on this machine, including orphans."""
 
         self.workers_frozen = False
-        self.fails_storage = 0
+        self.storage_failures_left = 0
         """How many of the next storage handovers (S10) to this machine fail."""
 
-        self.storage_failed = 0
+        self.storage_failure_count = 0
         self.config = AgentConfig(
             node=node,
             endpoint=Endpoint(
@@ -60,25 +60,25 @@ class SimMachine:
             ),
             memory_bytes=memory_bytes,
             tracker="simulated",
-            limits=Limits(bound_rounds=BOUND_ROUNDS),
+            limits=Limits(bound_rounds=MAX_ROUNDS),
             processor=processor,
         )
 
     def start(self) -> None:
         """Start a new agent incarnation unless one is running."""
         if self.agent is None:
-            self.lives += 1
-            self.agent = SimAgent(self, Incarnation(f"{self.node}-{self.lives}"))
-            self.cluster.tell(f"{self.node} starts as {self.agent.incarnation}")
-            self.agent.begin()
+            self.start_count += 1
+            self.agent = SimAgent(self, Incarnation(f"{self.node}-{self.start_count}"))
+            self.cluster.log(f"{self.node} starts as {self.agent.incarnation}")
+            self.agent.start()
 
     def kill(self) -> None:
         """SIGKILL the agent. Only its disk survives; its workers exit within milliseconds."""
         agent, self.agent = self.agent, None
         if agent is None:
             return
-        self.cluster.tell(f"{agent.incarnation} is killed")
-        agent.die()
+        self.cluster.log(f"{agent.incarnation} is killed")
+        agent.terminate()
         for worker in self.workers:
             self.orphan(worker)
 
@@ -91,12 +91,12 @@ class SimMachine:
         if worker.frozen:
             self.cluster.world.after(0.05, self._end_orphan, worker)
         else:
-            self.end(worker)
+            self.end_worker(worker)
 
-    def end(self, worker: SimWorker) -> None:
+    def end_worker(self, worker: SimWorker) -> None:
         if worker.alive:
             worker.end()
-            self.cluster.checker.guest_ended(worker)
+            self.cluster.checker.on_guest_ended(worker)
             self.workers.remove(worker)
 
     def freeze(self, with_workers: bool) -> None:
@@ -119,16 +119,19 @@ class SimMachine:
         if self.agent is not None and self.agent.frozen:
             self.agent.thaw()
 
-    def _check_processor(self, given: Processor | None) -> None:
+    def _check_processor(self, guest_processor: Processor | None) -> None:
         """Raise Violation if this processor has another vendor than the guest's or lacks one of its
         features.
         """
-        has = self.config.processor
-        if given and (given.maker is not has.maker or {*given.features} - {*has.features}):
+        host_processor = self.config.processor
+        if guest_processor and (
+            guest_processor.maker is not host_processor.maker
+            or {*guest_processor.features} - {*host_processor.features}
+        ):
             raise Violation(
                 "I30",
-                f"a guest with processor {given.name} was placed on {self.node}, which has "
-                f"{has.name}",
+                f"a guest with processor {guest_processor.name} was placed on {self.node}, which "
+                f"has {host_processor.name}",
             )
 
     def new_worker(self, agent: "SimAgent", order: actions.CreateVm | actions.Reserve) -> SimWorker:
@@ -144,8 +147,8 @@ class SimMachine:
             order.spec,
             holds,
         )
-        worker.begins = self.cluster.checker.guest_begins
-        worker.stops = self.cluster.checker.steppers.turned
+        worker.on_start = self.cluster.checker.on_guest_start
+        worker.on_stop = self.cluster.checker.running_guests.invalidate
         self.workers.append(worker)
-        self.cluster.checker.guest_made(worker)
+        self.cluster.checker.on_guest_created(worker)
         return worker

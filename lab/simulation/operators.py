@@ -44,7 +44,7 @@ PROPERTIES: dict[str, tuple[int, ...]] = {
 }
 """Cluster timing properties, and the values that operators set them to."""
 
-JOINS = 0.03
+JOIN_PROBABILITY = 0.03
 """Probability that a request adds a non-member, so that evicted nodes eventually rejoin."""
 
 
@@ -60,7 +60,7 @@ class Operators:
     def __init__(self, cluster: SimCluster, pause_s: tuple[float, float] = (1.5, 6.0)) -> None:
         self.cluster = cluster
         self.random: Random = cluster.world.stream("operators")
-        self.works = True
+        self.is_active = True
         self.accepted = 0
         self._pause_s = pause_s
         self._last_vm = 0
@@ -68,60 +68,60 @@ class Operators:
         self._policies: Random = cluster.world.stream("policies")
         self._processors: Random = cluster.world.stream("processors")
 
-    def begin(self) -> None:
+    def start(self) -> None:
         for _ in self.cluster.machines:
             self._create()
-        self._rest()
+        self._schedule_next()
 
     def stop(self) -> None:
         """Stop the random requests.
 
         From now on only start stopped nodes, resume paused ones and add non-members.
         """
-        self.works = False
-        self.cluster.checker.expected.update(self.cluster.machines)
-        self._tidy()
+        self.is_active = False
+        self.cluster.checker.expected_members.update(self.cluster.machines)
+        self._restore_nodes()
 
-    def _rest(self) -> None:
-        self.cluster.world.after(self.random.uniform(*self._pause_s), self._work)
+    def _schedule_next(self) -> None:
+        self.cluster.world.after(self.random.uniform(*self._pause_s), self._submit_next)
 
-    def _work(self) -> None:
-        if not self.works:
+    def _submit_next(self) -> None:
+        if not self.is_active:
             return
-        request = self._idea()
+        request = self._random_request()
         if request is not None:
-            self._ask(request)
-        self._rest()
+            self._submit(request)
+        self._schedule_next()
 
-    def _ask(self, request: Request) -> None:
-        self.cluster.detail(f"operators: {request}")
-        self.cluster.ask(request, self._answered)
+    def _submit(self, request: Request) -> None:
+        self.cluster.log_verbose(f"operators: {request}")
+        self.cluster.submit(request, self._on_response)
 
-    def _answered(self, response: Response) -> None:
+    def _on_response(self, response: Response) -> None:
         self.accepted += isinstance(response, Accepted)
 
-    def _tidy(self) -> None:
-        for node in self._rows_with("stopped"):
-            self._ask(StartNode(node))
-        for node in self._rows_with("paused"):
-            self._ask(ResumeNode(node))
-        for node in self.cluster.unjoined():
-            self._ask(JoinNode(node))
-        self.cluster.world.after(3.0, self._tidy)
+    def _restore_nodes(self) -> None:
+        for node in self._nodes_with_flag("stopped"):
+            self._submit(StartNode(node))
+        for node in self._nodes_with_flag("paused"):
+            self._submit(ResumeNode(node))
+        for node in self.cluster.unjoined_nodes():
+            self._submit(JoinNode(node))
+        self.cluster.world.after(3.0, self._restore_nodes)
 
-    def _rows_with(self, mark: str) -> list[NodeName]:
+    def _nodes_with_flag(self, mark: str) -> list[NodeName]:
         """Return the nodes whose row has the flag `mark` ("paused" or "stopped")."""
-        rows = self.cluster.truth.range("node/")
+        rows = self.cluster.store.range("node/")
         return [NodeName(row.value["name"]) for row in rows if row.value and row.value[mark]]
 
-    def _idea(self) -> Request | None:
+    def _random_request(self) -> Request | None:
         random, rows = self.random, self.cluster.checker.vms
         chance = random.random()
         names = sorted(rows)
-        unjoined = self.cluster.unjoined()
-        if unjoined and chance > 1.0 - JOINS:
+        unjoined = self.cluster.unjoined_nodes()
+        if unjoined and chance > 1.0 - JOIN_PROBABILITY:
             return JoinNode(random.choice(unjoined))
-        if not names and chance > 0.5 and (paused := self._rows_with("paused")):
+        if not names and chance > 0.5 and (paused := self._nodes_with_flag("paused")):
             return ResumeNode(paused[0])  # no VM can be created while all nodes are paused
         if not names or (chance < 0.04 and len(names) < 2 * len(self.cluster.machines)):
             self._create()
@@ -129,20 +129,20 @@ class Operators:
         vm = VmName(random.choice(names))
         row = rows[vm]
         if row["wish"] == "off":
-            return DeleteVm(vm) if chance < 0.2 else self._start(vm)
+            return DeleteVm(vm) if chance < 0.2 else self._start_request(vm)
         if chance < 0.12:
             return StopVm(vm)
         if chance < 0.16:
-            return self._rarity(vm)
+            return self._rare_request(vm)
         if chance < 0.28:
-            paused = self._rows_with("paused")
+            paused = self._nodes_with_flag("paused")
             if paused:
                 return ResumeNode(paused[0])
             node = random.choice(sorted(self.cluster.machines))
             return PauseNode(node, drain=random.random() < 0.7)
-        return self._migration(vm)
+        return self._migration_request(vm)
 
-    def _rarity(self, vm: VmName) -> Request:
+    def _rare_request(self, vm: VmName) -> Request:
         """Return one of the less frequent requests."""
         random = self.random
         match random.randrange(4):
@@ -151,26 +151,26 @@ class Operators:
                 return SetProperties(((name, random.choice(PROPERTIES[name])),))
             case 1:
                 preferred = (random.choice(sorted(self.cluster.machines)),)
-                wishes: list[tuple[str, Any]] = [
+                properties: list[tuple[str, Any]] = [
                     ("PreferredOwners", preferred),
                     ("FailoverThreshold", 5),
                     ("FailoverPeriod", 1),
                     ("AutoFailbackType", 1),
                 ]
-                setting = random.choice(wishes)
-                return SetGroup(vm, (setting,))
+                change = random.choice(properties)
+                return SetGroup(vm, (change,))
             case 2:
                 return FailResource(f"Virtual Machine {vm}")
         return MoveGroup(vm, random.choice([None, *sorted(self.cluster.machines)]))
 
-    def _start(self, vm: VmName) -> StartVm:
+    def _start_request(self, vm: VmName) -> StartVm:
         """Return a start request, and sometimes schedule a stop right behind it."""
         if self.random.random() < 0.3:
             after_s = self.random.uniform(0.0, 0.15)
-            self.cluster.world.after(after_s, self._ask, StopVm(vm))
+            self.cluster.world.after(after_s, self._submit, StopVm(vm))
         return StartVm(vm)
 
-    def _migration(self, vm: VmName) -> MigrateVm:
+    def _migration_request(self, vm: VmName) -> MigrateVm:
         random = self.random
         owner = self.cluster.checker.vms[vm]["owner"]
         others = [node for node in sorted(self.cluster.machines) if node != owner]
@@ -190,7 +190,7 @@ class Operators:
         if vm in known:
             return
         spec = wave_vm(self.random.choice([2, 5, 10, 25]), self.random.randrange(1000))
-        if self.cluster.setting.processors:
+        if self.cluster.config.processors:
             spec = replace(spec, compatible=self._processors.random() < 0.7)
         node = self.random.choice([None, *sorted(self.cluster.machines)])
-        self._ask(CreateVm(vm, spec, node, start=True))
+        self._submit(CreateVm(vm, spec, node, start=True))

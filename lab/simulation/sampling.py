@@ -6,14 +6,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from agent.actions import SampleWrites
-from agent.events import Answered
+from agent.events import QueryAnswered
 from agent.forecast import sampling
 from agent.forecast.prediction import Sample
 from agent.validation import answers
-from agent.validation.actions import TakeMeasure
+from agent.validation.actions import RunMeasurement
 from lab.simulation.guest import SimWorker
 from protocol.messages import Spread, Window, WritesForecast
-from protocol.messages.validations import Surroundings
+from protocol.messages.validations import HostInventory
 
 if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
@@ -21,26 +21,26 @@ if TYPE_CHECKING:
 WINDOWS_S = (0.01, 0.1, 1.0, 10.0)
 
 
-def sampled(action: SampleWrites, worker: SimWorker | None) -> WritesForecast:
+def compute_forecast(action: SampleWrites, worker: SimWorker | None) -> WritesForecast:
     """Return the forecast that sampling `worker` would give, or a refusal if it is None."""
     if worker is None:
-        return sampling.refused(action.order, f"{action.order.vm} is no longer on this node.")
+        return sampling.refusal_reply(action.order, f"{action.order.vm} is no longer on this node.")
     pages = len(worker.pages)
     seen = [min(float(pages), worker.rate * seconds) for seconds in WINDOWS_S]
     spreads = [Spread(written, written, written) for written in seen]
     windows = tuple(map(Window, WINDOWS_S, spreads))
-    return sampling.answer(action, Sample(windows, pages), 0.0)
+    return sampling.forecast_reply(action, Sample(windows, pages), 0.0)
 
 
-def answering(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
+def query_handlers(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
     """Return the agent's action handlers for read-only queries."""
 
     def sample(action: SampleWrites) -> None:
-        told = sampled(action, agent.vms.worker(action.order.vm))
-        agent.later(action.order.longest_s, agent.feed, Answered(told))
+        forecast = compute_forecast(action, agent.vms.worker(action.order.vm))
+        agent.call_later(action.order.longest_s, agent.feed, QueryAnswered(forecast))
 
-    def measure(action: TakeMeasure) -> None:
+    def measure(action: RunMeasurement) -> None:
         """Report an empty inventory: there is no real host to inspect."""
-        agent.feed(Answered(answers.answer(action.order, Surroundings(()))))
+        agent.feed(QueryAnswered(answers.build_reply(action.order, HostInventory(()))))
 
-    return {SampleWrites: sample, TakeMeasure: measure}
+    return {SampleWrites: sample, RunMeasurement: measure}

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
 
 WRITE_S = (0.05, 2.0)
-FAILS = 0.1
+FAILURE_PROBABILITY = 0.1
 """Probability that a save fails for lack of space."""
 
 
@@ -46,15 +46,17 @@ class SavedFiles:
         self._files.pop(("" if spec.home else node, vm), None)
 
 
-def perform(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
+def handlers(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
     """Return the agent's action handlers for saved states."""
 
     def write(action: WriteState) -> None:
         worker = agent.vms.worker(action.vm)
         if worker is not None:
             random = agent.machine.random
-            takes_s, fails = random.uniform(*WRITE_S), random.random() < FAILS
-            agent.later(takes_s, _written, agent, worker, action, tuple(worker.pages), fails)
+            duration_s, fails = random.uniform(*WRITE_S), random.random() < FAILURE_PROBABILITY
+            agent.call_later(
+                duration_s, _finish_write, agent, worker, action, tuple(worker.pages), fails
+            )
 
     def remove(action: RemoveState) -> None:
         agent.cluster.saved.remove(agent.node, action.vm, action.spec)
@@ -62,7 +64,7 @@ def perform(agent: "SimAgent") -> dict[type[Any], Callable[[Any], None]]:
     return {WriteState: write, RemoveState: remove}
 
 
-def _written(
+def _finish_write(
     agent: "SimAgent", worker: SimWorker, action: WriteState, pages: tuple[int, ...], fails: bool
 ) -> None:
     if agent.vms.worker(action.vm) is not worker:
@@ -85,5 +87,5 @@ def restore(agent: "SimAgent", order: CreateVm, worker: SimWorker) -> SavedFile 
     return file
 
 
-def not_there(vm: VmName) -> events.VmFailed:
+def missing_state_event(vm: VmName) -> events.VmFailed:
     return events.VmFailed(vm, "its saved state is missing")

@@ -23,7 +23,7 @@ T = TypeVar("T")
 
 Writes = tuple[tuple[str, bytes | None], ...]
 
-value_of = lru_cache(4096)(interface.unpack)
+decode_value = lru_cache(4096)(interface.unpack)
 """Decode a row, with a cache: reads far outnumber writes. Callers must not modify the result."""
 
 
@@ -32,7 +32,7 @@ class MemoryStore:
 
     def __init__(self) -> None:
         self.revision = 0
-        self._kept: dict[str, tuple[bytes | None, int]] = {}
+        self._rows: dict[str, tuple[bytes | None, int]] = {}
         self._keys: list[str] = []
         """Every key that was ever written, sorted."""
 
@@ -40,15 +40,15 @@ class MemoryStore:
 
     @property
     def term(self) -> int:
-        return interface.term_of(self.get(TERM_KEY))
+        return interface.parse_term(self.get(TERM_KEY))
 
     def apply(self, txn: Txn) -> Result:
-        return self.apply_encoded(txn, interface.encoded(txn))
+        return self.apply_encoded(txn, interface.encode_writes(txn))
 
     def apply_encoded(self, txn: Txn, writes: Writes) -> Result:
         """Like `apply`, with values that were encoded when the transaction was sent."""
         compared = [self.get(compare.key) for compare in txn.compares]
-        if refused := interface.refusal(txn, self.term, compared):
+        if refused := interface.check_txn(txn, self.term, compared):
             return refused
         return Applied(self._write(writes))
 
@@ -58,8 +58,8 @@ class MemoryStore:
         return term
 
     def get(self, key: str) -> Row:
-        content, revision = self._kept.get(key, (None, 0))
-        return Row(key, None, 0) if content is None else Row(key, value_of(content), revision)
+        content, revision = self._rows.get(key, (None, 0))
+        return Row(key, None, 0) if content is None else Row(key, decode_value(content), revision)
 
     def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
         first = bisect.bisect_left(self._keys, prefix)
@@ -71,22 +71,22 @@ class MemoryStore:
 
     def changes(self, prefix: str, from_revision: int) -> tuple[Row, ...]:
         """Return the latest change of each row from `from_revision` on, including deletions."""
-        rows = (self._told(key) for key in self._kept if key.startswith(prefix))
+        rows = (self._change_row(key) for key in self._rows if key.startswith(prefix))
         since = (row for row in rows if row.revision >= from_revision)
         return tuple(sorted(since, key=lambda row: (row.revision, row.key)))
 
-    def on_change(self, prefix: str, tell: Callable[[Row], None]) -> Callable[[], None]:
+    def on_change(self, prefix: str, callback: Callable[[Row], None]) -> Callable[[], None]:
         """Call `callback` for every later change under `prefix`.
 
         Return a function that unsubscribes.
         """
-        watcher = (prefix, tell)
+        watcher = (prefix, callback)
         self._watchers.append(watcher)
         return partial(self._watchers.remove, watcher)
 
-    def _told(self, key: str) -> Row:
-        content, revision = self._kept[key]
-        return Row(key, None if content is None else value_of(content), revision)
+    def _change_row(self, key: str) -> Row:
+        content, revision = self._rows[key]
+        return Row(key, None if content is None else decode_value(content), revision)
 
     def _write(self, writes: Writes) -> int:
         changes = [
@@ -95,17 +95,17 @@ class MemoryStore:
         if changes:
             self.revision += 1
         for key, content in changes:
-            if key not in self._kept:
+            if key not in self._rows:
                 bisect.insort(self._keys, key)
-            self._kept[key] = (content, self.revision)
+            self._rows[key] = (content, self.revision)
         for key, _ in sorted(changes, key=lambda change: change[0]):
-            for prefix, tell in list(self._watchers):
+            for prefix, callback in list(self._watchers):
                 if key.startswith(prefix):
-                    tell(self._told(key))
+                    callback(self._change_row(key))
         return self.revision
 
 
-class Fate(enum.Enum):
+class Outcome(enum.Enum):
     """What happens to a request. The client sees only a result or `Indefinite`."""
 
     ANSWERED = "answered"
@@ -116,7 +116,7 @@ class Fate(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Trouble:
+class RequestNoise:
     """Delays and failures of a client's requests.
 
     Probabilities are per request and mutually exclusive.
@@ -142,24 +142,24 @@ class Trouble:
         if self.timeout_s < 2 * self.delay_s[1]:
             raise ValueError("timeout_s must be at least the longest round trip")
 
-    def fate(self, chance: float) -> Fate:
+    def outcome(self, chance: float) -> Outcome:
         """Map a random number in [0, 1) to an outcome."""
-        for likely, fate in (
-            (self.answer_lost, Fate.ANSWER_LOST),
-            (self.request_lost, Fate.REQUEST_LOST),
-            (self.request_late, Fate.REQUEST_LATE),
+        for probability, outcome in (
+            (self.answer_lost, Outcome.ANSWER_LOST),
+            (self.request_lost, Outcome.REQUEST_LOST),
+            (self.request_late, Outcome.REQUEST_LATE),
         ):
-            if chance < likely:
-                return fate
-            chance -= likely
-        return Fate.ANSWERED
+            if chance < probability:
+                return outcome
+            chance -= probability
+        return Outcome.ANSWERED
 
 
-HONEST = Trouble()
-NOT_ANSWERED = Indefinite("the store did not respond in time")
+RELIABLE = RequestNoise()
+TIMED_OUT = Indefinite("the store did not respond in time")
 
 
-def by_chance(_txn: Txn) -> Fate | None:
+def no_override(_txn: Txn) -> Outcome | None:
     return None
 
 
@@ -172,32 +172,32 @@ class SimStore:
 
     def __init__(
         self,
-        truth: MemoryStore,
+        backend: MemoryStore,
         random: Random,
         after: Callable[[float, Callable[[], None]], None],
-        trouble: Trouble = HONEST,
+        noise: RequestNoise = RELIABLE,
     ) -> None:
-        self.truth = truth
-        self.trouble = trouble
-        self.decree: Callable[[Txn], Fate | None] = by_chance
+        self.backend = backend
+        self.noise = noise
+        self.override: Callable[[Txn], Outcome | None] = no_override
         """Overrides the outcome of chosen transactions, for example to lose only a commit."""
-        self.fates: collections.Counter[Fate] = collections.Counter()
+        self.outcomes: collections.Counter[Outcome] = collections.Counter()
         """Outcomes so far. A failure is counted when it takes effect."""
         self._random = random
         self._after = after
         self._outages = 0
 
     def submit(self, txn: Txn, deliver: Callable[[Result], None]) -> None:
-        deed = partial(self.truth.apply_encoded, txn, interface.encoded(txn))
-        self._send(deed, deliver, self.decree(txn))
+        operation = partial(self.backend.apply_encoded, txn, interface.encode_writes(txn))
+        self._send(operation, deliver, self.override(txn))
 
     def take_term(
         self, at_least: int, leader: str, deliver: Callable[[int | Indefinite], None]
     ) -> None:
-        self._send(partial(self.truth.take_term, at_least, leader), deliver)
+        self._send(partial(self.backend.take_term, at_least, leader), deliver)
 
     def get(self, key: str, deliver: Callable[[Row | Indefinite], None]) -> None:
-        self._send(partial(self.truth.get, key), deliver)
+        self._send(partial(self.backend.get, key), deliver)
 
     def range(
         self,
@@ -206,10 +206,10 @@ class SimStore:
         after_key: str = "",
         limit: int = 1000,
     ) -> None:
-        self._send(partial(self.truth.range, prefix, after_key, limit), deliver)
+        self._send(partial(self.backend.range, prefix, after_key, limit), deliver)
 
     @property
-    def is_out(self) -> bool:
+    def is_in_outage(self) -> bool:
         return self._outages > 0
 
     def begin_outage(self) -> None:
@@ -226,79 +226,79 @@ class SimStore:
 
     def _send(
         self,
-        deed: Callable[[], T],
+        operation: Callable[[], T],
         deliver: Callable[[T | Indefinite], None],
-        decreed: Fate | None = None,
+        forced: Outcome | None = None,
     ) -> None:
         chance = (
             self._random.random()
         )  # always drawn, so that an override does not shift later draws
-        there_s, back_s = (self._random.uniform(*self.trouble.delay_s) for _ in range(2))
-        late_s = self._random.uniform(*self.trouble.late_s)
-        fate, timeout_s = decreed or self.trouble.fate(chance), self.trouble.timeout_s
+        request_s, response_s = (self._random.uniform(*self.noise.delay_s) for _ in range(2))
+        late_s = self._random.uniform(*self.noise.late_s)
+        outcome, timeout_s = forced or self.noise.outcome(chance), self.noise.timeout_s
 
-        def give_up(why: Fate, at_s: float) -> None:
-            self.fates[why] += 1
-            self._after(timeout_s - at_s, lambda: deliver(NOT_ANSWERED))
+        def give_up(cause: Outcome, at_s: float) -> None:
+            self.outcomes[cause] += 1
+            self._after(timeout_s - at_s, lambda: deliver(TIMED_OUT))
 
         def arrive() -> None:
             if self._outages:
-                return give_up(Fate.CUT_OFF, there_s)
-            answer = deed()
-            if fate is Fate.ANSWER_LOST:
-                return give_up(fate, there_s)
-            self._after(back_s, lambda: come_back(answer))
+                return give_up(Outcome.CUT_OFF, request_s)
+            answer = operation()
+            if outcome is Outcome.ANSWER_LOST:
+                return give_up(outcome, request_s)
+            self._after(response_s, lambda: respond(answer))
 
-        def come_back(answer: T) -> None:
+        def respond(answer: T) -> None:
             if self._outages:
-                return give_up(Fate.CUT_OFF, there_s + back_s)
-            self.fates[Fate.ANSWERED] += 1
+                return give_up(Outcome.CUT_OFF, request_s + response_s)
+            self.outcomes[Outcome.ANSWERED] += 1
             deliver(answer)
 
         def arrive_late() -> None:
-            self.fates[Fate.REQUEST_LATE] += 1
-            deed()
+            self.outcomes[Outcome.REQUEST_LATE] += 1
+            operation()
 
-        match fate:
-            case Fate.REQUEST_LOST | Fate.CUT_OFF:
-                give_up(fate, 0.0)
-            case Fate.REQUEST_LATE:
-                self._after(timeout_s, lambda: deliver(NOT_ANSWERED))
+        match outcome:
+            case Outcome.REQUEST_LOST | Outcome.CUT_OFF:
+                give_up(outcome, 0.0)
+            case Outcome.REQUEST_LATE:
+                self._after(timeout_s, lambda: deliver(TIMED_OUT))
                 self._after(timeout_s + late_s, arrive_late)
-            case Fate.ANSWERED | Fate.ANSWER_LOST:
-                self._after(there_s, arrive)
+            case Outcome.ANSWERED | Outcome.ANSWER_LOST:
+                self._after(request_s, arrive)
 
 
 class InstantStore:
     """An async `Store` on a `MemoryStore`, without delays or failures, for fast tests."""
 
-    def __init__(self, truth: MemoryStore | None = None) -> None:
-        self.truth = MemoryStore() if truth is None else truth
+    def __init__(self, backend: MemoryStore | None = None) -> None:
+        self.backend = MemoryStore() if backend is None else backend
         self._inboxes: set[asyncio.Queue[Row | None]] = set()
         self._closed = False
 
     async def transact(self, txn: Txn) -> Result:
         self._check_open()
-        return self.truth.apply(txn)
+        return self.backend.apply(txn)
 
     async def take_term(self, at_least: int, leader: str) -> int:
         self._check_open()
-        return self.truth.take_term(at_least, leader)
+        return self.backend.take_term(at_least, leader)
 
     async def get(self, key: str) -> Row:
         self._check_open()
-        return self.truth.get(key)
+        return self.backend.get(key)
 
     async def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
         self._check_open()
-        return self.truth.range(prefix, after_key, limit)
+        return self.backend.range(prefix, after_key, limit)
 
     async def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:
         self._check_open()
         inbox: asyncio.Queue[Row | None] = asyncio.Queue()
-        for row in self.truth.changes(prefix, from_revision):
+        for row in self.backend.changes(prefix, from_revision):
             inbox.put_nowait(row)
-        forget = self.truth.on_change(prefix, inbox.put_nowait)
+        unsubscribe = self.backend.on_change(prefix, inbox.put_nowait)
         self._inboxes.add(inbox)
         try:
             while (change := await inbox.get()) is not None:
@@ -306,7 +306,7 @@ class InstantStore:
                     yield change
         finally:
             self._inboxes.discard(inbox)
-            forget()
+            unsubscribe()
 
     async def close(self) -> None:
         self._closed = True

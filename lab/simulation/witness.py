@@ -11,19 +11,19 @@ from functools import partial
 from random import Random
 from typing import Any, ClassVar
 
-from lab.simulation.net import Network, Way
-from lab.simulation.store import Fate, Trouble
+from lab.simulation.net import NetPath, Network
+from lab.simulation.store import Outcome, RequestNoise
 from lab.simulation.world import World
 
 HOST = "witness"
 """The witness's host name, and the name of its network, in cuts. See `witness_path`."""
 
 TIMEOUT_S = 2.0
-NOT_ANSWERED = "the witness did not respond in time"
+TIMED_OUT = "the witness did not respond in time"
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class ReadResult:
     """The result of a read. Version 0 means that the witness is empty."""
 
     version: int
@@ -37,7 +37,7 @@ class Failed:
     reason: str
 
 
-def way_to(node: str) -> Way:
+def witness_path(node: str) -> NetPath:
     """Return the network path from `node` to the witness, for cuts."""
     return (HOST, node, HOST)
 
@@ -45,7 +45,7 @@ def way_to(node: str) -> Way:
 class SimWitness:
     """The record, and the simulated requests that nodes make to it."""
 
-    CALM: ClassVar = Trouble(timeout_s=TIMEOUT_S)
+    RELIABLE: ClassVar = RequestNoise(timeout_s=TIMEOUT_S)
 
     def __init__(self, world: World, net: Network, name: str) -> None:
         self.name = name
@@ -55,21 +55,21 @@ class SimWitness:
         """The latest copy of the cluster database."""
 
         self.is_down = False
-        self.trouble: Trouble = self.CALM
-        self.fates: collections.Counter[Fate] = collections.Counter()
+        self.noise: RequestNoise = self.RELIABLE
+        self.outcomes: collections.Counter[Outcome] = collections.Counter()
         self.on_write: list[Callable[[Any, Any], None]] = []
         """Called with the old and the new record after every change."""
 
         self._world = world
         self._net = net
         self._random: Random = world.stream(f"witness {name}")
-        self._random_of_copies: Random = world.stream(f"copies {name}")
-        self._kept: tuple[int, Any] = (0, None)
+        self._copy_random: Random = world.stream(f"copies {name}")
+        self._backup: tuple[int, Any] = (0, None)
 
     # ---- requests from nodes
 
-    def read(self, node: str, deliver: Callable[[Seen | Failed], None]) -> None:
-        self._send(node, lambda: Seen(self.version, self.record), deliver)
+    def read(self, node: str, deliver: Callable[[ReadResult | Failed], None]) -> None:
+        self._send(node, lambda: ReadResult(self.version, self.record), deliver)
 
     def write_if(
         self, node: str, version: int, record: Any, deliver: Callable[[bool | Failed], None]
@@ -77,45 +77,45 @@ class SimWitness:
         """Write `record` if the current version is `version`."""
         self._send(node, partial(self._write, version, record), deliver)
 
-    def keep_copy(self, node: str, copy: Any, deliver: Callable[[Failed | None], None]) -> None:
+    def store_copy(self, node: str, copy: Any, deliver: Callable[[Failed | None], None]) -> None:
         """Store a copy of the database beside the record, unless a newer one is there."""
-        self._send(node, partial(self._keep_copy, copy), deliver, self._random_of_copies)
+        self._send(node, partial(self._store_copy, copy), deliver, self._copy_random)
 
-    def _keep_copy(self, copy: Any) -> None:
+    def _store_copy(self, copy: Any) -> None:
         if self.copy is None or self.copy.name < copy.name:
             self.copy = copy
 
-    def newest_copy(self, node: str, deliver: Callable[[Any], None]) -> None:
+    def fetch_copy(self, node: str, deliver: Callable[[Any], None]) -> None:
         """Deliver the stored copy, None if there is none, or `Failed`."""
-        self._send(node, lambda: self.copy, deliver, self._random_of_copies)
+        self._send(node, lambda: self.copy, deliver, self._copy_random)
 
     def _write(self, version: int, record: Any) -> bool:
         if version != self.version:
             return False
         before, self.record = self.record, record
         self.version += 1
-        self._tell(before)
+        self._notify(before)
         return True
 
     # ---- faults
 
-    def keep(self) -> None:
+    def take_backup(self) -> None:
         """Take a backup for `restore_backup`."""
-        self._kept = (self.version, self.record)
+        self._backup = (self.version, self.record)
 
-    def put_back(self) -> None:
+    def restore_backup(self) -> None:
         """Restore the backup. The version still increases, as the real witness's file names do."""
-        before, self.record = self.record, self._kept[1]
+        before, self.record = self.record, self._backup[1]
         self.version += 1
-        self._tell(before)
+        self._notify(before)
 
     def wipe(self) -> None:
         """Erase the record, its version and the database copy."""
         before, self.record = self.record, None
         self.version, self.copy = 0, None
-        self._tell(before)
+        self._notify(before)
 
-    def _tell(self, before: Any) -> None:
+    def _notify(self, before: Any) -> None:
         for call in self.on_write:
             call(before, self.record)
 
@@ -124,43 +124,43 @@ class SimWitness:
     def _send(
         self,
         node: str,
-        deed: Callable[[], Any],
+        operation: Callable[[], Any],
         deliver: Callable[[Any], None],
         random: Random | None = None,
     ) -> None:
-        trouble, random, world = self.trouble, random or self._random, self._world
-        fate = trouble.fate(random.random())
-        there_s = random.uniform(*trouble.delay_s)
-        back_s = random.uniform(*trouble.delay_s)
-        late_s = random.uniform(*trouble.late_s)
-        began = world.now
+        noise, random, world = self.noise, random or self._random, self._world
+        outcome = noise.outcome(random.random())
+        request_s = random.uniform(*noise.delay_s)
+        response_s = random.uniform(*noise.delay_s)
+        late_s = random.uniform(*noise.late_s)
+        started_s = world.now
 
-        def give_up(why: Fate) -> None:
-            self.fates[why] += 1
-            world.at(began + trouble.timeout_s, deliver, Failed(NOT_ANSWERED))
+        def give_up(cause: Outcome) -> None:
+            self.outcomes[cause] += 1
+            world.at(started_s + noise.timeout_s, deliver, Failed(TIMED_OUT))
 
         def arrive() -> None:
-            if self.is_down or self._net.blocks(way_to(node)):
-                return give_up(Fate.CUT_OFF)
-            answer = deed()
-            if fate is Fate.ANSWER_LOST:
-                return give_up(fate)
-            world.after(back_s, come_back, answer)
+            if self.is_down or self._net.blocks(witness_path(node)):
+                return give_up(Outcome.CUT_OFF)
+            answer = operation()
+            if outcome is Outcome.ANSWER_LOST:
+                return give_up(outcome)
+            world.after(response_s, respond, answer)
 
-        def come_back(answer: Any) -> None:
-            if self._net.blocks(way_to(node)):
-                return give_up(Fate.CUT_OFF)
-            self.fates[Fate.ANSWERED] += 1
+        def respond(answer: Any) -> None:
+            if self._net.blocks(witness_path(node)):
+                return give_up(Outcome.CUT_OFF)
+            self.outcomes[Outcome.ANSWERED] += 1
             deliver(answer)
 
         def arrive_late() -> None:
             if not self.is_down:
-                deed()
+                operation()
 
-        if fate is Fate.REQUEST_LOST:
-            give_up(fate)
-        elif fate is Fate.REQUEST_LATE:
-            give_up(fate)
-            world.after(trouble.timeout_s + late_s, arrive_late)
+        if outcome is Outcome.REQUEST_LOST:
+            give_up(outcome)
+        elif outcome is Outcome.REQUEST_LATE:
+            give_up(outcome)
+            world.after(noise.timeout_s + late_s, arrive_late)
         else:
-            world.after(there_s, arrive)
+            world.after(request_s, arrive)

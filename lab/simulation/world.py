@@ -25,7 +25,7 @@ class World:
         self.now = 0.0
         self.events = 0
         self.log: list[str] = []
-        self.after_event: Call = _nothing
+        self.after_event: Call = _ignore
         """Called after every event; the checker hooks in here."""
 
         self._queue: list[tuple[float, int, Call, tuple[Any, ...]]] = []
@@ -42,8 +42,8 @@ class World:
         """Schedule `call` at `when_s`, or now if that time has passed."""
         heapq.heappush(self._queue, (max(when_s, self.now), next(self._count), call, args))
 
-    def say(self, words: str) -> None:
-        self.log.append(f"{self.now:9.3f} {words}")
+    def write_log(self, text: str) -> None:
+        self.log.append(f"{self.now:9.3f} {text}")
 
     def run(self, until_s: float) -> None:
         """Process all events up to `until_s`."""
@@ -55,30 +55,30 @@ class World:
             check()
         self.now = max(self.now, until_s)
 
-    def run_while(self, goes_on: Callable[[], bool], until_s: float, step_s: float = 1.0) -> bool:
+    def run_while(self, condition: Callable[[], bool], until_s: float, step_s: float = 1.0) -> bool:
         """Run in steps of `step_s` while `condition` holds.
 
         Return False if it still holds at `until_s`.
         """
-        while goes_on():
+        while condition():
             if self.now >= until_s:
                 return False
             self.run(min(until_s, self.now + step_s))
         return True
 
 
-def _nothing() -> None:
+def _ignore() -> None:
     pass
 
 
 class Clock:
     """One machine's CLOCK_BOOTTIME, with its own offset and drift."""
 
-    __slots__ = ("_before", "_offset_s", "_rate", "_world", "own_rate", "wall_offset_s")
+    __slots__ = ("_before", "_offset_s", "_rate", "_world", "base_rate", "wall_offset_s")
 
     def __init__(self, world: World, rate: float = 1.0, offset_s: float = 0.0) -> None:
         self._world = world
-        self.own_rate = self._rate = rate
+        self.base_rate = self._rate = rate
         self._offset_s = offset_s
         self._before: tuple[float, float, float] | None = None
         """Local time of the last rate change, and the offset and rate before it."""
@@ -94,13 +94,13 @@ class Clock:
     def rate(self) -> float:
         return self._rate
 
-    def turn(self, rate: float) -> None:
+    def set_rate(self, rate: float) -> None:
         """Change the clock's rate from now on, without a jump."""
         now = self.now
         self._before = (now, self._offset_s, self._rate)
         self._offset_s, self._rate = now - rate * self._world.now, rate
 
-    def in_world(self, local_s: float) -> float:
+    def to_world_time(self, local_s: float) -> float:
         """Convert a reading of this clock to simulation time."""
         if self._before is not None and local_s < self._before[0]:
             return (local_s - self._before[1]) / self._before[2]

@@ -5,8 +5,8 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from lab.topology.installation import check_installations
-from lab.topology.marked_yaml import Place, did_you_mean
-from lab.topology.parts import COORDINATORS_MAX, WITNESS_OF, why_no_property
+from lab.topology.marked_yaml import KeyPath, did_you_mean
+from lab.topology.parts import COORDINATORS_MAX, WITNESS_KINDS, check_property
 from lab.topology.san import check_san
 from lab.topology.wires import check_paths, check_switches, check_wires
 from protocol.names import PAGE_BYTES
@@ -23,24 +23,24 @@ RESERVED = ("coordinator", "san", "relay", "witness", "all")
 ETCD_MEMBERS = ("e1", "e2", "e3")
 """A lab's etcd has three members, so that it survives the loss of one."""
 
-Problem = tuple[Place, str]
+Problem = tuple[KeyPath, str]
 
 
 def check(topology: "Topology") -> Iterator[Problem]:
     """Yield the location and message of each problem that the first failing check finds."""
     checks: tuple[Callable[[Topology], Iterator[Problem]], ...] = (
-        _counts,
-        _names,
-        _nics,
-        _unused,
-        _subnets,
+        _check_counts,
+        _check_names,
+        _check_nics,
+        _check_unused_networks,
+        _check_subnets,
         check_wires,
-        _control,
-        _store,
-        _quorum,
-        _properties,
+        _check_control_networks,
+        _check_store,
+        _check_quorum,
+        _check_properties,
         check_san,
-        _vms,
+        _check_vms,
         check_installations,
         check_switches,
         check_paths,
@@ -61,9 +61,9 @@ def check_machine(topology: "Topology", memory_bytes: int) -> str | None:
     for name, vm in topology.vms.items():
         if vm.memory > memory_bytes:
             return f"VM {name!r} needs {exact_size(vm.memory)}, {has}: make the VM smaller"
-    together = sum(vm.memory for vm in topology.vms.values())
-    if together > memory_bytes:
-        return f"the VMs need {exact_size(together)} in total, {has}: use fewer or smaller VMs"
+    total = sum(vm.memory for vm in topology.vms.values())
+    if total > memory_bytes:
+        return f"the VMs need {exact_size(total)} in total, {has}: use fewer or smaller VMs"
     for name, node in topology.nodes.items():
         if node.memory > memory_bytes:
             return (
@@ -72,7 +72,7 @@ def check_machine(topology: "Topology", memory_bytes: int) -> str | None:
     return None
 
 
-def _counts(topology: "Topology") -> Iterator[Problem]:
+def _check_counts(topology: "Topology") -> Iterator[Problem]:
     for key, count, most in (
         ("networks", len(topology.networks), NETWORKS_MAX),
         ("nodes", len(topology.nodes), NODES_MAX),
@@ -81,7 +81,7 @@ def _counts(topology: "Topology") -> Iterator[Problem]:
             yield (key,), f"there are {count} {key}: a lab needs 1 to {most}"
 
 
-def _names(topology: "Topology") -> Iterator[Problem]:
+def _check_names(topology: "Topology") -> Iterator[Problem]:
     """Names must be unique across kinds, because commands accept several kinds in one argument."""
     owners: dict[str, str] = {}
     if topology.store == "etcd":
@@ -104,8 +104,8 @@ def _names(topology: "Topology") -> Iterator[Problem]:
             owners[name] = key
 
 
-def _nics(topology: "Topology") -> Iterator[Problem]:
-    places: list[tuple[Place, str, Collection[str] | None]] = [
+def _check_nics(topology: "Topology") -> Iterator[Problem]:
+    places: list[tuple[KeyPath, str, Collection[str] | None]] = [
         (("nodes", name, "networks"), f"node {name!r}", node.networks)
         for name, node in topology.nodes.items()
     ]
@@ -114,21 +114,21 @@ def _nics(topology: "Topology") -> Iterator[Problem]:
         for name, one in topology.coordinators.items()
     ]
     places.append((("coordinator", "networks"), "the coordinator", topology.coordinator.networks))
-    for place, who, networks in places:
+    for place, subject, networks in places:
         if networks is None:
             continue
         if not networks:
-            yield place, f"{who} has no NIC: list at least one network, or omit the key"
+            yield place, f"{subject} has no NIC: list at least one network, or omit the key"
         for index, network in enumerate(networks):
             at = network if isinstance(networks, Mapping) else index
             if network not in topology.networks:
                 hint = did_you_mean(network, topology.networks)
-                yield (*place, at), f"{who} refers to unknown network {network!r}: {hint}"
+                yield (*place, at), f"{subject} refers to unknown network {network!r}: {hint}"
             elif network in list(networks)[:index]:
-                yield (*place, at), f"{who} lists network {network!r} twice: remove one"
+                yield (*place, at), f"{subject} lists network {network!r} twice: remove one"
 
 
-def _unused(topology: "Topology") -> Iterator[Problem]:
+def _check_unused_networks(topology: "Topology") -> Iterator[Problem]:
     for name in topology.networks:
         if not any(name in topology.networks_of(node) for node in topology.nodes):
             yield (
@@ -137,7 +137,7 @@ def _unused(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _subnets(topology: "Topology") -> Iterator[Problem]:
+def _check_subnets(topology: "Topology") -> Iterator[Problem]:
     for (first, one), (second, other) in itertools.combinations(topology.networks.items(), 2):
         place = ("networks", second, "subnet")
         if one.subnet == other.subnet:
@@ -162,22 +162,22 @@ def _subnets(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _control(topology: "Topology") -> Iterator[Problem]:
+def _check_control_networks(topology: "Topology") -> Iterator[Problem]:
     """Every node must share a cluster network with every coordinator."""
     for one in topology.all_coordinators:
-        who = f"coordinator {one!r}" if topology.coordinators else "the coordinator"
+        subject = f"coordinator {one!r}" if topology.coordinators else "the coordinator"
         reached = topology.networks_of_coordinator(one)
         offered = {name for name in reached if topology.role(name) != "None"}
         for node in topology.nodes:
             if offered.isdisjoint(topology.networks_of(node)):
                 yield (
                     ("nodes", node),
-                    f"node {node!r} shares no cluster network with {who}: "
+                    f"node {node!r} shares no cluster network with {subject}: "
                     f"put both on one whose role is Cluster or ClusterAndClient",
                 )
 
 
-def _store(topology: "Topology") -> Iterator[Problem]:
+def _check_store(topology: "Topology") -> Iterator[Problem]:
     count = len(topology.coordinators)
     if count > COORDINATORS_MAX:
         yield (
@@ -194,17 +194,17 @@ def _store(topology: "Topology") -> Iterator[Problem]:
         )
 
 
-def _quorum(topology: "Topology") -> Iterator[Problem]:
+def _check_quorum(topology: "Topology") -> Iterator[Problem]:
     """The witness must match the quorum mode."""
     mode, witness = topology.quorum.mode, topology.quorum.witness
-    place: Place = ("quorum", "witness")
+    place: KeyPath = ("quorum", "witness")
     if witness is not None and (witness.disk is None) is (witness.share is None):
         yield place, "quorum.witness needs exactly one of disk: NAME and share: NAME"
         return
     kind = None if witness is None else "share" if witness.disk is None else "disk"
     if mode is None:
         return
-    needed = WITNESS_OF.get(mode)
+    needed = WITNESS_KINDS.get(mode)
     if needed is not None and kind is None:
         yield ("quorum", "mode"), f"{mode} needs a witness: add witness: {{{needed}: NAME}}"
     elif needed is None and kind is not None:
@@ -213,16 +213,16 @@ def _quorum(topology: "Topology") -> Iterator[Problem]:
         yield place, f"{mode} needs a {needed} witness, not a {kind}: use {needed}: NAME"
 
 
-def _properties(topology: "Topology") -> Iterator[Problem]:
+def _check_properties(topology: "Topology") -> Iterator[Problem]:
     for name, value in topology.properties.items():
-        if why := why_no_property(name, value, topology.personality):
-            yield ("properties", name), why
+        if problem := check_property(name, value, topology.personality):
+            yield ("properties", name), problem
     for name, key in (("SameSubnetDelay", "delay"), ("SameSubnetThreshold", "threshold")):
         if name in topology.properties and key in topology.timing.model_fields_set:
             yield ("properties", name), f"{name} and timing.{key} are the same setting: remove one"
 
 
-def _vms(topology: "Topology") -> Iterator[Problem]:
+def _check_vms(topology: "Topology") -> Iterator[Problem]:
     largest = max((node.memory for node in topology.nodes.values()), default=0)
     placed = dict.fromkeys(topology.nodes, 0)
     for name, vm in topology.vms.items():

@@ -5,15 +5,15 @@ from typing import TYPE_CHECKING, Annotated
 
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
-from lab.topology.marked_yaml import Place, did_you_mean
+from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import Part
-from protocol.installation import READY, Edition, Installation, Management
+from protocol.installation import DEFAULT_INSTALLATION, Edition, Installation, Management
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
 EDITIONS = [edition.value for edition in Edition]
-WAYS = [way.value for way in Management]
+MANAGEMENT_METHODS = [method.value for method in Management]
 
 
 def _edition(name: object) -> object:
@@ -22,23 +22,26 @@ def _edition(name: object) -> object:
     return name
 
 
-def _way(name: object) -> object:
-    if name not in WAYS:
+def _management_method(name: object) -> object:
+    if name not in MANAGEMENT_METHODS:
         raise ValueError(
-            f"unknown remote management method {name!r}: {did_you_mean(str(name), WAYS)}"
+            f"unknown remote management method {name!r}: "
+            f"{did_you_mean(str(name), MANAGEMENT_METHODS)}"
         )
     return name
 
 
 EditionName = Annotated[str, BeforeValidator(_edition), WithJsonSchema({"enum": EDITIONS})]
-WayName = Annotated[str, BeforeValidator(_way), WithJsonSchema({"enum": WAYS})]
+ManagementMethodName = Annotated[
+    str, BeforeValidator(_management_method), WithJsonSchema({"enum": MANAGEMENT_METHODS})
+]
 
 
 class Installed(Part):
     """A node's operating system configuration, independent of any cluster."""
 
     edition: EditionName = Field(
-        default=READY.edition.value,
+        default=DEFAULT_INSTALLATION.edition.value,
         description="Windows Server 2008 R2 edition, full or Server Core.",
     )
     failover_clustering: bool | None = Field(
@@ -46,7 +49,7 @@ class Installed(Part):
         description="Whether the Failover Clustering feature is installed. Default: yes, if the "
         "edition has it.",
     )
-    remote_management: tuple[WayName, ...] | None = Field(
+    remote_management: tuple[ManagementMethodName, ...] | None = Field(
         default=None,
         description="Remote management methods that are enabled initially. Default: all.",
     )
@@ -55,11 +58,11 @@ class Installed(Part):
     def installation(self) -> Installation:
         edition = Edition(self.edition)
         wanted = self.failover_clustering
-        ways = WAYS if self.remote_management is None else self.remote_management
+        methods = MANAGEMENT_METHODS if self.remote_management is None else self.remote_management
         return Installation(
             edition,
             edition.can_cluster if wanted is None else wanted,
-            tuple(way for way in Management if way.value in ways),
+            tuple(method for method in Management if method.value in methods),
         )
 
 
@@ -69,17 +72,17 @@ BARE = {"failover_clustering": False, "remote_management": ()}
 
 def agent_options(installation: Installation) -> tuple[str, ...]:
     """Return the agent's command-line options for this installation, omitting defaults."""
-    words: tuple[str, ...] = ()
-    if installation.edition is not READY.edition:
-        words += ("--edition", installation.edition.value)
+    options: tuple[str, ...] = ()
+    if installation.edition is not DEFAULT_INSTALLATION.edition:
+        options += ("--edition", installation.edition.value)
     if not installation.clustering:
-        words += ("--without-clustering",)
-    if installation.managed_by != READY.managed_by:
-        words += ("--managed-by", ",".join(way.value for way in installation.managed_by))
-    return words
+        options += ("--without-clustering",)
+    if installation.managed_by != DEFAULT_INSTALLATION.managed_by:
+        options += ("--managed-by", ",".join(method.value for method in installation.managed_by))
+    return options
 
 
-def check_installations(topology: "Topology") -> Iterator[tuple[Place, str]]:
+def check_installations(topology: "Topology") -> Iterator[tuple[KeyPath, str]]:
     """Check that each edition supports its features, and that VMs are on cluster members."""
     for name, node in topology.nodes.items():
         if node.failover_clustering and not Edition(node.edition).can_cluster:

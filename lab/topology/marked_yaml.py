@@ -7,13 +7,13 @@ from typing import Any
 import yaml
 
 from lab.errors import TopologyError
-from protocol.suggestions import nearest
+from protocol.suggestions import closest_match
 
-Place = tuple[str | int, ...]
+KeyPath = tuple[str | int, ...]
 """A path into a document, such as ("nodes", "node1", "memory")."""
 
 FILE_CHARS_MAX = 1_000_000
-PLACES_MAX = 20_000
+ENTRIES_MAX = 20_000
 
 _KEY_TAGS = ("tag:yaml.org,2002:str", "tag:yaml.org,2002:merge")
 
@@ -24,15 +24,15 @@ class MarkedYaml:
 
     source: str
     data: Any
-    lines: dict[Place, int]
+    lines: dict[KeyPath, int]
 
-    def line(self, place: Place) -> int:
+    def line(self, place: KeyPath) -> int:
         """Return the line of `place`, or of its nearest ancestor that exists."""
         while place not in self.lines and place:
             place = place[:-1]
         return self.lines.get(place, 1)
 
-    def error(self, place: Place, message: str) -> TopologyError:
+    def error(self, place: KeyPath, message: str) -> TopologyError:
         return TopologyError(f"{self.source}, line {self.line(place)}: {message}")
 
 
@@ -45,9 +45,9 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
     try:
         loader = yaml.SafeLoader(text)
         root = loader.get_single_node()
-        lines: dict[Place, int] = {}
+        lines: dict[KeyPath, int] = {}
         if root is not None:
-            _mark(root, (), source, lines, frozenset())
+            _record_lines(root, (), source, lines, frozenset())
         data = None if root is None else loader.construct_document(root)
     except yaml.MarkedYAMLError as exc:
         mark = exc.problem_mark or exc.context_mark
@@ -61,18 +61,22 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
     return MarkedYaml(source, data, lines)
 
 
-def _mark(
-    node: yaml.Node, place: Place, source: str, lines: dict[Place, int], around: frozenset[int]
+def _record_lines(
+    node: yaml.Node,
+    place: KeyPath,
+    source: str,
+    lines: dict[KeyPath, int],
+    ancestors: frozenset[int],
 ) -> None:
     """Record the line of everything in `node`. `ancestors` holds the IDs of the enclosing nodes."""
     line = node.start_mark.line + 1
-    if id(node) in around:
+    if id(node) in ancestors:
         raise TopologyError(f"{source}, line {line}: an alias must not contain itself")
-    if len(lines) > PLACES_MAX:  # nested aliases can expand exponentially
+    if len(lines) > ENTRIES_MAX:  # nested aliases can expand exponentially
         raise TopologyError(
             f"{source}, line {line}: the file expands to too many entries: use fewer aliases"
         )
-    around |= {id(node)}
+    ancestors |= {id(node)}
     if isinstance(node, yaml.MappingNode):
         first_lines: dict[str, int] = {}
         for key, value in node.value:
@@ -84,36 +88,36 @@ def _mark(
                 )
             if name in first_lines:
                 raise TopologyError(
-                    f"{source}, line {key_line}: duplicate key {name!r} in {_within(place)}, "
-                    f"first used on line {first_lines[name]}: remove one"
+                    f"{source}, line {key_line}: duplicate key {name!r} in "
+                    f"{_container_name(place)}, first used on line {first_lines[name]}: remove one"
                 )
             first_lines[name] = key_line
             lines[(*place, name)] = key_line
-            _mark(value, (*place, name), source, lines, around)
+            _record_lines(value, (*place, name), source, lines, ancestors)
     elif isinstance(node, yaml.SequenceNode):
         for index, item in enumerate(node.value):
             lines[(*place, index)] = item.start_mark.line + 1
-            _mark(item, (*place, index), source, lines, around)
+            _record_lines(item, (*place, index), source, lines, ancestors)
 
 
-def _within(place: Place) -> str:
+def _container_name(place: KeyPath) -> str:
     return dotted(place) if place else "the file"
 
 
-def dotted(place: Place) -> str:
+def dotted(place: KeyPath) -> str:
     """Format a path such as `nodes.node1.networks[0]`."""
-    words = ""
+    text = ""
     for part in place:
         if isinstance(part, int):
-            words += f"[{part}]"
+            text += f"[{part}]"
         else:
-            words += f".{part}" if words else part
-    return words
+            text += f".{part}" if text else part
+    return text
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """Return a hint for an unknown `word`: the closest known value, or else all of them."""
     known = list(known)
-    if near := nearest(word, known):
+    if near := closest_match(word, known):
         return f"did you mean {near!r}?"
     return f"expected one of {', '.join(known)}" if known else "none is defined"

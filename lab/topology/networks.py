@@ -19,22 +19,29 @@ from pydantic import (
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.parts import Part
 from lab.topology.san import SAN
-from lab.topology.words import Name, PartOfRate, Rate, Share, Span, part_of_rate
+from lab.topology.values import (
+    Delay,
+    LossFraction,
+    Name,
+    Rate,
+    RateOrPercentage,
+    resolve_percentage,
+)
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
 METRIC_MAX = 0x0FFFFFFF
-MTU_LEAST, MTU_MOST = 576, 9000
+MTU_MIN, MTU_MAX = 576, 9000
 PRIORITY_MAX = 7
 WEIGHT_MAX = 1000
-LISTED, EACH = "[listed]", "[each]"
+LIST_TAG, MAPPING_TAG = "[listed]", "[each]"
 """Pydantic's union tags for the list and mapping forms of a node's NICs.
 
 Removed from error messages.
 """
 
-NOT_FOR_NICS = tuple(
+RESERVED_SUBNETS = tuple(
     map(IPv4Network, ("0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3"))
 )
 """Ranges that NICs may not use: "this network", loopback, multicast and reserved, and link-local,
@@ -70,7 +77,7 @@ def _subnet(value: object) -> IPv4Network:
         raise ValueError(f"invalid subnet {value!r}: expected a value such as 10.0.1.0/24") from exc
     if str(network) != str(value):
         raise ValueError(f"invalid subnet {value!r}: did you mean {network}?")
-    if any(network.overlaps(other) for other in NOT_FOR_NICS):
+    if any(network.overlaps(other) for other in RESERVED_SUBNETS):
         raise ValueError(
             f"{network} overlaps a reserved address range: choose a subnet such as 10.0.1.0/24"
         )
@@ -85,9 +92,9 @@ def _address(value: object) -> IPv4Address:
 
 
 def _mtu(value: object) -> int:
-    whole = isinstance(value, int) and not isinstance(value, bool)
-    if not whole or not MTU_LEAST <= int(str(value)) <= MTU_MOST:
-        raise ValueError(f"invalid MTU {value!r}: expected {MTU_LEAST} to {MTU_MOST} bytes")
+    is_integer = isinstance(value, int) and not isinstance(value, bool)
+    if not is_integer or not MTU_MIN <= int(str(value)) <= MTU_MAX:
+        raise ValueError(f"invalid MTU {value!r}: expected {MTU_MIN} to {MTU_MAX} bytes")
     return int(str(value))
 
 
@@ -107,7 +114,7 @@ def _weight(value: object) -> int:
 
 _SUBNET_SCHEMA = {"type": "string", "examples": ["10.0.1.0/24"]}
 _ADDRESS_SCHEMA = {"type": "string", "format": "ipv4", "examples": ["10.0.1.11"]}
-_MTU_SCHEMA = {"type": "integer", "minimum": MTU_LEAST, "maximum": MTU_MOST}
+_MTU_SCHEMA = {"type": "integer", "minimum": MTU_MIN, "maximum": MTU_MAX}
 
 Subnet = Annotated[IPv4Network, BeforeValidator(_subnet), WithJsonSchema(_SUBNET_SCHEMA)]
 Address = Annotated[
@@ -127,11 +134,13 @@ class Wire(Part):
     """The properties of a link. An omitted property imposes no limit."""
 
     rate: Rate | None = Field(default=None, description="Bandwidth in each direction.")
-    delay: Span | None = Field(default=None, description="One-way packet delay.")
-    jitter: Span | None = Field(
+    delay: Delay | None = Field(default=None, description="One-way packet delay.")
+    jitter: Delay | None = Field(
         default=None, description="Maximum variation of the delay, up or down."
     )
-    loss: Share | None = Field(default=None, description="Fraction of packets that are lost.")
+    loss: LossFraction | None = Field(
+        default=None, description="Fraction of packets that are lost."
+    )
 
 
 class Nic(Wire):
@@ -153,11 +162,11 @@ class Queue(Part):
         default=None,
         description="Share of the bandwidth, relative to other busy classes. Default: 1.",
     )
-    minimum: PartOfRate | None = Field(default=None, description="Guaranteed bandwidth.")
-    maximum: PartOfRate | None = Field(default=None, description="Bandwidth limit.")
+    minimum: RateOrPercentage | None = Field(default=None, description="Guaranteed bandwidth.")
+    maximum: RateOrPercentage | None = Field(default=None, description="Bandwidth limit.")
 
 
-def _of_wire(classes: object, info: ValidationInfo) -> object:
+def _resolve_percentages(classes: object, info: ValidationInfo) -> object:
     """Convert percentages to rates, using the network's rate.
 
     Does nothing if that rate was invalid.
@@ -166,7 +175,7 @@ def _of_wire(classes: object, info: ValidationInfo) -> object:
         return classes
     rate = info.data["rate"]
     return {
-        kind: {key: part_of_rate(value, rate) for key, value in queue.items()}
+        kind: {key: resolve_percentage(value, rate) for key, value in queue.items()}
         if isinstance(queue, Mapping)
         else queue
         for kind, queue in classes.items()
@@ -194,7 +203,7 @@ class Network(Wire):
         default="full",
         description="full: each direction has the whole rate. half: both directions share it.",
     )
-    classes: Annotated[Mapping[ClassName, Queue], BeforeValidator(_of_wire)] = Field(
+    classes: Annotated[Mapping[ClassName, Queue], BeforeValidator(_resolve_percentages)] = Field(
         default_factory=dict,
         description="Quality of service for each traffic class when the link is saturated.",
     )
@@ -210,15 +219,16 @@ def _empty_if_null(value: object) -> object:
     return {} if value is None else value
 
 
-def _writing(value: object) -> str:
-    return EACH if isinstance(value, Mapping) else LISTED
+def _nics_tag(value: object) -> str:
+    return MAPPING_TAG if isinstance(value, Mapping) else LIST_TAG
 
 
-OfNic = Annotated[Nic, BeforeValidator(_empty_if_null, json_schema_input_type=Nic | None)]
-OfSite = Annotated[Site, BeforeValidator(_empty_if_null, json_schema_input_type=Site | None)]
+NicEntry = Annotated[Nic, BeforeValidator(_empty_if_null, json_schema_input_type=Nic | None)]
+SiteEntry = Annotated[Site, BeforeValidator(_empty_if_null, json_schema_input_type=Site | None)]
 Nics = Annotated[
-    Annotated[tuple[Name, ...], Tag(LISTED)] | Annotated[Mapping[Name, OfNic], Tag(EACH)],
-    Discriminator(_writing),
+    Annotated[tuple[Name, ...], Tag(LIST_TAG)]
+    | Annotated[Mapping[Name, NicEntry], Tag(MAPPING_TAG)],
+    Discriminator(_nics_tag),
 ]
 """A node's NICs: a list of network names, or a mapping from network name to NIC settings."""
 
@@ -233,7 +243,7 @@ def hosts_on(topology: "Topology", network: str) -> tuple[str, ...]:
     )
 
 
-def own_words(topology: "Topology", host: str, network: str) -> Nic:
+def nic_overrides(topology: "Topology", host: str, network: str) -> Nic:
     """Return the settings that the file gives for this NIC alone."""
     node = topology.nodes.get(host)
     if node is None or not isinstance(node.networks, Mapping):
@@ -243,13 +253,13 @@ def own_words(topology: "Topology", host: str, network: str) -> Nic:
 
 def nic(topology: "Topology", host: str, network: str) -> Nic:
     """Return the effective settings of a host's NIC, including those inherited from its network."""
-    of_all = topology.networks[network]
-    mine = own_words(topology, host, network)
+    defaults = topology.networks[network]
+    overrides = nic_overrides(topology, host, network)
     filled = {
-        key: getattr(of_all, key) if getattr(mine, key) is None else getattr(mine, key)
+        key: getattr(defaults, key) if getattr(overrides, key) is None else getattr(overrides, key)
         for key in ("rate", "delay", "jitter", "loss", "mtu")
     }
-    return mine.model_copy(update=filled)
+    return overrides.model_copy(update=filled)
 
 
 def addresses(topology: "Topology", network: str) -> dict[str, IPv4Address]:
@@ -258,7 +268,7 @@ def addresses(topology: "Topology", network: str) -> dict[str, IPv4Address]:
     The loopback fabric cannot assign these addresses and uses its own.
     """
     hosts = hosts_on(topology, network)
-    given = {host: own_words(topology, host, network).address for host in hosts}
+    given = {host: nic_overrides(topology, host, network).address for host in hosts}
     taken = set(given.values())
     free = (one for one in topology.networks[network].subnet.hosts() if one not in taken)
     return {host: address or next(free) for host, address in given.items()}

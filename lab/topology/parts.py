@@ -11,7 +11,7 @@ from protocol.names import Personality, QuorumMode, WitnessKind
 
 COORDINATORS_MAX = 7
 MODES = tuple(mode.value for mode in QuorumMode)
-WITNESS_OF = {
+WITNESS_KINDS = {
     QuorumMode.NODE_AND_DISK.value: "disk",
     QuorumMode.NODE_AND_SHARE.value: "share",
     QuorumMode.DISK_ONLY.value: "disk",
@@ -31,7 +31,7 @@ def _mode(value: object) -> object:
     return value
 
 
-def _plain(name: str) -> str:
+def _witness_name(name: str) -> str:
     if not 1 <= len(name) <= 64 or not name.isprintable() or "/" in name or name.startswith("."):
         raise ValueError(
             f"invalid witness name {name!r}: use 1 to 64 printable characters, without / or a "
@@ -44,7 +44,7 @@ Mode = Annotated[
     Literal["NodeMajority", "NodeAndDiskMajority", "NodeAndFileShareMajority", "DiskOnly"],
     BeforeValidator(_mode),
 ]
-WitnessName = Annotated[str, AfterValidator(_plain)]
+WitnessName = Annotated[str, AfterValidator(_witness_name)]
 
 
 class WitnessPart(Part):
@@ -90,7 +90,7 @@ class Coordinator(Part):
     site: str | None = Field(default=None, description="Site that it is at. Default: none.")
 
 
-def _counted(value: object) -> object:
+def _expand_count(value: object) -> object:
     """Expand a count into coordinators named c1, c2 and so on, each on all networks."""
     if isinstance(value, bool) or not isinstance(value, int):
         return value
@@ -99,10 +99,12 @@ def _counted(value: object) -> object:
     return {f"c{number}": {} for number in range(1, value + 1)}
 
 
-Counted = BeforeValidator(_counted, json_schema_input_type=int | dict[str, Coordinator | None])
+CountOrMapping = BeforeValidator(
+    _expand_count, json_schema_input_type=int | dict[str, Coordinator | None]
+)
 
 
-def why_no_property(name: str, value: Any, personality: str) -> str:
+def check_property(name: str, value: Any, personality: str) -> str:
     """Return why the property cannot have this value, or "" if it can."""
     # Deferred: this loads much of the coordinator, which most topologies do not need.
     from coordinator.properties import PROPERTIES
@@ -115,8 +117,8 @@ def why_no_property(name: str, value: Any, personality: str) -> str:
     if not Personality(personality).has(entry.personality):
         since = entry.personality.value
         return f"{name} requires {since} or later: set personality: {since}, or remove the property"
-    if entry.words and str(value).lower() not in entry.words:
-        return f"invalid {name} {value!r}: {did_you_mean(str(value), entry.words)}"
+    if entry.choices and str(value).lower() not in entry.choices:
+        return f"invalid {name} {value!r}: {did_you_mean(str(value), entry.choices)}"
     size = len(value) if entry.is_text and isinstance(value, str) else value
     least, most = entry.least or 0, entry.most or 0
     if isinstance(size, bool) or not isinstance(size, int) or not least <= size <= most:

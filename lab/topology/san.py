@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
-from lab.topology.marked_yaml import Place, did_you_mean
+from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import Part
 from protocol.disks import WITNESS_BYTES_MIN
 from protocol.units import exact_size, parse_size
@@ -85,8 +85,8 @@ def networks_of_san(topology: "Topology") -> tuple[str, ...]:
         return ()
     wanted = topology.san.networks
     if wanted is None:
-        apart = tuple(name for name in topology.networks if topology.role(name) == "None")
-        wanted = apart or tuple(topology.networks)
+        dedicated = tuple(name for name in topology.networks if topology.role(name) == "None")
+        wanted = dedicated or tuple(topology.networks)
     return tuple(name for name in topology.networks if name in wanted)
 
 
@@ -98,7 +98,7 @@ def witness_lun(topology: "Topology") -> Lun | None:
     return next((lun for lun in san.luns if lun.name == witness.disk), None)
 
 
-def check_san(topology: "Topology") -> Iterator[tuple[Place, str]]:
+def check_san(topology: "Topology") -> Iterator[tuple[KeyPath, str]]:
     san = topology.san
     if san is None:
         return
@@ -106,9 +106,9 @@ def check_san(topology: "Topology") -> Iterator[tuple[Place, str]]:
     if not 1 <= len(san.luns) <= LUNS_MAX:
         yield ("san", "luns"), f"there are {len(san.luns)} LUNs: a SAN needs 1 to {LUNS_MAX}"
     for index, lun in enumerate(san.luns):
-        place: Place = ("san", "luns", index)
-        if why := _why_no_name(lun.name):
-            yield (*place, "name"), why
+        place: KeyPath = ("san", "luns", index)
+        if problem := _check_lun_name(lun.name):
+            yield (*place, "name"), problem
         if any(lun.name == other.name for other in san.luns[:index]):
             yield place, f"duplicate LUN name {lun.name!r}: choose another"
     yield from _check_witness(topology)
@@ -117,7 +117,7 @@ def check_san(topology: "Topology") -> Iterator[tuple[Place, str]]:
         yield ("san", "chap", "secret"), f"a CHAP secret must have {least} to {most} bytes"
 
 
-def _check_witness(topology: "Topology") -> Iterator[tuple[Place, str]]:
+def _check_witness(topology: "Topology") -> Iterator[tuple[KeyPath, str]]:
     lun, place = witness_lun(topology), ("quorum", "witness", "disk")
     if lun is None:
         return
@@ -131,15 +131,15 @@ def _check_witness(topology: "Topology") -> Iterator[tuple[Place, str]]:
         yield place, f"LUN {lun.name!r} is too small for a witness, which needs {least}"
 
 
-def _why_no_name(name: str) -> str:
+def _check_lun_name(name: str) -> str:
     plain = name.replace("-", "")
-    fine = plain.isascii() and plain.isalnum() and plain == plain.lower() and len(name) <= 32
-    if fine and not name.startswith("-") and not name.endswith("-"):
+    is_valid = plain.isascii() and plain.isalnum() and plain == plain.lower() and len(name) <= 32
+    if is_valid and not name.startswith("-") and not name.endswith("-"):
         return ""
     return f"invalid LUN name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
 
 
-def _check_networks(topology: "Topology", san: San) -> Iterator[tuple[Place, str]]:
+def _check_networks(topology: "Topology", san: San) -> Iterator[tuple[KeyPath, str]]:
     for index, name in enumerate(san.networks or ()):
         if name not in topology.networks:
             hint = did_you_mean(name, topology.networks)

@@ -16,22 +16,22 @@ from lab.errors import TopologyError
 from lab.faults.clock_control import CLOCK_DRIFT
 from lab.topology.checks import check
 from lab.topology.installation import BARE, Installed
-from lab.topology.marked_yaml import MarkedYaml, Place, did_you_mean, dotted, read_yaml
+from lab.topology.marked_yaml import KeyPath, MarkedYaml, did_you_mean, dotted, read_yaml
 from lab.topology.networks import (
-    EACH,
-    LISTED,
+    LIST_TAG,
+    MAPPING_TAG,
     Network,
     Nic,
     Nics,
-    OfSite,
     Queue,
     Role,
     Site,
+    SiteEntry,
     Wire,
 )
-from lab.topology.parts import Coordinator, Counted, Part, Quorum, WitnessPart
+from lab.topology.parts import Coordinator, CountOrMapping, Part, Quorum, WitnessPart
 from lab.topology.san import Chap, Lun, San, networks_of_san
-from lab.topology.words import (
+from lab.topology.values import (
     ClockRate,
     Memory,
     Name,
@@ -41,7 +41,7 @@ from lab.topology.words import (
     check_name,
 )
 from protocol import names
-from protocol.processors import USUAL
+from protocol.processors import DEFAULT_PROCESSOR
 from protocol.units import exact_size
 from protocol.workload import format_workload, parse_workload
 
@@ -93,7 +93,8 @@ class Node(Installed):
         default=(), description="Virtual switches available to the node's VMs."
     )
     processor: ProcessorName | None = Field(
-        default=None, description=f"Processor model that its guests see. Default: {USUAL.name}."
+        default=None,
+        description=f"Processor model that its guests see. Default: {DEFAULT_PROCESSOR.name}.",
     )
     clock: ClockRate | None = Field(
         default=None,
@@ -129,11 +130,11 @@ class Vm(Part):
         return parse_workload(self.workload)
 
 
-OfNode = Annotated[Node, BeforeValidator(_empty_if_null, json_schema_input_type=Node | None)]
-OfCoordinator = Annotated[
+NodeEntry = Annotated[Node, BeforeValidator(_empty_if_null, json_schema_input_type=Node | None)]
+CoordinatorEntry = Annotated[
     Coordinator, BeforeValidator(_empty_if_null, json_schema_input_type=Coordinator | None)
 ]
-ONE_COORDINATOR = "coordinator"
+DEFAULT_COORDINATOR = "coordinator"
 
 
 class Topology(Part):
@@ -145,8 +146,8 @@ class Topology(Part):
     name: Name = Field(description="Name of the lab and its cluster.")
     timing: Timing = Timing()
     networks: Mapping[Name, Network]
-    nodes: Mapping[Name, OfNode]
-    sites: Mapping[Name, OfSite] = Field(
+    nodes: Mapping[Name, NodeEntry]
+    sites: Mapping[Name, SiteEntry] = Field(
         default_factory=dict, description="Sites, each with a WAN link to all others."
     )
     quorum: Quorum = Quorum()
@@ -165,7 +166,7 @@ class Topology(Part):
         default="sqlite", description="Backend of the cluster database."
     )
     coordinator: Coordinator = Coordinator()
-    coordinators: Annotated[Mapping[Name, OfCoordinator], Counted] = Field(
+    coordinators: Annotated[Mapping[Name, CoordinatorEntry], CountOrMapping] = Field(
         default_factory=dict,
         description="Several coordinators, one of which leads: a count, or a mapping by name.",
     )
@@ -188,10 +189,10 @@ class Topology(Part):
 
         If any node has its own clock, leases allow for the maximum drift.
         """
-        usual = names.Timing(delay_s=self.timing.delay, threshold=self.timing.threshold)
+        base = names.Timing(delay_s=self.timing.delay, threshold=self.timing.threshold)
         if all(node.clock is None for node in self.nodes.values()):
-            return usual
-        return replace(usual, drift_rate=CLOCK_DRIFT)
+            return base
+        return replace(base, drift_rate=CLOCK_DRIFT)
 
     @property
     def members(self) -> tuple[str, ...]:
@@ -204,7 +205,7 @@ class Topology(Part):
 
     @property
     def all_coordinators(self) -> Mapping[str, Coordinator]:
-        return self.coordinators or {ONE_COORDINATOR: self.coordinator}
+        return self.coordinators or {DEFAULT_COORDINATOR: self.coordinator}
 
     def networks_of_coordinator(self, name: str) -> tuple[str, ...]:
         return self._ordered(self.all_coordinators[name].networks)
@@ -255,7 +256,7 @@ class Topology(Part):
         nodes = {name: node.model_copy(update=BARE) for name, node in self.nodes.items()}
         return self.model_copy(update={"nodes": nodes, "vms": {}})
 
-    def called(self, name: str) -> "Topology":
+    def with_name(self, name: str) -> "Topology":
         """Return a copy with another name. Raises TopologyError if the name is invalid."""
         try:
             return self.model_copy(update={"name": check_name(name)})
@@ -299,7 +300,7 @@ def load_topology(path: Path) -> Topology:
     return topology.model_copy(update={"policies": tuple(found)})
 
 
-def builtins() -> tuple[str, ...]:
+def builtin_names() -> tuple[str, ...]:
     """Return the names of the built-in topologies."""
     folder = importlib.resources.files("lab") / "topologies"
     files = [file.name for file in folder.iterdir()]
@@ -308,24 +309,24 @@ def builtins() -> tuple[str, ...]:
 
 def builtin(name: str) -> Topology:
     """Load a built-in topology."""
-    if name not in builtins():
+    if name not in builtin_names():
         raise TopologyError(
-            f"unknown topology {name!r}: expected a file or one of {', '.join(builtins())}"
+            f"unknown topology {name!r}: expected a file or one of {', '.join(builtin_names())}"
         )
-    return parse_topology(text_of(name), f"{name}.yaml")
+    return parse_topology(builtin_text(name), f"{name}.yaml")
 
 
-def text_of(name: str) -> str:
+def builtin_text(name: str) -> str:
     """Return the YAML text of a built-in topology."""
     file = importlib.resources.files("lab") / "topologies" / f"{name}.yaml"
     return file.read_text(encoding="utf-8")
 
 
-def about(name: str) -> str:
+def builtin_summary(name: str) -> str:
     """Return the first sentence of a built-in topology's opening comment."""
-    lines = itertools.takewhile(lambda line: line.startswith("#"), text_of(name).splitlines())
-    words = " ".join(line.removeprefix("#").strip() for line in lines)
-    return words.partition(". ")[0].removesuffix(".") + "."
+    lines = itertools.takewhile(lambda line: line.startswith("#"), builtin_text(name).splitlines())
+    comment = " ".join(line.removeprefix("#").strip() for line in lines)
+    return comment.partition(". ")[0].removesuffix(".") + "."
 
 
 def find_topology(name_or_path: str) -> Topology:
@@ -359,7 +360,7 @@ def topology_schema() -> dict[str, Any]:
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **schema}
 
 
-_PARTS: dict[Place, type[Part]] = {
+_PARTS: dict[KeyPath, type[Part]] = {
     (): Topology,
     ("timing",): Timing,
     ("coordinator",): Coordinator,
@@ -379,29 +380,31 @@ _PARTS: dict[Place, type[Part]] = {
 }
 
 
-def _keys_at(place: Place) -> list[str]:
+def _keys_at(place: KeyPath) -> list[str]:
     for pattern, part in _PARTS.items():
-        if len(pattern) == len(place) and all(map(_fits, pattern, place)):
+        if len(pattern) == len(place) and all(map(_matches, pattern, place)):
             return list(part.model_fields)
     raise AssertionError(f"no part of a topology is at {place}")
 
 
-def _fits(pattern: str | int, word: str | int) -> bool:
+def _matches(pattern: str | int, word: str | int) -> bool:
     return pattern in ("*", word)
 
 
-def _problem(error: Any, document: MarkedYaml) -> tuple[Place, str]:
+def _problem(error: Any, document: MarkedYaml) -> tuple[KeyPath, str]:
     """Convert a pydantic error into a location and a message."""
-    place: Place = tuple(part for part in error["loc"] if part not in ("[key]", EACH, LISTED))
-    around, last = place[:-1], str(place[-1]) if place else ""
+    place: KeyPath = tuple(
+        part for part in error["loc"] if part not in ("[key]", MAPPING_TAG, LIST_TAG)
+    )
+    parent, last = place[:-1], str(place[-1]) if place else ""
     where = dotted(place)
     match error["type"]:
         case "extra_forbidden":
-            hint = did_you_mean(last, _keys_at(around))
-            within = f" in {dotted(around)}" if around else ""
+            hint = did_you_mean(last, _keys_at(parent))
+            within = f" in {dotted(parent)}" if parent else ""
             return place, f"unknown key {last!r}{within}: {hint}"
         case "missing":
-            return around, f"missing key {last!r} in {dotted(around) or 'the file'}: add it"
+            return parent, f"missing key {last!r} in {dotted(parent) or 'the file'}: add it"
         case "value_error":
             return place, f"{where}: {error['ctx']['error']}"
         case "literal_error":

@@ -6,14 +6,14 @@ import itertools
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from lab.topology.marked_yaml import Place, did_you_mean
-from lab.topology.networks import Nic, Wire, hosts_on, nic, own_words, site_of
+from lab.topology.marked_yaml import KeyPath, did_you_mean
+from lab.topology.networks import Nic, Wire, hosts_on, nic, nic_overrides, site_of
 from protocol.units import exact_bit_rate, exact_seconds
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
-Problem = tuple[Place, str]
+Problem = tuple[KeyPath, str]
 
 INTERFACE_CHARS_MAX = 15
 """Linux's limit on interface names. Each node's interface is named after its network."""
@@ -23,32 +23,32 @@ HEARTBEAT_WIRE_BYTES = 256
 
 
 def check_wires(topology: "Topology") -> Iterator[Problem]:
-    yield from _interfaces(topology)
-    yield from _addresses(topology)
-    yield from _numbers(topology)
-    yield from _classes(topology)
-    yield from _site_names(topology)
+    yield from _check_interface_names(topology)
+    yield from _check_addresses(topology)
+    yield from _check_link_values(topology)
+    yield from _check_classes(topology)
+    yield from _check_sites(topology)
 
 
 def check_paths(topology: "Topology") -> Iterator[Problem]:
     """Check that heartbeats can get through. Assumes that `check_wires` has passed."""
-    yield from _heartbeat_rates(topology)
-    yield from _heartbeat_delays(topology)
+    yield from _check_heartbeat_rates(topology)
+    yield from _check_heartbeat_delays(topology)
 
 
 def check_switches(topology: "Topology") -> Iterator[Problem]:
-    everywhere = {name for node in topology.nodes.values() for name in node.switches}
+    all_switches = {name for node in topology.nodes.values() for name in node.switches}
     for name, node in topology.nodes.items():
         for index, switch in enumerate(node.switches):
             if switch in node.switches[:index]:
-                place: Place = ("nodes", name, "switches", index)
+                place: KeyPath = ("nodes", name, "switches", index)
                 yield place, f"node {name!r} lists switch {switch!r} twice: remove one"
     for name, vm in topology.vms.items():
         place = ("vms", name, "switch")
         if vm.switch is None:
             continue
-        if vm.switch not in everywhere:
-            hint = did_you_mean(vm.switch, sorted(everywhere))
+        if vm.switch not in all_switches:
+            hint = did_you_mean(vm.switch, sorted(all_switches))
             yield place, f"VM {name!r} refers to switch {vm.switch!r}, which no node has: {hint}"
         elif (
             vm.node
@@ -63,7 +63,7 @@ def check_switches(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _interfaces(topology: "Topology") -> Iterator[Problem]:
+def _check_interface_names(topology: "Topology") -> Iterator[Problem]:
     for name in topology.networks:
         if len(name) > INTERFACE_CHARS_MAX:
             yield (
@@ -73,19 +73,19 @@ def _interfaces(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _particular(topology: "Topology") -> Iterator[tuple[Place, str, str, Nic]]:
+def _configured_nics(topology: "Topology") -> Iterator[tuple[KeyPath, str, str, Nic]]:
     """Yield (location, node, network, settings) for each NIC that has its own settings."""
     for node in topology.nodes:
         for network in topology.networks_of(node):
-            words = own_words(topology, node, network)
-            if words.model_fields_set:
-                yield ("nodes", node, "networks", network), node, network, words
+            overrides = nic_overrides(topology, node, network)
+            if overrides.model_fields_set:
+                yield ("nodes", node, "networks", network), node, network, overrides
 
 
-def _addresses(topology: "Topology") -> Iterator[Problem]:
+def _check_addresses(topology: "Topology") -> Iterator[Problem]:
     owners: dict[object, str] = {}
-    for place, node, network, words in _particular(topology):
-        address, subnet = words.address, topology.networks[network].subnet
+    for place, node, network, overrides in _configured_nics(topology):
+        address, subnet = overrides.address, topology.networks[network].subnet
         if address is None:
             continue
         if address not in subnet or address in (subnet.network_address, subnet.broadcast_address):
@@ -102,13 +102,14 @@ def _addresses(topology: "Topology") -> Iterator[Problem]:
         owners[address] = node
 
 
-def _numbers(topology: "Topology") -> Iterator[Problem]:
+def _check_link_values(topology: "Topology") -> Iterator[Problem]:
     """Jitter must not exceed the delay, and half duplex needs a rate."""
-    places: list[tuple[Place, Wire]] = [
+    places: list[tuple[KeyPath, Wire]] = [
         (("networks", name), network) for name, network in topology.networks.items()
     ]
     places += [
-        (place, nic(topology, node, network)) for place, node, network, _ in _particular(topology)
+        (place, nic(topology, node, network))
+        for place, node, network, _ in _configured_nics(topology)
     ]
     places += [(("sites", name, "wan"), site.wan) for name, site in topology.sites.items()]
     for place, wire in places:
@@ -127,9 +128,9 @@ def _numbers(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _classes(topology: "Topology") -> Iterator[Problem]:
+def _check_classes(topology: "Topology") -> Iterator[Problem]:
     for name, network in topology.networks.items():
-        place: Place = ("networks", name, "classes")
+        place: KeyPath = ("networks", name, "classes")
         if not network.classes:
             continue
         if network.rate is None:
@@ -139,7 +140,7 @@ def _classes(topology: "Topology") -> Iterator[Problem]:
                 "rate, or remove classes",
             )
             continue
-        yield from _mixed(topology, name)
+        yield from _check_scheduling(topology, name)
         for kind, queue in network.classes.items():
             for key in ("minimum", "maximum"):
                 rate = getattr(queue, key)
@@ -155,12 +156,12 @@ def _classes(topology: "Topology") -> Iterator[Problem]:
                     f"the minimum of {kind}, {exact_bit_rate(queue.minimum)}, exceeds its "
                     f"maximum: choose at most {exact_bit_rate(queue.maximum)}",
                 )
-        yield from _sums(topology, name)
+        yield from _check_minimums(topology, name)
 
 
-def _mixed(topology: "Topology", name: str) -> Iterator[Problem]:
+def _check_scheduling(topology: "Topology", name: str) -> Iterator[Problem]:
     """A network uses either priorities or weights; mixing them would leave the order undefined."""
-    place: Place = ("networks", name, "classes")
+    place: KeyPath = ("networks", name, "classes")
     classes = topology.networks[name].classes
     for kind, queue in classes.items():
         if queue.priority is not None and queue.weight is not None:
@@ -180,29 +181,29 @@ def _mixed(topology: "Topology", name: str) -> Iterator[Problem]:
         )
 
 
-def _sums(topology: "Topology", name: str) -> Iterator[Problem]:
+def _check_minimums(topology: "Topology", name: str) -> Iterator[Problem]:
     classes = topology.networks[name].classes
-    together = sum(queue.minimum or 0 for queue in classes.values())
-    rates: list[tuple[Place, str, int | None]] = [
+    total = sum(queue.minimum or 0 for queue in classes.values())
+    rates: list[tuple[KeyPath, str, int | None]] = [
         (("networks", name, "classes"), f"network {name!r}", topology.networks[name].rate)
     ]
     rates += [
-        ((*place, "rate"), f"the NIC of {node!r} on {name!r}", words.rate)
-        for place, node, network, words in _particular(topology)
-        if network == name and words.rate is not None
+        ((*place, "rate"), f"the NIC of {node!r} on {name!r}", overrides.rate)
+        for place, node, network, overrides in _configured_nics(topology)
+        if network == name and overrides.rate is not None
     ]
-    for place, who, rate in rates:
-        if rate is not None and together > rate:
+    for place, subject, rate in rates:
+        if rate is not None and total > rate:
             yield (
                 place,
-                f"the class minimums add up to {exact_bit_rate(together)}, but {who} has "
+                f"the class minimums add up to {exact_bit_rate(total)}, but {subject} has "
                 f"{exact_bit_rate(rate)}: lower a minimum, or raise the rate",
             )
 
 
-def _site_names(topology: "Topology") -> Iterator[Problem]:
+def _check_sites(topology: "Topology") -> Iterator[Problem]:
     used = set()
-    places: list[tuple[Place, str, str | None]] = [
+    places: list[tuple[KeyPath, str, str | None]] = [
         (("nodes", name, "site"), f"node {name!r}", node.site)
         for name, node in topology.nodes.items()
     ]
@@ -213,11 +214,11 @@ def _site_names(topology: "Topology") -> Iterator[Problem]:
     ]
     if topology.san is not None:
         places.append((("san", "site"), "the SAN", topology.san.site))
-    for place, who, site in places:
+    for place, subject, site in places:
         used.add(site)
         if site is not None and site not in topology.sites:
             hint = did_you_mean(site, topology.sites)
-            yield place, f"{who} refers to unknown site {site!r}: {hint}"
+            yield place, f"{subject} refers to unknown site {site!r}: {hint}"
     for name in topology.sites:
         if name not in used:
             yield (
@@ -226,31 +227,31 @@ def _site_names(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _heartbeat_rates(topology: "Topology") -> Iterator[Problem]:
+def _check_heartbeat_rates(topology: "Topology") -> Iterator[Problem]:
     """Each NIC must carry one heartbeat and one reply per peer and interval, in each direction."""
-    beats = _bytes_per_s(topology)
+    beats = _heartbeat_bytes_per_s(topology)
     for name, network in topology.networks.items():
         if topology.role(name) == "None":
             continue
         peers = sum(name in topology.networks_of(node) for node in topology.nodes) - 1
         needed = round(peers * beats)
-        places: list[tuple[Place, str, int | None]] = [
+        places: list[tuple[KeyPath, str, int | None]] = [
             (("networks", name, "rate"), f"network {name!r}", network.rate)
         ]
         places += [
-            ((*place, "rate"), f"the NIC of {node!r} on {name!r}", words.rate)
-            for place, node, on, words in _particular(topology)
+            ((*place, "rate"), f"the NIC of {node!r} on {name!r}", overrides.rate)
+            for place, node, on, overrides in _configured_nics(topology)
             if on == name
         ]
         if "heartbeat" in network.classes:
             most = network.classes["heartbeat"].maximum
-            place: Place = ("networks", name, "classes", "heartbeat", "maximum")
+            place: KeyPath = ("networks", name, "classes", "heartbeat", "maximum")
             places.append((place, f"the heartbeat class of {name!r}", most))
-        for place, who, rate in places:
+        for place, subject, rate in places:
             if rate is not None and rate < needed:
-                yield place, _too_slow(who, rate, needed)
+                yield place, _too_slow(subject, rate, needed)
     for name, site in topology.sites.items():
-        needed = round(_pairs_beyond(topology, name) * beats)
+        needed = round(_cross_site_pairs(topology, name) * beats)
         if site.wan.rate is not None and site.wan.rate < needed:
             yield (
                 ("sites", name, "wan", "rate"),
@@ -258,12 +259,12 @@ def _heartbeat_rates(topology: "Topology") -> Iterator[Problem]:
             )
 
 
-def _bytes_per_s(topology: "Topology") -> float:
+def _heartbeat_bytes_per_s(topology: "Topology") -> float:
     delay_s = topology.properties.get("SameSubnetDelay", topology.clocks.delay_s * 1000)
     return 2 * HEARTBEAT_WIRE_BYTES / (float(delay_s) / 1000)
 
 
-def _pairs_beyond(topology: "Topology", site: str) -> int:
+def _cross_site_pairs(topology: "Topology", site: str) -> int:
     """Count the node pairs, over all cluster networks, whose heartbeats cross this site's WAN
     link.
     """
@@ -276,14 +277,14 @@ def _pairs_beyond(topology: "Topology", site: str) -> int:
     return pairs
 
 
-def _too_slow(who: str, rate: int, needed: int) -> str:
+def _too_slow(subject: str, rate: int, needed: int) -> str:
     return (
-        f"{who} has {exact_bit_rate(rate)}, but heartbeats alone need {exact_bit_rate(needed)}: "
-        "raise the rate, or increase timing.delay"
+        f"{subject} has {exact_bit_rate(rate)}, but heartbeats alone need "
+        f"{exact_bit_rate(needed)}: raise the rate, or increase timing.delay"
     )
 
 
-def _heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
+def _check_heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
     """A heartbeat's round trip must be shorter than the lease, which is counted from when it was
     sent.
     """
@@ -295,12 +296,14 @@ def _heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
             continue
         hosts = [host for host in hosts_on(topology, name) if host in topology.nodes]
         for here, there in itertools.combinations(hosts, 2):
-            both_s = _delay_s(topology, name, here, there) + _delay_s(topology, name, there, here)
-            if both_s >= limit_s:
+            round_trip_s = _delay_s(topology, name, here, there) + _delay_s(
+                topology, name, there, here
+            )
+            if round_trip_s >= limit_s:
                 yield (
-                    _place_of_delay(topology, name, here, there),
+                    _largest_delay_location(topology, name, here, there),
                     f"a heartbeat round trip from {here!r} to {there!r} on {name!r} takes "
-                    f"{exact_seconds(both_s)}, but a route is down after "
+                    f"{exact_seconds(round_trip_s)}, but a route is down after "
                     f"{exact_seconds(limit_s)}: shorten the link delays, or increase timing.delay "
                     "or timing.threshold",
                 )
@@ -315,13 +318,15 @@ def _delay_s(topology: "Topology", network: str, sender: str, receiver: str) -> 
     return sum((wire.delay or 0) + (wire.jitter or 0) for wire in wires)
 
 
-def _place_of_delay(topology: "Topology", network: str, *nodes: str) -> Place:
+def _largest_delay_location(topology: "Topology", network: str, *nodes: str) -> KeyPath:
     """Return the location of the largest delay between two nodes."""
-    found: list[tuple[float, Place]] = []
+    found: list[tuple[float, KeyPath]] = []
     for node in nodes:
-        mine = own_words(topology, node, network)
-        place: Place = (
-            ("networks", network) if mine.delay is None else ("nodes", node, "networks", network)
+        overrides = nic_overrides(topology, node, network)
+        place: KeyPath = (
+            ("networks", network)
+            if overrides.delay is None
+            else ("nodes", node, "networks", network)
         )
         found.append((nic(topology, node, network).delay or 0, (*place, "delay")))
         site = topology.nodes[node].site

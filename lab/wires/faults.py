@@ -9,25 +9,26 @@ from dataclasses import asdict, replace
 from pathlib import Path
 
 from lab.errors import LabError, UnknownNode
-from lab.fabric.layout import COMPOSE, USUAL_PORTS
+from lab.fabric.layout import COMPOSE, DEFAULT_PORTS
 from lab.home import LabRecord, locked
-from lab.netns import detours, records
-from lab.netns.cuts import Cut, Way, healed, with_cut
+from lab.netns import records
+from lab.netns import relayed as detours
+from lab.netns.cuts import Cut, Direction, with_cut, without_covered
 from lab.netns.plan import hosts
 from lab.netns.shaping import RATE_MIN
-from lab.relay.asking import ask_relay
+from lab.relay.client import request_relay
 from lab.relay.faults import Fault, classes_of, dump, faults_of
-from lab.relay.plan import Door, load
+from lab.relay.plan import Listener, load
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, hosts_on
 from lab.topology.topology import load_topology
 from protocol.units import exact_bit_rate
 
 NETNS = "netns"
-WAYS = ("both", "out", "in")
+DIRECTIONS = ("both", "out", "in")
 
 
-def wanted(
+def build_cuts(
     record: LabRecord,
     host: str,
     *,
@@ -58,8 +59,8 @@ def wanted(
         raise LabError(f"unknown network {network!r}: {did_you_mean(network, topology.networks)}")
     if kind is not None and kind not in CLASSES:
         raise LabError(f"unknown traffic class {kind!r}: {did_you_mean(kind, CLASSES)}")
-    if way not in WAYS:
-        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, WAYS)}")
+    if way not in DIRECTIONS:
+        raise LabError(f"invalid direction {way!r}: {did_you_mean(way, DIRECTIONS)}")
     found = [
         net
         for net in (topology.networks if network is None else (network,))
@@ -68,7 +69,7 @@ def wanted(
     if not found:
         others = f" in common with {peer}" if peer else ""
         raise LabError(f"{host} has no matching network{others}: there is nothing to cut")
-    chosen: Way = "out" if way == "out" else "in" if way == "in" else "both"
+    chosen: Direction = "out" if way == "out" else "in" if way == "in" else "both"
     return tuple(
         Cut(
             host=host,
@@ -83,7 +84,7 @@ def wanted(
     )
 
 
-def slowed(
+def build_slowdowns(
     record: LabRecord, where: tuple[Cut, ...], rate_bytes_per_s: int, delay_s: float
 ) -> tuple[Cut, ...]:
     """Return faults that limit the rate of these links, add a delay, or both, as separate
@@ -98,31 +99,31 @@ def slowed(
     return (*rates, *(replace(one, delay_s=delay_s) for one in where if delay_s))
 
 
-def cut(record: LabRecord, more: tuple[Cut, ...]) -> tuple[Cut, ...]:
+def cut(record: LabRecord, added: tuple[Cut, ...]) -> tuple[Cut, ...]:
     """Add faults, and return all that are now active."""
-    _check_relayed(record, more)
+    _check_applicable(record, added)
 
-    def change(now: tuple[Cut, ...]) -> tuple[Cut, ...]:
-        for one in more:
-            now = with_cut(now, one)
-        return now
+    def change(active: tuple[Cut, ...]) -> tuple[Cut, ...]:
+        for one in added:
+            active = with_cut(active, one)
+        return active
 
-    return _change(record, change)
+    return _update_cuts(record, change)
 
 
-def heal(record: LabRecord, less: tuple[Cut, ...]) -> tuple[Cut, ...]:
+def heal(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
     """Remove faults, and return all that are still active."""
 
-    def change(now: tuple[Cut, ...]) -> tuple[Cut, ...]:
-        for one in less:
-            now = healed(now, one)
-        return now
+    def change(active: tuple[Cut, ...]) -> tuple[Cut, ...]:
+        for one in removed:
+            active = without_covered(active, one)
+        return active
 
-    return _change(record, change)
+    return _update_cuts(record, change)
 
 
 def heal_all(record: LabRecord) -> tuple[Cut, ...]:
-    return _change(record, lambda _now: ())
+    return _update_cuts(record, lambda _now: ())
 
 
 def _has_rules(record: LabRecord) -> bool:
@@ -130,12 +131,12 @@ def _has_rules(record: LabRecord) -> bool:
     return record.fabric == NETNS or record.fabric == COMPOSE
 
 
-def _check_relayed(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
+def _check_applicable(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
     """Raise LabError unless all cuts can be applied.
 
     On loopback, only relayed traffic can be affected.
     """
-    if record.fabric == COMPOSE and any(one.slows for one in cuts):
+    if record.fabric == COMPOSE and any(one.slowdown for one in cuts):
         raise LabError("links between containers can be cut but not slowed: use --fabric netns")
     if not _has_rules(record):
         relayed = record.relays[0].networks
@@ -145,8 +146,8 @@ def _check_relayed(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
                 f"lab {record.name!r} has no relay on {', '.join(direct)}: {other}start the lab "
                 "with hvlab up --relay"
             )
-    by_class = [one for one in cuts if one.slows or not _has_rules(record)]
-    if any(one.port and not classes_of(one, doors(record)) for one in by_class):
+    by_class = [one for one in cuts if one.slowdown or not _has_rules(record)]
+    if any(one.port and not classes_of(one, listeners(record)) for one in by_class):
         of_class = f" for {cuts[0].kind} traffic" if cuts[0].kind else ""
         raise LabError(
             f"no program of the lab listens on port {cuts[0].port}{of_class}: use --class without "
@@ -154,10 +155,10 @@ def _check_relayed(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
         )
 
 
-def _change(
+def _update_cuts(
     record: LabRecord, change: Callable[[tuple[Cut, ...]], tuple[Cut, ...]]
 ) -> tuple[Cut, ...]:
-    with locked(_lock(record)):
+    with locked(_lock_path(record)):
         before = records.cuts(record.state_dir)
         after = change(before)
         if record.fabric == NETNS:
@@ -175,31 +176,31 @@ def _change(
 
 
 def _set_in_relay(record: LabRecord, cuts: tuple[Cut, ...]) -> None:
-    ask_relay(record, {"do": "hurt", "faults": dump(faults(record, cuts))})
+    request_relay(record, {"do": "hurt", "faults": dump(link_faults(record, cuts))})
 
 
-def faults(record: LabRecord, cuts: tuple[Cut, ...]) -> list[Fault]:
+def link_faults(record: LabRecord, cuts: tuple[Cut, ...]) -> list[Fault]:
     """Translate cuts into faults on the links between hosts."""
-    known = doors(record)
+    known = listeners(record)
     return [fault for one in cuts for fault in faults_of(one, known)]
 
 
-def doors(record: LabRecord) -> list[Door]:
+def listeners(record: LabRecord) -> list[Listener]:
     """Return the listeners whose ports identify the traffic classes; none on loopback without a
     relay.
     """
     if record.fabric == NETNS:
-        return detours.doors(USUAL_PORTS)
+        return detours.class_listeners(DEFAULT_PORTS)
     if not record.relays:
         return []
     return load(json.loads((record.state_dir / "relay.json").read_text(encoding="utf-8")))
 
 
-def _lock(record: LabRecord) -> Path:
+def _lock_path(record: LabRecord) -> Path:
     return record.state_dir / "cuts.lock"
 
 
-def described(one: Cut) -> str:
+def describe_cut(one: Cut) -> str:
     """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
     direction = {"both": "with", "out": "to", "in": "from"}[one.way]
     what = (f", class {one.kind}" if one.kind else "") + (f", port {one.port}" if one.port else "")
@@ -210,5 +211,5 @@ def described(one: Cut) -> str:
     return f"{where}{what}{share}{rate}{delay}"
 
 
-def public(now: tuple[Cut, ...]) -> list[dict[str, object]]:
-    return [asdict(one) for one in now]
+def cuts_as_data(active: tuple[Cut, ...]) -> list[dict[str, object]]:
+    return [asdict(one) for one in active]

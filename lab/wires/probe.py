@@ -11,28 +11,28 @@ from typing import Any
 from lab.errors import LabError
 from lab.home import LabRecord
 from lab.links.impairment import CLEAN
-from lab.links.measured import Measured, as_set, hindered
+from lab.links.measured import Measured, compare_with_settings, starved_processes
 from lab.netns import records
-from lab.process.procfs import waited_s
-from lab.relay.asking import ask_relay
-from lab.relay.faults import Way
+from lab.process.procfs import run_queue_wait_s
+from lab.relay.client import request_relay
+from lab.relay.faults import NetworkPath
+from lab.relay.network import NetworkModel
 from lab.relay.plan import PROBES
-from lab.relay.wires import Wires
 from lab.topology.marked_yaml import did_you_mean
 from lab.topology.networks import CLASSES, TrafficClass
 from lab.topology.topology import load_topology
 from lab.wires import faults as network_faults
-from lab.wires.probing import End, Probe
+from lab.wires.probing import Endpoint, Probe
 
-TRIES = 3
+MAX_TRIES = 3
 RELAY = "the relay"
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class LinkMeasurement:
     """The measurement of one direction of a link, and which of its values match the settings."""
 
-    way: Way
+    way: NetworkPath
     kind: TrafficClass
     probe: Probe
     measured: Measured
@@ -49,11 +49,11 @@ class Row:
     Empty if all values match, since those are valid regardless.
     """
 
-    def public(self) -> dict[str, Any]:
+    def as_data(self) -> dict[str, Any]:
         return {
             **asdict(self.way),
             "class": self.kind.value,
-            "set": asdict(self.probe.was_set),
+            "set": asdict(self.probe.impairment),
             "measured": {**asdict(self.measured), "loss": self.measured.loss},
             "as_set": self.as_set,
             "sent_bytes": self.sent_bytes,
@@ -63,9 +63,9 @@ class Row:
         }
 
 
-def probes(
-    record: LabRecord, network: str | None, word: str | None
-) -> list[tuple[Way, TrafficClass, Probe]]:
+def select_probes(
+    record: LabRecord, network: str | None, class_name: str | None
+) -> list[tuple[NetworkPath, TrafficClass, Probe]]:
     """Return a probe for each direction of each link between nodes that has an impairment, or for
     all links of `network` if it is given.
     """
@@ -73,60 +73,67 @@ def probes(
     if network is not None and network not in topology.networks:
         known = did_you_mean(network, topology.networks)
         raise LabError(f"unknown network {network!r}: {known}")
-    if word is not None and word not in CLASSES:
-        raise LabError(f"unknown traffic class {word!r}: {did_you_mean(word, CLASSES)}")
-    if word is not None and record.fabric == network_faults.NETNS:
+    if class_name is not None and class_name not in CLASSES:
+        raise LabError(f"unknown traffic class {class_name!r}: {did_you_mean(class_name, CLASSES)}")
+    if class_name is not None and record.fabric == network_faults.NETNS:
         raise LabError("the netns fabric can measure only unclassified traffic: omit --class")
-    usual = "client" if record.fabric == network_faults.NETNS else "migration"
-    kind = TrafficClass(word or usual)
-    wires = Wires(topology)
-    wires.hurt(network_faults.faults(record, records.cuts(record.state_dir)), 0.0)
+    default_class = "client" if record.fabric == network_faults.NETNS else "migration"
+    kind = TrafficClass(class_name or default_class)
+    wires = NetworkModel(topology)
+    wires.set_faults(network_faults.link_faults(record, records.cuts(record.state_dir)), 0.0)
     found = []
-    for way in wires.ways():
-        was_set = wires.whole(way, kind)
+    for way in wires.paths():
+        impairment = wires.path_impairment(way, kind)
         if not {way.sender, way.receiver} <= topology.nodes.keys():
             continue
-        if way.network == network or (network is None and was_set != CLEAN):
-            ends = _end(record, way.sender, way.network), _end(record, way.receiver, way.network)
-            found.append((way, kind, Probe(*ends, PROBES[kind], was_set)))
+        if way.network == network or (network is None and impairment != CLEAN):
+            ends = (
+                _endpoint(record, way.sender, way.network),
+                _endpoint(record, way.receiver, way.network),
+            )
+            found.append((way, kind, Probe(*ends, PROBES[kind], impairment)))
     return found
 
 
-def _end(record: LabRecord, node: str, network: str) -> End:
+def _endpoint(record: LabRecord, node: str, network: str) -> Endpoint:
     one = record.node(node)
     address = one.addresses[network]
-    behind = {door.address: door.behind for door in network_faults.doors(record)}
-    return End(address, behind.get(address, address), one.namespace)
+    behind = {door.address: door.behind for door in network_faults.listeners(record)}
+    return Endpoint(address, behind.get(address, address), one.namespace)
 
 
-def measure(record: LabRecord, chosen: list[tuple[Way, TrafficClass, Probe]]) -> Iterator[Row]:
+def measure(
+    record: LabRecord, chosen: list[tuple[NetworkPath, TrafficClass, Probe]]
+) -> Iterator[LinkMeasurement]:
     """Run the probes one at a time, since they share links.
 
     Retry one that was short of CPU time.
     """
     for way, kind, probe in chosen:
-        row = _measured(record, way, kind, probe)
-        for _ in range(TRIES - 1):
+        row = _measure_once(record, way, kind, probe)
+        for _ in range(MAX_TRIES - 1):
             if row.late:
-                row = _measured(record, way, kind, probe)
+                row = _measure_once(record, way, kind, probe)
         yield row
 
 
-def _measured(record: LabRecord, way: Way, kind: TrafficClass, probe: Probe) -> Row:
+def _measure_once(
+    record: LabRecord, way: NetworkPath, kind: TrafficClass, probe: Probe
+) -> LinkMeasurement:
     pids = {"hvlab": os.getpid()}
     if record.relays:
         pids[RELAY] = record.relays[0].pid
-    begun_s, before = time.monotonic(), _counted(record, way, kind)
-    waited = {who: waited_s(pid) for who, pid in pids.items()}
+    begun_s, before = time.monotonic(), _relay_counters(record, way, kind)
+    waited = {name: run_queue_wait_s(pid) for name, pid in pids.items()}
     measured = probe.measure()
-    waited = {who: waited_s(pid) - waited[who] for who, pid in pids.items()}
-    took_s, after = time.monotonic() - begun_s, _counted(record, way, kind)
+    waited = {name: run_queue_wait_s(pid) - waited[name] for name, pid in pids.items()}
+    elapsed_s, after = time.monotonic() - begun_s, _relay_counters(record, way, kind)
     passed = {name: after[name] - before[name] for name in after}
     timers = {"hvlab": (probe.timers.late, probe.timers.count)}
     if passed:
         timers[RELAY] = passed["late"], passed["delivered"]
-    found = as_set(probe.was_set, measured)
-    return Row(
+    found = compare_with_settings(probe.impairment, measured)
+    return LinkMeasurement(
         way=way,
         kind=kind,
         probe=probe,
@@ -134,20 +141,20 @@ def _measured(record: LabRecord, way: Way, kind: TrafficClass, probe: Probe) -> 
         as_set=found,
         sent_bytes=passed.get("out"),
         received_bytes=passed.get("in"),
-        late=() if all(found.values()) else hindered(timers, waited, took_s),
+        late=() if all(found.values()) else starved_processes(timers, waited, elapsed_s),
     )
 
 
-def _counted(record: LabRecord, way: Way, kind: TrafficClass) -> dict[str, int]:
+def _relay_counters(record: LabRecord, way: NetworkPath, kind: TrafficClass) -> dict[str, int]:
     """Return the relay's counters for a class at both ends of a link; empty without a relay."""
     if not record.relays:
         return {}
-    answer = ask_relay(record, {"do": "counters"})
-    found = {"late": answer["late"], "delivered": answer["delivered"]}
+    reply = request_relay(record, {"do": "counters"})
+    found = {"late": reply["late"], "delivered": reply["delivered"]}
     if record.fabric == network_faults.NETNS or way.network not in record.relays[0].networks:
         return found
     found.update({"out": 0, "in": 0})
-    for row in answer["wires"]:
+    for row in reply["wires"]:
         end = way.sender if row["way"] == "out" else way.receiver
         if (row["network"], row["host"], row["kind"]) == (way.network, end, kind.value):
             found[row["way"]] = row["delivered_bytes"]

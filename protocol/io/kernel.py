@@ -16,7 +16,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def memfd_create(name: str) -> int:
     """Create an anonymous in-memory file with close-on-exec set."""
-    return _done(_libc.memfd_create(name.encode(), _CLOSE_ON_EXEC))
+    return _check_result(_libc.memfd_create(name.encode(), _CLOSE_ON_EXEC))
 
 
 def pidfd_open(pid: int) -> int:
@@ -24,15 +24,15 @@ def pidfd_open(pid: int) -> int:
 
     Raises ProcessLookupError if the process does not exist.
     """
-    return _done(_libc.syscall(_OPEN, pid, 0))
+    return _check_result(_libc.syscall(_OPEN, pid, 0))
 
 
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal. Raises ProcessLookupError if the process has exited."""
-    _done(_libc.syscall(_SEND_SIGNAL, pidfd, number, None, 0))
+    _check_result(_libc.syscall(_SEND_SIGNAL, pidfd, number, None, 0))
 
 
-def _done(result: int) -> int:
+def _check_result(result: int) -> int:
     if result < 0:
         code = ctypes.get_errno()
         raise OSError(code, os.strerror(code))

@@ -15,7 +15,7 @@ from protocol.messages import Message
 
 READ_BYTES = 16 * 1024
 
-MESSAGES_PER_TURN = 32
+MESSAGES_PER_YIELD = 32
 """Yield to the event loop after this many messages, so that a fast peer cannot starve other
 tasks.
 """
@@ -23,12 +23,12 @@ tasks.
 SEND_QUEUE_BYTES_MAX = 256 * 1024
 """`send` blocks while more than this is buffered. If it times out, the link is closed."""
 
-POSTED_BYTES_MAX = 16 * 1024
+TRY_SEND_BYTES_MAX = 16 * 1024
 """`try_send` fails while more than this is buffered, so that `send` can detect a stalled peer."""
 
 SEND_TIMEOUT_S = 5.0
 
-SILENCE_S = 10.0
+TCP_USER_TIMEOUT_S = 10.0
 """How long sent data or keepalive probes may go unacknowledged (TCP_USER_TIMEOUT)."""
 
 LINKS_MAX = 1024
@@ -36,7 +36,7 @@ LINKS_MAX = 1024
 
 
 @contextlib.contextmanager
-def link_to(peer: str) -> Iterator[None]:
+def translate_link_errors(peer: str) -> Iterator[None]:
     """Translate socket errors and timeouts into `PeerUnreachable`."""
     try:
         yield
@@ -73,19 +73,19 @@ class Link:
         self._writer = writer
         self._frames = FrameReader()
         self._received: deque[Message] = deque()
-        self._turn = asyncio.Lock()
+        self._send_lock = asyncio.Lock()
         self._closing = False
-        self._since_turn = 0
+        self._since_yield = 0
         writer.transport.set_write_buffer_limits(high=SEND_QUEUE_BYTES_MAX)
 
-    def post(self, message: Message) -> bool:
+    def try_send(self, message: Message) -> bool:
         """Write `message` without blocking. If this returns False, use `send` to wait or raise.
 
         Do not call it while a `send` is pending, because it would overtake that message.
         """
         if self._writer.is_closing():
             return False
-        if self._writer.transport.get_write_buffer_size() > POSTED_BYTES_MAX:
+        if self._writer.transport.get_write_buffer_size() > TRY_SEND_BYTES_MAX:
             return False
         try:
             frame = encode_frame(message)
@@ -98,13 +98,13 @@ class Link:
         """Queue `message`, preserving call order. Returning does not imply delivery."""
         frame = encode_frame(message)
         try:
-            with link_to(self.peer):
-                async with asyncio.timeout(self.send_timeout_s), self._turn:
+            with translate_link_errors(self.peer):
+                async with asyncio.timeout(self.send_timeout_s), self._send_lock:
                     if self._writer.is_closing():
                         raise ConnectionResetError("the connection is closed")
                     self._writer.write(frame)
                     await self._writer.drain()
-                    await self._let_others()
+                    await self._maybe_yield()
         except PeerUnreachable:
             self._abort()
             raise
@@ -161,13 +161,13 @@ class Link:
         try:
             while not self._received:
                 self._received.extend(self._frames.feed(b""))  # raises a deferred error
-                with link_to(self.peer):
+                with translate_link_errors(self.peer):
                     data = await self._reader.read(READ_BYTES)
                 if not data:
                     self._frames.end()
                     return None
                 self._received.extend(self._frames.feed(data))
-            await self._let_others()
+            await self._maybe_yield()
         except FrameTruncated as exc:
             self._abort()
             raise PeerUnreachable(f"the link to {self.peer} failed: {exc}") from exc
@@ -176,11 +176,11 @@ class Link:
             raise
         return self._received.popleft()
 
-    async def _let_others(self) -> None:
+    async def _maybe_yield(self) -> None:
         # Neither read nor drain yields while data or buffer space is available.
-        self._since_turn += 1
-        if self._since_turn >= MESSAGES_PER_TURN:
-            self._since_turn = 0
+        self._since_yield += 1
+        if self._since_yield >= MESSAGES_PER_YIELD:
+            self._since_yield = 0
             await asyncio.sleep(0)
 
     def _abort(self) -> None:
@@ -199,11 +199,11 @@ async def open_link(
     """Connect within `timeout_s`. Binding to `local_addr` selects the network."""
     loop = asyncio.get_running_loop()
     name = peer or f"{host}:{port}"
-    _check_port(port, least=1)
-    with link_to(name):
+    _check_port(port, minimum=1)
+    with translate_link_errors(name):
         async with asyncio.timeout(timeout_s):
-            found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-            family, _, _, _, address = found[0]
+            addresses = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+            family, _, _, _, address = addresses[0]
             sock = _tcp_socket(family)
             try:
                 if local_addr is not None:
@@ -232,7 +232,7 @@ class LinkServer:
 
     async def listen(self, sock: socket.socket) -> None:
         self.host, self.port = sock.getsockname()[:2]
-        self._server = await asyncio.start_server(self._accepted, sock=sock)
+        self._server = await asyncio.start_server(self._on_accept, sock=sock)
 
     async def close(self) -> None:
         """Stop listening, and close all links and their tasks. Idempotent."""
@@ -249,7 +249,7 @@ class LinkServer:
     async def __aexit__(self, *exc: object) -> None:
         await self.close()
 
-    def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _on_accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(self._tasks) >= self._links_max:
             writer.transport.abort()
             return
@@ -259,7 +259,7 @@ class LinkServer:
             return
         task = asyncio.get_running_loop().create_task(self._serve(link))
         self._tasks.add(task)
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._on_task_done)
 
     async def _serve(self, link: Link) -> None:
         try:
@@ -269,11 +269,11 @@ class LinkServer:
         finally:
             await link.close()
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
-        if not task.cancelled() and (fault := task.exception()) is not None:
+        if not task.cancelled() and (error := task.exception()) is not None:
             task.get_loop().call_exception_handler(
-                {"message": "link handler failed", "exception": fault, "task": task}
+                {"message": "link handler failed", "exception": error, "task": task}
             )
 
 
@@ -286,13 +286,13 @@ async def serve_links(
 ) -> LinkServer:
     """Listen on one specific address. Port 0 picks a free port; see `LinkServer.port`."""
     loop = asyncio.get_running_loop()
-    _check_port(port, least=0)
+    _check_port(port, minimum=0)
     try:
-        found = await loop.getaddrinfo(host or "0.0.0.0", port, type=socket.SOCK_STREAM)
+        addresses = await loop.getaddrinfo(host or "0.0.0.0", port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as exc:
         raise Refused(f"cannot listen on {host!r}: not an address of this machine") from exc
-    family, _, _, _, address = found[0]
-    if _is_everywhere(str(address[0])):
+    family, _, _, _, address = addresses[0]
+    if _is_wildcard(str(address[0])):
         raise Refused(f"refusing to listen on wildcard address {host!r}: specify one address")
     sock = _tcp_socket(family)
     try:
@@ -305,12 +305,12 @@ async def serve_links(
     return server
 
 
-def _check_port(port: int, least: int) -> None:
-    if not least <= port <= 65535:
-        raise Refused(f"invalid port {port}: expected {least} to 65535")
+def _check_port(port: int, minimum: int) -> None:
+    if not minimum <= port <= 65535:
+        raise Refused(f"invalid port {port}: expected {minimum} to 65535")
 
 
-def _is_everywhere(address: str) -> bool:
+def _is_wildcard(address: str) -> bool:
     """Return whether `address` is a wildcard, which would expose the port on all networks."""
     parsed = ipaddress.ip_address(address.partition("%")[0])
     mapped = parsed.ipv4_mapped if isinstance(parsed, ipaddress.IPv6Address) else None
@@ -327,5 +327,5 @@ def _tcp_socket(family: int) -> socket.socket:
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 2)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 2)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 4)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(SILENCE_S * 1000))
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, int(TCP_USER_TIMEOUT_S * 1000))
     return sock

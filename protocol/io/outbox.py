@@ -17,25 +17,25 @@ class Outbox(Generic[M]):
 
     def __init__(self, link: Link) -> None:
         self._link = link
-        self._waiting: asyncio.Queue[M | None] = asyncio.Queue()
+        self._queue: asyncio.Queue[M | None] = asyncio.Queue()
         self._unsent = 0
 
     def __len__(self) -> int:
         """Return the number of queued messages."""
-        return self._waiting.qsize()
+        return self._queue.qsize()
 
-    def say(self, message: M) -> None:
-        if self._unsent == 0 and self._link.post(message):
+    def put(self, message: M) -> None:
+        if self._unsent == 0 and self._link.try_send(message):
             return
         self._unsent += 1
-        self._waiting.put_nowait(message)
+        self._queue.put_nowait(message)
 
-    def end(self) -> None:
+    def close(self) -> None:
         """Make `run` return once all queued messages are sent."""
-        self._waiting.put_nowait(None)
+        self._queue.put_nowait(None)
 
-    async def sent(self) -> None:
+    async def run(self) -> None:
         """Send queued messages until `close`. Raises the same errors as `Link.send`."""
-        while (message := await self._waiting.get()) is not None:
+        while (message := await self._queue.get()) is not None:
             await self._link.send(message)
             self._unsent -= 1

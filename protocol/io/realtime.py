@@ -11,7 +11,7 @@ import enum
 import os
 import threading
 
-HASTE_S_MAX = 0.02
+BOOST_S_MAX = 0.02
 """Time limit for a boost.
 
 A slower switchover continues unboosted, so as not to starve heartbeats.
@@ -20,11 +20,11 @@ A slower switchover continues unboosted, so as not to starve heartbeats.
 THIS_THREAD = 0
 
 # Children must not inherit the boost. The flag stays set, since clearing it needs privileges.
-_HASTY = os.SCHED_FIFO | os.SCHED_RESET_ON_FORK
-_USUAL = os.SCHED_OTHER | os.SCHED_RESET_ON_FORK
+_BOOSTED_POLICY = os.SCHED_FIFO | os.SCHED_RESET_ON_FORK
+_NORMAL_POLICY = os.SCHED_OTHER | os.SCHED_RESET_ON_FORK
 
 
-class Precedence(enum.IntEnum):
+class BoostPriority(enum.IntEnum):
     """Real-time priorities. An event loop outranks its threads so that it can end their boost."""
 
     THREAD = 1
@@ -32,49 +32,49 @@ class Precedence(enum.IntEnum):
     WORKER = 3
 
 
-def hasten(thread_id: int, precedence: Precedence) -> bool:
+def boost(thread_id: int, priority: BoostPriority) -> bool:
     """Raise a thread of any process to `SCHED_FIFO` until `unboost`. Return whether it worked."""
     try:
-        if os.sched_getscheduler(thread_id) not in (os.SCHED_OTHER, _USUAL):
+        if os.sched_getscheduler(thread_id) not in (os.SCHED_OTHER, _NORMAL_POLICY):
             return False
-        os.sched_setscheduler(thread_id, _HASTY, os.sched_param(precedence))
+        os.sched_setscheduler(thread_id, _BOOSTED_POLICY, os.sched_param(priority))
     except OSError:  # not permitted, or the thread has exited
         return False
     return True
 
 
-def ease(thread_id: int) -> None:
+def unboost(thread_id: int) -> None:
     """Undo `boost`. Threads with any other policy are left alone."""
     with contextlib.suppress(OSError):
-        if os.sched_getscheduler(thread_id) == _HASTY:
-            os.sched_setscheduler(thread_id, _USUAL, os.sched_param(0))
+        if os.sched_getscheduler(thread_id) == _BOOSTED_POLICY:
+            os.sched_setscheduler(thread_id, _NORMAL_POLICY, os.sched_param(0))
 
 
-def may_hasten() -> bool:
+def can_boost() -> bool:
     """Return whether this process may boost threads, by trying it in a temporary thread."""
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        return pool.submit(hasten, THIS_THREAD, max(Precedence)).result()
+        return pool.submit(boost, THIS_THREAD, max(BoostPriority)).result()
 
 
-class Haste:
+class ProcessBoost:
     """Boosts the calling event loop's thread and all other Python threads of this process."""
 
-    def __init__(self, longest_s: float = HASTE_S_MAX) -> None:
-        self._longest_s = longest_s
-        self._is_awaited = False
+    def __init__(self, limit_s: float = BOOST_S_MAX) -> None:
+        self._limit_s = limit_s
+        self._is_active = False
         self._timer: asyncio.TimerHandle | None = None
 
-    def follow(self, is_awaited: bool) -> None:
+    def set_active(self, is_active: bool) -> None:
         """Set whether a paused guest is waiting for this process. Idempotent; end with False."""
-        if is_awaited == self._is_awaited:
+        if is_active == self._is_active:
             return
-        self._is_awaited = is_awaited
-        if not is_awaited:
+        self._is_active = is_active
+        if not is_active:
             self._end()
-        elif hasten(THIS_THREAD, Precedence.LOOP):
-            self._timer = asyncio.get_running_loop().call_later(self._longest_s, self._end)
+        elif boost(THIS_THREAD, BoostPriority.LOOP):
+            self._timer = asyncio.get_running_loop().call_later(self._limit_s, self._end)
             for other in _other_threads():
-                hasten(other, Precedence.THREAD)
+                boost(other, BoostPriority.THREAD)
 
     def _end(self) -> None:
         if self._timer is None:
@@ -82,7 +82,7 @@ class Haste:
         self._timer.cancel()
         self._timer = None
         for thread_id in (*_other_threads(), THIS_THREAD):  # this one last, or it is preempted
-            ease(thread_id)
+            unboost(thread_id)
 
 
 def _other_threads() -> list[int]:

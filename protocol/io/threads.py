@@ -41,24 +41,24 @@ class WorkThread:
         self._jobs.put((done, work))
         return done
 
-    def ahead(self, work: Callable[[], T]) -> asyncio.Future[T]:
+    def run_eagerly(self, work: Callable[[], T]) -> asyncio.Future[T]:
         """Like `run`, but block briefly until the thread has started the job.
 
         Otherwise the thread gets the GIL only when the loop is idle. With a head start it is
         already in the kernel by then, and the two run in parallel.
         """
-        begun = threading.Lock()
-        begun.acquire()
+        started = threading.Lock()
+        started.acquire()
 
         def begin() -> T:
-            begun.release()
+            started.release()
             return work()
 
         done = self.run(begin)
-        begun.acquire(timeout=HEAD_START_S_MAX)
+        started.acquire(timeout=HEAD_START_S_MAX)
         return done
 
-    async def end(self) -> None:
+    async def close(self) -> None:
         """Stop the thread after all queued jobs, including running ones that were abandoned."""
         if self._jobs is not None:
             last = self.run(lambda: None)
@@ -69,23 +69,25 @@ class WorkThread:
 
 def _serve(jobs: _Jobs) -> None:
     while (job := jobs.get()) is not None:
-        _do(*job)
+        _run_job(*job)
         del job  # it may keep a VM's memory mapped
 
 
-def _do(done: asyncio.Future[T], work: Callable[[], T]) -> None:
+def _run_job(done: asyncio.Future[T], work: Callable[[], T]) -> None:
     if done.cancelled():
         return
     try:
         result = work()
     except BaseException as error:
-        _hand_back(done, done.set_exception, error)
+        _complete_threadsafe(done, done.set_exception, error)
         del done  # break the cycle future -> exception -> frame -> future
     else:
-        _hand_back(done, done.set_result, result)
+        _complete_threadsafe(done, done.set_result, result)
 
 
-def _hand_back(done: asyncio.Future[Any], settle: Callable[[T], None], outcome: T) -> None:
+def _complete_threadsafe(
+    done: asyncio.Future[Any], settle: Callable[[T], None], outcome: T
+) -> None:
     def finish() -> None:
         if not done.cancelled():
             settle(outcome)

@@ -5,7 +5,7 @@ import numpy
 ZEROED_BYTES_MAX = 32 << 10
 
 
-def fresh(size_bytes: int) -> memoryview:
+def allocate_buffer(size_bytes: int) -> memoryview:
     """Return a writable buffer with undefined content.
 
     The caller must fill it before reading it.

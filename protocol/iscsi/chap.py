@@ -64,21 +64,24 @@ def read_challenge(pairs: dict[str, str]) -> Challenge:
     )
 
 
-def answer(challenge: Challenge, secret: bytes) -> bytes:
+def compute_response(challenge: Challenge, secret: bytes) -> bytes:
     """Compute the CHAP response to `challenge`."""
-    words = bytes([challenge.identifier]) + secret + challenge.value
-    return hashlib.md5(words, usedforsecurity=False).digest()
+    payload = bytes([challenge.identifier]) + secret + challenge.value
+    return hashlib.md5(payload, usedforsecurity=False).digest()
 
 
 def prove(challenge: Challenge, mine: Credentials) -> list[tuple[str, str]]:
     """Return the CHAP_N and CHAP_R pairs that answer `challenge`."""
-    return [("CHAP_N", mine.name), ("CHAP_R", hexadecimal(answer(challenge, mine.secret)))]
+    return [
+        ("CHAP_N", mine.name),
+        ("CHAP_R", hexadecimal(compute_response(challenge, mine.secret))),
+    ]
 
 
 def check(challenge: Challenge, wanted: Credentials, pairs: dict[str, str]) -> None:
     """Raise `BadChap` unless the peer's name and response match. Compares both in constant time."""
-    said = read_binary("CHAP_R", pairs.get("CHAP_R", ""), 16)
-    right_sum = hmac.compare_digest(said, answer(challenge, wanted.secret))
+    response = read_binary("CHAP_R", pairs.get("CHAP_R", ""), 16)
+    right_response = hmac.compare_digest(response, compute_response(challenge, wanted.secret))
     right_name = hmac.compare_digest(pairs.get("CHAP_N", "").encode(), wanted.name.encode())
-    if not (right_sum and right_name):
+    if not (right_response and right_name):
         raise BadChap("the peer's CHAP name or secret is wrong")

@@ -10,7 +10,7 @@ Buffer: TypeAlias = bytes | bytearray | memoryview
 DIGEST_BYTES = 4
 
 
-def digest_of(*buffers: Buffer) -> bytes:
+def compute_digest(*buffers: Buffer) -> bytes:
     """Return the digest of the concatenated buffers."""
     value = 0
     for buffer in buffers:
@@ -18,5 +18,5 @@ def digest_of(*buffers: Buffer) -> bytes:
     return value.to_bytes(DIGEST_BYTES, "little")
 
 
-def is_digest_of(digest: Buffer, buffers: Sequence[Buffer]) -> bool:
-    return bytes(digest) == digest_of(*buffers)
+def digest_matches(digest: Buffer, buffers: Sequence[Buffer]) -> bool:
+    return bytes(digest) == compute_digest(*buffers)

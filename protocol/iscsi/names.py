@@ -11,7 +11,7 @@ _EUI = re.compile(r"eui\.[0-9A-Fa-f]{16}")
 _NAA = re.compile(r"naa\.([0-9A-Fa-f]{16}|[0-9A-Fa-f]{32})")
 
 
-def checked_name(name: str) -> str:
+def normalize_name(name: str) -> str:
     """Validate a name and return it in lower case for comparison. Raises `BadName`."""
     if len(name.encode()) > NAME_BYTES_MAX:
         raise BadName(f"iSCSI name is longer than {NAME_BYTES_MAX} bytes: {name[:40]!r}...")

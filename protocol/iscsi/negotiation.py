@@ -71,7 +71,7 @@ DECLARATIONS = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
-class Wishes:
+class Preferences:
     """One side's preferred values, best first. The defaults suit error recovery level 0."""
 
     header_digest: tuple[str, ...] = ("None", "CRC32C")
@@ -89,8 +89,8 @@ class Wishes:
         return {
             "HeaderDigest": ",".join(self.header_digest),
             "DataDigest": ",".join(self.data_digest),
-            "InitialR2T": _word(self.initial_r2t),
-            "ImmediateData": _word(self.immediate_data),
+            "InitialR2T": _yes_no(self.initial_r2t),
+            "ImmediateData": _yes_no(self.immediate_data),
             "MaxRecvDataSegmentLength": str(self.receive_bytes_max),
             "MaxBurstLength": str(self.burst_bytes_max),
             "FirstBurstLength": str(min(self.first_burst_bytes_max, self.burst_bytes_max)),
@@ -105,7 +105,7 @@ class Wishes:
 
 
 @dataclass(frozen=True, slots=True)
-class Agreed:
+class SessionParameters:
     """A session's negotiated parameters. `send_bytes_max` is the peer's maximum segment length."""
 
     header_digest: bool = False
@@ -130,14 +130,14 @@ class Agreed:
 class Negotiation:
     """One side of a negotiation. `take` raises `BadNegotiation` or `BadText`."""
 
-    wishes: Wishes
+    preferences: Preferences
     _mine: dict[str, str] = field(init=False)
     _offered: set[str] = field(default_factory=set)
     _settled: dict[str, str] = field(default_factory=dict)
     _theirs: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._mine = self.wishes.values()
+        self._mine = self.preferences.values()
 
     def offer(self) -> list[tuple[str, str]]:
         """Return all preferences as an offer. Send it only once."""
@@ -178,16 +178,16 @@ class Negotiation:
         return frozenset(self._offered - self._theirs.keys() - declared)
 
     @property
-    def agreed(self) -> Agreed:
+    def agreed(self) -> SessionParameters:
         burst = int(self._value("MaxBurstLength"))
         theirs = self._theirs.get("MaxRecvDataSegmentLength", "8192")
-        return Agreed(
+        return SessionParameters(
             header_digest=self._value("HeaderDigest") == "CRC32C",
             data_digest=self._value("DataDigest") == "CRC32C",
             initial_r2t=self._value("InitialR2T") == "Yes",
             immediate_data=self._value("ImmediateData") == "Yes",
             send_bytes_max=read_number("MaxRecvDataSegmentLength", theirs, 0, SEGMENT_BYTES_MAX),
-            receive_bytes_max=self.wishes.receive_bytes_max,
+            receive_bytes_max=self.preferences.receive_bytes_max,
             burst_bytes_max=burst,
             first_burst_bytes_max=min(burst, int(self._value("FirstBurstLength"))),
             r2t_outstanding_max=int(self._value("MaxOutstandingR2T")),
@@ -204,10 +204,10 @@ class Negotiation:
             read_number(name, value, key.least, key.most)
             return None
         if name in self._offered and value in _ANSWERS:
-            if value == "Reject" and name in _NEEDED:
+            if value == "Reject" and name in _REQUIRED_KEYS:
                 raise BadNegotiation(f"the peer rejected {name}={self._mine[name]}")
             return None  # the default applies
-        result = combined(name, key, value, self._mine.get(name, key.default))
+        result = combine_values(name, key, value, self._mine.get(name, key.default))
         if name not in self._offered:
             if result is not None:
                 self._settled[name] = result
@@ -218,10 +218,10 @@ class Negotiation:
         return None
 
 
-_NEEDED = {"HeaderDigest", "DataDigest"}
+_REQUIRED_KEYS = {"HeaderDigest", "DataDigest"}
 
 
-def combined(name: str, key: Key, theirs: str, mine: str) -> str | None:
+def combine_values(name: str, key: Key, theirs: str, mine: str) -> str | None:
     """Apply the key's result function. Return None if there is no common value."""
     if key.rule is Rule.LIST:
         own = mine.split(",")
@@ -229,8 +229,8 @@ def combined(name: str, key: Key, theirs: str, mine: str) -> str | None:
     if key.rule in (Rule.AND, Rule.OR):
         if theirs not in ("Yes", "No"):
             raise BadText(f"{name}={theirs[:40]} is neither Yes nor No")
-        words = (theirs == "Yes", mine == "Yes")
-        return _word(all(words) if key.rule is Rule.AND else any(words))
+        flags = (theirs == "Yes", mine == "Yes")
+        return _yes_no(all(flags) if key.rule is Rule.AND else any(flags))
     number = read_number(name, theirs, key.least, key.most)
     choose = min if key.rule is Rule.LEAST else max
     return str(choose(number, int(mine)))
@@ -242,5 +242,5 @@ def _canonical(name: str, key: Key, value: str) -> str:
     return value
 
 
-def _word(yes: bool) -> str:
+def _yes_no(yes: bool) -> str:
     return "Yes" if yes else "No"

@@ -9,8 +9,8 @@ the buffer that `place` returns; small segments are copied out of the header win
 from collections.abc import Callable
 from typing import TypeAlias
 
-from protocol.iscsi.buffers import fresh
-from protocol.iscsi.digests import DIGEST_BYTES, Buffer, is_digest_of
+from protocol.iscsi.buffers import allocate_buffer
+from protocol.iscsi.digests import DIGEST_BYTES, Buffer, digest_matches
 from protocol.iscsi.errors import DigestMismatch, PduTooBig
 from protocol.iscsi.pdus import HEADER_BYTES, Pdu, ahs_bytes, data_bytes, decode
 
@@ -18,7 +18,7 @@ WINDOW_BYTES = 64 << 10
 DATA_BYTES_DEFAULT = 8192
 """The default MaxRecvDataSegmentLength, which applies until a side declares another."""
 
-Place: TypeAlias = Callable[[Buffer, int], "memoryview | None"]
+BufferProvider: TypeAlias = Callable[[Buffer, int], "memoryview | None"]
 """Returns the receive buffer for a data segment, given its header and length, or None to allocate
 one.
 
@@ -33,7 +33,7 @@ class PduParser:
     """
 
     def __init__(
-        self, data_bytes_max: int = DATA_BYTES_DEFAULT, place: Place | None = None
+        self, data_bytes_max: int = DATA_BYTES_DEFAULT, place: BufferProvider | None = None
     ) -> None:
         self.data_bytes_max = data_bytes_max
         self.place = place
@@ -47,12 +47,12 @@ class PduParser:
         self._ahs = b""
         self._data: memoryview = memoryview(b"")
         self._missing = 0  # bytes of `_data` still to receive
-        self._straight = False  # whether the last buffer returned is part of `_data`
+        self._is_direct = False  # whether the last buffer returned is part of `_data`
 
     def get_buffer(self) -> memoryview:
         """Return the buffer to receive into next. It is never empty."""
-        self._straight = self._missing > 0 and self._start == self._end
-        if self._straight:
+        self._is_direct = self._missing > 0 and self._start == self._end
+        if self._is_direct:
             return self._data[-self._missing :]
         if self._start == self._end:
             self._start = self._end = 0
@@ -64,7 +64,7 @@ class PduParser:
 
     def filled(self, count: int) -> None:
         """Record that `count` bytes were received into the last buffer returned."""
-        if self._straight:
+        if self._is_direct:
             self._missing -= count
         else:
             self._end += count
@@ -106,19 +106,19 @@ class PduParser:
         return self._header is None and self._start == self._end
 
     def _take_header(self) -> bytes | None:
-        have = self._end - self._start
-        if have < HEADER_BYTES:
+        available = self._end - self._start
+        if available < HEADER_BYTES:
             return None
         start = self._start
         header = bytes(self._view[start : start + HEADER_BYTES])
         extra = ahs_bytes(header)
         length = HEADER_BYTES + extra
         digest = DIGEST_BYTES if self.header_digest else 0
-        if have < length + digest:
+        if available < length + digest:
             if not digest:  # reject an oversized PDU without waiting for the rest of its header
-                self._refuse_too_big(data_bytes(header))
+                self._check_length(data_bytes(header))
             return None
-        if digest and not is_digest_of(
+        if digest and not digest_matches(
             self._view[start + length : start + length + digest],
             [self._view[start : start + length]],
         ):
@@ -127,16 +127,16 @@ class PduParser:
         self._start = start + length + digest
         return header
 
-    def _refuse_too_big(self, length: int) -> None:
+    def _check_length(self, length: int) -> None:
         if length > self.data_bytes_max:
             raise PduTooBig(
                 f"a segment of {length} bytes exceeds the declared limit of {self.data_bytes_max}"
             )
 
     def _begin(self, header: bytes, length: int) -> None:
-        self._refuse_too_big(length)
+        self._check_length(length)
         place = self.place(header, length) if self.place is not None else None
-        self._data = fresh(length) if place is None else place
+        self._data = allocate_buffer(length) if place is None else place
         assert len(self._data) == length, "the receive buffer's length differs from the segment's"
         self._header, self._missing = header, length
 
@@ -155,8 +155,8 @@ class PduParser:
         if self._end - self._start < tail:
             return None
         if self.data_digest:
-            behind = self._view[self._start : self._start + tail]
-            if not is_digest_of(behind[padding:], [data, behind[:padding]]):
+            trailer = self._view[self._start : self._start + tail]
+            if not digest_matches(trailer[padding:], [data, trailer[:padding]]):
                 raise DigestMismatch("data digest mismatch", header)
         self._start += tail
         self._header, self._data = None, memoryview(b"")

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import TypeAlias
 
 from protocol.iscsi import requests, responses
-from protocol.iscsi.digests import Buffer, digest_of
+from protocol.iscsi.digests import Buffer, compute_digest
 from protocol.iscsi.errors import BadPdu
 from protocol.iscsi.requests import HEADER_BYTES, WORDS, Request, UnknownPdu
 from protocol.iscsi.responses import Response
@@ -35,13 +35,13 @@ def frame(pdu: Pdu, header_digest: bool = False, data_digest: bool = False) -> l
         extra = b"\0\5\2\0" + pdu.read_bytes.to_bytes(4, "big")
         header = header[:4] + b"\2" + header[5:] + extra
     if header_digest:
-        header += digest_of(header)
+        header += compute_digest(header)
     data = pdu.segment() if isinstance(pdu, responses.ScsiResponse) else pdu.data
     if not data:
         return [header]
     padding = _PADDING[len(data) % 4]
     if data_digest:
-        return [header, data, padding + digest_of(data, padding)]
+        return [header, data, padding + compute_digest(data, padding)]
     return [header, data, padding] if padding else [header, data]
 
 
@@ -49,13 +49,13 @@ def decode(header: Buffer, ahs: Buffer = b"", data: Buffer = b"") -> Pdu:
     """Decode a PDU from its header, additional header segments and data. Raises `BadPdu`."""
     if len(header) != HEADER_BYTES:
         raise BadPdu(f"a header must have 48 bytes, not {len(header)}")
-    make = _DECODERS.get(header[0] & 0x3F)
-    if make is None:
+    decoder = _DECODERS.get(header[0] & 0x3F)
+    if decoder is None:
         tag = int.from_bytes(header[16:20], "big")
         return UnknownPdu(header[0] & 0x3F, tag, bytes(header), data)
-    if make is _command:
+    if decoder is _command:
         return _command(header, ahs, data)
-    return make(WORDS.unpack(header), data)
+    return decoder(WORDS.unpack(header), data)
 
 
 def _command(header: Buffer, ahs: Buffer, data: Buffer) -> requests.ScsiCommand:
@@ -64,7 +64,7 @@ def _command(header: Buffer, ahs: Buffer, data: Buffer) -> requests.ScsiCommand:
     )
     read_bytes = None
     if len(ahs):
-        cdb, read_bytes = _segments(bytes(ahs), cdb)
+        cdb, read_bytes = _parse_ahs(bytes(ahs), cdb)
     return requests.ScsiCommand(
         lun,
         tag,
@@ -82,7 +82,7 @@ def _command(header: Buffer, ahs: Buffer, data: Buffer) -> requests.ScsiCommand:
     )
 
 
-def _segments(ahs: bytes, cdb: bytes) -> tuple[bytes, int | None]:
+def _parse_ahs(ahs: bytes, cdb: bytes) -> tuple[bytes, int | None]:
     """Return the extended CDB and the bidirectional read length, if present."""
     read_bytes = None
     while ahs:
@@ -110,14 +110,14 @@ def _nop_out(w: _Words, data: Buffer) -> Pdu:
     return requests.NopOut(w[6], w[7], w[8], w[9], w[5], w[0] & 0x40 != 0, data)
 
 
-def _management(w: _Words, data: Buffer) -> Pdu:
-    now = w[0] & 0x40 != 0
+def _management_request(w: _Words, data: Buffer) -> Pdu:
+    immediate = w[0] & 0x40 != 0
     return requests.TaskManagementRequest(
-        w[1] & 0x7F, w[5], w[6], w[7], w[8], w[9], w[10], now, data
+        w[1] & 0x7F, w[5], w[6], w[7], w[8], w[9], w[10], immediate, data
     )
 
 
-def _login(w: _Words, data: Buffer) -> Pdu:
+def _login_request(w: _Words, data: Buffer) -> Pdu:
     session, flags = w[5], w[1]
     return requests.LoginRequest(
         (session >> 16).to_bytes(6, "big"),
@@ -136,7 +136,7 @@ def _login(w: _Words, data: Buffer) -> Pdu:
     )
 
 
-def _text(w: _Words, data: Buffer) -> Pdu:
+def _text_request(w: _Words, data: Buffer) -> Pdu:
     flags = (w[1] & _FINAL != 0, w[1] & _MORE != 0, w[0] & 0x40 != 0)
     return requests.TextRequest(w[6], w[7], w[8], w[9], w[5], *flags, data)
 
@@ -145,9 +145,9 @@ def _data_out(w: _Words, data: Buffer) -> Pdu:
     return requests.DataOut(w[5], w[6], w[7], w[9], w[11], w[12], w[1] & _FINAL != 0, data)
 
 
-def _logout(w: _Words, data: Buffer) -> Pdu:
-    now = w[0] & 0x40 != 0
-    return requests.LogoutRequest(w[1] & 0x7F, w[6], w[7] >> 16, w[8], w[9], now, data)
+def _logout_request(w: _Words, data: Buffer) -> Pdu:
+    immediate = w[0] & 0x40 != 0
+    return requests.LogoutRequest(w[1] & 0x7F, w[6], w[7] >> 16, w[8], w[9], immediate, data)
 
 
 def _nop_in(w: _Words, data: Buffer) -> Pdu:
@@ -158,17 +158,17 @@ def _response(w: _Words, data: Buffer) -> Pdu:
     sense = b""
     if len(data) >= 2:
         sense = bytes(data[2 : 2 + int.from_bytes(data[:2], "big")])
-    left = _left(w[1], w[13])
+    residual = _residual(w[1], w[13])
     return responses.ScsiResponse(
-        w[6], w[8], w[9], w[10], w[3], w[2], w[11], left, sense, b"" if sense else data
+        w[6], w[8], w[9], w[10], w[3], w[2], w[11], residual, sense, b"" if sense else data
     )
 
 
-def _managed(w: _Words, data: Buffer) -> Pdu:
+def _management_response(w: _Words, data: Buffer) -> Pdu:
     return responses.TaskManagementResponse(w[6], w[8], w[9], w[10], w[2], data)
 
 
-def _logged_in(w: _Words, data: Buffer) -> Pdu:
+def _login_response(w: _Words, data: Buffer) -> Pdu:
     session, flags = w[5], w[1]
     return responses.LoginResponse(
         (session >> 16).to_bytes(6, "big"),
@@ -188,7 +188,7 @@ def _logged_in(w: _Words, data: Buffer) -> Pdu:
     )
 
 
-def _told(w: _Words, data: Buffer) -> Pdu:
+def _text_response(w: _Words, data: Buffer) -> Pdu:
     flags = (w[1] & _FINAL != 0, w[1] & _MORE != 0)
     return responses.TextResponse(w[6], w[7], w[8], w[9], w[10], w[5], *flags, data)
 
@@ -196,7 +196,7 @@ def _told(w: _Words, data: Buffer) -> Pdu:
 def _data_in(w: _Words, data: Buffer) -> Pdu:
     flags = w[1]
     status = w[3] if flags & 1 else None
-    left = _left(flags, w[13]) if flags & 1 else 0
+    residual = _residual(flags, w[13]) if flags & 1 else 0
     return responses.DataIn(
         w[6],
         w[11],
@@ -206,7 +206,7 @@ def _data_in(w: _Words, data: Buffer) -> Pdu:
         flags & _FINAL != 0,
         w[8],
         status,
-        left,
+        residual,
         w[5],
         w[7],
         flags & 0x40 != 0,
@@ -214,7 +214,7 @@ def _data_in(w: _Words, data: Buffer) -> Pdu:
     )
 
 
-def _logged_out(w: _Words, data: Buffer) -> Pdu:
+def _logout_response(w: _Words, data: Buffer) -> Pdu:
     times = (w[12] >> 16, w[12] & 0xFFFF)
     return responses.LogoutResponse(w[6], w[8], w[9], w[10], w[2], *times, data)
 
@@ -233,7 +233,7 @@ def _reject(w: _Words, data: Buffer) -> Pdu:
     return responses.Reject(w[2], w[8], w[9], w[10], w[11], data)
 
 
-def _left(flags: int, count: int) -> int:
+def _residual(flags: int, count: int) -> int:
     if flags & 0x04:
         return count
     return -count if flags & 0x02 else 0
@@ -242,18 +242,18 @@ def _left(flags: int, count: int) -> int:
 _DECODERS: dict[int, Callable[..., Pdu]] = {
     0x00: _nop_out,
     0x01: _command,
-    0x02: _management,
-    0x03: _login,
-    0x04: _text,
+    0x02: _management_request,
+    0x03: _login_request,
+    0x04: _text_request,
     0x05: _data_out,
-    0x06: _logout,
+    0x06: _logout_request,
     0x20: _nop_in,
     0x21: _response,
-    0x22: _managed,
-    0x23: _logged_in,
-    0x24: _told,
+    0x22: _management_response,
+    0x23: _login_response,
+    0x24: _text_response,
     0x25: _data_in,
-    0x26: _logged_out,
+    0x26: _logout_response,
     0x31: _r2t,
     0x32: _async,
     0x3F: _reject,

@@ -14,7 +14,7 @@ _OVERFLOW = 0x04
 _UNDERFLOW = 0x02
 
 
-class TaskAnswer(enum.IntEnum):
+class TaskResponseCode(enum.IntEnum):
     """The response code of a task management request."""
 
     DONE = 0
@@ -26,7 +26,7 @@ class TaskAnswer(enum.IntEnum):
     REJECTED = 255
 
 
-class LogoutAnswer(enum.IntEnum):
+class LogoutResponseCode(enum.IntEnum):
     """The response code of a logout. Connection recovery needs an error recovery level above 0."""
 
     DONE = 0
@@ -209,7 +209,7 @@ class LogoutResponse:
     stat_sn: int
     exp_cmd_sn: int
     max_cmd_sn: int
-    response: int = LogoutAnswer.DONE
+    response: int = LogoutResponseCode.DONE
     time_to_wait_s: int = 0
     time_to_retain_s: int = 0
     data: Buffer = b""

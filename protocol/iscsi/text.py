@@ -43,7 +43,7 @@ def read_text(data: Buffer) -> list[tuple[str, str]]:
     return found
 
 
-def read_once(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
+def unique_pairs(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
     """Convert pairs to a dictionary. Raises `BadText` for a duplicate key."""
     found: dict[str, str] = {}
     for key, value in pairs:
@@ -53,13 +53,13 @@ def read_once(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
     return found
 
 
-def read_number(key: str, text: str, least: int, most: int) -> int:
+def read_number(key: str, text: str, minimum: int, maximum: int) -> int:
     """Parse a decimal or hexadecimal number and check its bounds. Raises `BadText`."""
     if not _NUMBER.fullmatch(text):
         raise BadText(f"{key}={text[:40]} is not a number")
     number = int(text, 16 if text[:2] in ("0x", "0X") else 10)
-    if not least <= number <= most:
-        raise BadText(f"{key}={number} is not between {least} and {most}")
+    if not minimum <= number <= maximum:
+        raise BadText(f"{key}={number} is not between {minimum} and {maximum}")
     return number
 
 

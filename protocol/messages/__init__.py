@@ -10,14 +10,13 @@ Tags, field order and enum values are part of the wire format. A class that is r
 through `wire_tag`.
 """
 
-from protocol.messages.cables import Carried, ClientAt, Datagram, PluggedIn, Rehomed, Renewed
 from protocol.messages.forecasts import (
     Figure,
     Forecast,
+    PathEstimate,
     SampleWrites,
     Savings,
     Spread,
-    WayAhead,
     Window,
     WritesForecast,
 )
@@ -26,14 +25,14 @@ from protocol.messages.installations import ChangeInstallation, InstallationChan
 from protocol.messages.migration import (
     Abandoned,
     DeviceState,
-    Greeted,
-    Greeting,
     OpenStorage,
     RoundEnded,
     RoundReceived,
     StateReceived,
     StopDecided,
     StorageOpened,
+    StreamAccepted,
+    StreamHello,
 )
 from protocol.messages.orders import (
     Arbitrate,
@@ -41,37 +40,35 @@ from protocol.messages.orders import (
     DropState,
     Evicted,
     FailVm,
-    KeepCopy,
+    HelloRejected,
     Migrate,
     Ping,
     ProposeView,
+    ReadWitnessCopy,
     Reserve,
     SaveVm,
     StartVm,
     StopVm,
-    TurnedAway,
-    WantCopy,
     Welcome,
+    WriteWitnessCopy,
 )
-from protocol.messages.pulls import (
-    MissingNamed,
+from protocol.messages.postcopy import (
+    DiscardReply,
+    DiscardRequest,
     MissingPages,
-    MissingTaken,
+    OutstandingPages,
+    PageRequest,
     PagesComplete,
-    PagesLacking,
-    PagesWanted,
-    PullGreeting,
+    PostcopyHello,
 )
 from protocol.messages.reports import (
+    AttemptAbandoned,
     AttemptReport,
-    Consented,
-    CopyKept,
-    CopyOffered,
+    BlackoutPart,
+    CachedImage,
+    CommitRequest,
     Ended,
-    GaveUp,
     Hello,
-    KeptImage,
-    Part,
     Pong,
     Progress,
     Reserved,
@@ -84,6 +81,8 @@ from protocol.messages.reports import (
     VmStarted,
     VmStopped,
     WitnessChanged,
+    WitnessCopyPart,
+    WitnessCopyWritten,
     WitnessStatus,
 )
 from protocol.messages.storage import (
@@ -103,9 +102,9 @@ from protocol.messages.storage import (
     RemoveFiles,
     RequestRefused,
     UseDisks,
-    VolumeAt,
     VolumeChecked,
-    VolumeGone,
+    VolumeLocation,
+    VolumeRemoved,
 )
 from protocol.messages.storage_moves import (
     MoveStorage,
@@ -120,6 +119,14 @@ from protocol.messages.transfers import (
     TransferEnded,
     TransferFiles,
     TransferProgress,
+)
+from protocol.messages.tunnel import (
+    ClientOffset,
+    Datagram,
+    TunnelData,
+    TunnelOpen,
+    TunnelRenew,
+    TunnelResumed,
 )
 from protocol.messages.validations import Echo, EchoAnswer, Measure, Measured
 from protocol.messages.volumes import (
@@ -137,10 +144,10 @@ from protocol.messages.volumes import (
     FlushVolume,
     FolderEntry,
     FolderListed,
+    GetExtents,
     GoDirect,
     GrowFile,
     ListFolder,
-    LookAtFile,
     OpenFile,
     ReadFile,
     Redirect,
@@ -152,8 +159,8 @@ from protocol.messages.volumes import (
 )
 
 HeartbeatMessage = Heartbeat | HeartbeatAnswer
-Question = SampleWrites | Measure | ChangeInstallation
-Reply = WritesForecast | Measured | InstallationChanged
+AgentQuery = SampleWrites | Measure | ChangeInstallation
+AgentReply = WritesForecast | Measured | InstallationChanged
 StorageOrder = (
     UseDisks
     | GrantDisk
@@ -163,8 +170,8 @@ StorageOrder = (
     | FormatDisk
     | CheckVolume
     | RemoveFiles
-    | VolumeAt
-    | VolumeGone
+    | VolumeLocation
+    | VolumeRemoved
 )
 StorageReport = (
     DiskReport
@@ -191,25 +198,25 @@ FromAgent = (
     | SaveReport
     | Reserved
     | Progress
-    | Consented
-    | GaveUp
+    | CommitRequest
+    | AttemptAbandoned
     | Ended
     | WitnessChanged
-    | CopyKept
-    | CopyOffered
+    | WitnessCopyWritten
+    | WitnessCopyPart
     | StorageReport
     | MoveReport
     | TransferReport
-    | Reply
+    | AgentReply
 )
 ToAgent = (
     Welcome
-    | TurnedAway
+    | HelloRejected
     | ProposeView
     | Ping
     | Arbitrate
-    | KeepCopy
-    | WantCopy
+    | WriteWitnessCopy
+    | ReadWitnessCopy
     | Evicted
     | StartVm
     | StopVm
@@ -219,14 +226,14 @@ ToAgent = (
     | Reserve
     | Migrate
     | Decided
-    | Question
+    | AgentQuery
     | StorageOrder
     | MoveOrder
     | TransferOrder
 )
 MigrationMessage = (
-    Greeting
-    | Greeted
+    StreamHello
+    | StreamAccepted
     | RoundEnded
     | RoundReceived
     | StopDecided
@@ -236,11 +243,11 @@ MigrationMessage = (
     | StorageOpened
     | Abandoned
     | MissingPages
-    | MissingNamed
-    | MissingTaken
+    | DiscardRequest
+    | DiscardReply
 )
-PullMessage = PullGreeting | PagesLacking | PagesWanted | PagesComplete
-CableMessage = PluggedIn | Renewed | Rehomed | Carried | Datagram
+PostcopyMessage = PostcopyHello | OutstandingPages | PageRequest | PagesComplete
+TunnelMessage = TunnelOpen | TunnelRenew | TunnelResumed | TunnelData | Datagram
 Message = (
     HeartbeatMessage
     | Echo
@@ -248,33 +255,36 @@ Message = (
     | FromAgent
     | ToAgent
     | MigrationMessage
-    | PullMessage
+    | PostcopyMessage
     | VolumeMessage
-    | CableMessage
+    | TunnelMessage
 )
 
 __all__ = [
     "Abandoned",
+    "AgentQuery",
+    "AgentReply",
     "Arbitrate",
     "Attach",
     "Attached",
+    "AttemptAbandoned",
     "AttemptReport",
-    "CableMessage",
+    "BlackoutPart",
+    "CachedImage",
     "CancelTransfer",
-    "Carried",
     "ChangeInstallation",
     "CheckVolume",
-    "ClientAt",
+    "ClientOffset",
     "CloseFile",
-    "Consented",
+    "CommitRequest",
     "ConvertExtents",
-    "CopyKept",
-    "CopyOffered",
     "CreateFile",
     "Datagram",
     "Decided",
     "DeleteFile",
     "DeviceState",
+    "DiscardReply",
+    "DiscardRequest",
     "DiskFenced",
     "DiskFormatted",
     "DiskLost",
@@ -301,55 +311,45 @@ __all__ = [
     "Forecast",
     "FormatDisk",
     "FromAgent",
-    "GaveUp",
+    "GetExtents",
     "GoDirect",
     "GrantDisk",
-    "Greeted",
-    "Greeting",
     "GrowFile",
     "Heartbeat",
     "HeartbeatAnswer",
     "HeartbeatMessage",
     "Hello",
+    "HelloRejected",
     "InstallationChanged",
-    "KeepCopy",
-    "KeptImage",
     "ListFolder",
-    "LookAtFile",
     "Measure",
     "Measured",
     "Message",
     "Migrate",
     "MigrationMessage",
-    "MissingNamed",
     "MissingPages",
-    "MissingTaken",
     "MoveOrder",
     "MoveReport",
     "MoveStorage",
     "OpenFile",
     "OpenStorage",
+    "OutstandingPages",
     "OwnDisk",
+    "PageRequest",
     "PagesComplete",
-    "PagesLacking",
-    "PagesWanted",
-    "Part",
+    "PathEstimate",
     "Ping",
-    "PluggedIn",
     "Pong",
+    "PostcopyHello",
+    "PostcopyMessage",
     "Progress",
     "ProposeView",
-    "PullGreeting",
-    "PullMessage",
-    "Question",
     "ReadFile",
+    "ReadWitnessCopy",
     "Redirect",
-    "Rehomed",
     "ReleaseDisk",
     "RemoveFiles",
     "RenameFile",
-    "Renewed",
-    "Reply",
     "RequestRefused",
     "Reserve",
     "Reserved",
@@ -374,13 +374,19 @@ __all__ = [
     "StorageOrder",
     "StorageProgress",
     "StorageReport",
+    "StreamAccepted",
+    "StreamHello",
     "ToAgent",
     "TransferEnded",
     "TransferFiles",
     "TransferOrder",
     "TransferProgress",
     "TransferReport",
-    "TurnedAway",
+    "TunnelData",
+    "TunnelMessage",
+    "TunnelOpen",
+    "TunnelRenew",
+    "TunnelResumed",
     "UseDisks",
     "ViewAcked",
     "VmNotSaved",
@@ -389,17 +395,18 @@ __all__ = [
     "VmStarted",
     "VmStopped",
     "VolumeAnswer",
-    "VolumeAt",
     "VolumeChecked",
-    "VolumeGone",
+    "VolumeLocation",
     "VolumeMessage",
+    "VolumeRemoved",
     "VolumeRequest",
-    "WantCopy",
-    "WayAhead",
     "Welcome",
     "Window",
     "WitnessChanged",
+    "WitnessCopyPart",
+    "WitnessCopyWritten",
     "WitnessStatus",
     "WriteFile",
+    "WriteWitnessCopy",
     "WritesForecast",
 ]

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from protocol.migration_options import AS_USUAL, MigrationOptions
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
 
 
@@ -32,7 +32,7 @@ class Savings:
 
 
 @dataclass(frozen=True, slots=True)
-class WayAhead:
+class PathEstimate:
     """An estimate of the path to the target, from the earlier migrations described by `basis`.
 
     `pass_s` is the fixed overhead per round, `setup_s` the time before the first round and after
@@ -70,9 +70,9 @@ class SampleWrites:
     vm: VmName
     epoch: Epoch
     policies: tuple[str, ...]
-    way: WayAhead
+    way: PathEstimate
     longest_s: float
-    travel: MigrationOptions = AS_USUAL
+    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     known: tuple[Window, ...] = ()
 
 

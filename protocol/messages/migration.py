@@ -13,7 +13,7 @@ from protocol.names import (
 
 
 @dataclass(frozen=True, slots=True)
-class Greeting:
+class StreamHello:
     """The handshake: the first frame on each migration connection.
 
     Stream 0 is the control stream; streams 1 to n carry pages. `turn` is the connection generation,
@@ -37,7 +37,7 @@ class Greeting:
 
 
 @dataclass(frozen=True, slots=True)
-class Greeted:
+class StreamAccepted:
     """The target accepts the connection. `capabilities` are those that both sides support.
 
     In connection generation `turn` this stream delivered `rounds` complete rounds and `batches`

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
-from protocol.migration_options import AS_USUAL, MigrationOptions
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -33,7 +33,7 @@ class Welcome:
 
 
 @dataclass(frozen=True, slots=True)
-class TurnedAway:
+class HelloRejected:
     """The coordinator rejects the agent's `Hello`. `reason` is a full sentence."""
 
     wire_tag: ClassVar[str] = "TurnedAway"
@@ -71,7 +71,7 @@ class Arbitrate:
 
 
 @dataclass(frozen=True, slots=True)
-class KeepCopy:
+class WriteWitnessCopy:
     """One part of a database copy for the holder of the disk witness to store there.
 
     The copy holds all rows except the event log, as of `revision`.
@@ -89,7 +89,7 @@ class KeepCopy:
 
 
 @dataclass(frozen=True, slots=True)
-class WantCopy:
+class ReadWitnessCopy:
     """Request the database copy on the disk witness. Read-only, so accepted in any term."""
 
     wire_tag: ClassVar[str] = "WantCopy"
@@ -189,7 +189,7 @@ class Reserve:
     source: Member
     token: str
     verify: Verify
-    at_once: int = 1
+    max_concurrent: int = 1
     source_certificate: bytes = b""
 
 
@@ -212,9 +212,9 @@ class Migrate:
     token: str
     verify: Verify
     policy: str
-    travel: MigrationOptions = AS_USUAL
+    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     rates: tuple[tuple[NetworkName, int], ...] = ()
-    at_once: int = 1
+    max_concurrent: int = 1
     target_certificate: bytes = b""
 
     def rate_on(self, network: NetworkName) -> int:

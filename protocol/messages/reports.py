@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
-from protocol.installation import READY, Installation
+from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.names import (
     AttemptId,
     ClusterId,
@@ -21,7 +21,7 @@ from protocol.names import (
     VoteConfig,
     WitnessState,
 )
-from protocol.processors import USUAL, Processor
+from protocol.processors import DEFAULT_PROCESSOR, Processor
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +37,7 @@ class VmReport:
 
 
 @dataclass(frozen=True, slots=True)
-class KeptImage:
+class CachedImage:
     """The cached memory image of a VM that has left the node. Evicted when VMs need the memory."""
 
     vm: VmName
@@ -108,8 +108,8 @@ class Hello:
     certificate: bytes = b""
     """This incarnation's TLS certificate in DER; empty if it does not support encryption."""
 
-    processor: Processor = USUAL
-    installation: Installation = READY
+    processor: Processor = DEFAULT_PROCESSOR
+    installation: Installation = DEFAULT_INSTALLATION
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ class Pong:
     routes: tuple[RouteReport, ...]
     vms: tuple[VmReport, ...]
     witness: WitnessStatus | None = None
-    kept: tuple[KeptImage, ...] = ()
+    kept: tuple[CachedImage, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,7 +153,7 @@ class WitnessChanged:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyKept:
+class WitnessCopyWritten:
     """The database copy of `revision` is on the disk witness, unless `reason` is set."""
 
     wire_tag: ClassVar[str] = "CopyKept"
@@ -166,7 +166,7 @@ class CopyKept:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyOffered:
+class WitnessCopyPart:
     """One part of the newest database copy on the disk witness, stored in `copy_term`.
 
     If `parts` is 0, no copy is available and `reason` says why.
@@ -284,7 +284,7 @@ class RoundRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class Part:
+class BlackoutPart:
     """A named component of the blackout."""
 
     name: str
@@ -309,11 +309,11 @@ class Progress:
     pages_sent: int
     round: RoundRecord | None
     reason: str = ""
-    parts: tuple[Part, ...] = ()
+    parts: tuple[BlackoutPart, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class Consented:
+class CommitRequest:
     """The source asks the coordinator to commit: the prepare vote of the two-phase commit.
 
     From now on the source keeps the guest paused and waits for the decision. Statistics follow in
@@ -331,7 +331,7 @@ class Consented:
 
 
 @dataclass(frozen=True, slots=True)
-class GaveUp:
+class AttemptAbandoned:
     """One side abandoned the attempt before the commit request. The guest stays on the source."""
 
     wire_tag: ClassVar[str] = "GaveUp"
@@ -361,7 +361,7 @@ class Ended:
     attempt: AttemptId
     is_source: bool
     decision: Decision
-    parts: tuple[Part, ...]
+    parts: tuple[BlackoutPart, ...]
     verified: bool | None = None
     rounds: tuple[RoundRecord, ...] = ()
     stop_reason: str = ""

@@ -11,9 +11,9 @@ from protocol.disks import (
     DiskRole,
     DiskStatus,
     DiskUse,
-    FencedLife,
-    FolderTrouble,
+    FenceTarget,
     RegistrationKey,
+    RootFolderProblem,
     VolumeMode,
     VolumeStatus,
 )
@@ -58,7 +58,7 @@ class FenceDisk:
     term: Term
     incarnation: Incarnation
     disk: DiskId
-    lives: tuple[FencedLife, ...]
+    lives: tuple[FenceTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,7 +135,7 @@ class RemoveFiles:
 
 
 @dataclass(frozen=True, slots=True)
-class VolumeAt:
+class VolumeLocation:
     """A volume's owner and I/O mode. While it has no owner, its I/O is queued.
 
     `networks` gives the order in which to try the owner's addresses.
@@ -156,7 +156,7 @@ class VolumeAt:
 
 
 @dataclass(frozen=True, slots=True)
-class VolumeGone:
+class VolumeRemoved:
     """The disk is no longer a shared volume. Remove its folder."""
 
     wire_tag: ClassVar[str] = "VolumeGone"
@@ -180,7 +180,7 @@ class DiskReport:
     root: str = ""
     """The current volume root folder on this node; empty if there is none."""
 
-    trouble: FolderTrouble = FolderTrouble.NONE
+    root_problem: RootFolderProblem = RootFolderProblem.NONE
     trouble_text: str = ""
 
 
@@ -195,7 +195,7 @@ class DiskFenced:
     term: Term
     incarnation: Incarnation
     disk: DiskId
-    lives: tuple[FencedLife, ...]
+    lives: tuple[FenceTarget, ...]
     reason: str = ""
 
 
@@ -304,4 +304,4 @@ class RequestRefused:
     incarnation: Incarnation
     vm: VmName
     epoch: Epoch
-    deed: str
+    operation: str

@@ -32,7 +32,7 @@ class Topic(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Listing:
+class InventorySection:
     """The inventory rows of one topic. The first cell of each row names the item."""
 
     topic: Topic
@@ -40,7 +40,7 @@ class Listing:
 
 
 @dataclass(frozen=True, slots=True)
-class LookAround:
+class CollectInventory:
     """Collect the inventory of the host and of all visible disks."""
 
     wire_tag: ClassVar[str] = "LookAround"
@@ -55,7 +55,7 @@ class Peer:
 
 
 @dataclass(frozen=True, slots=True)
-class ReachPeers:
+class ProbePeers:
     """Test connectivity from each local address to each address of `peers`."""
 
     wire_tag: ClassVar[str] = "ReachPeers"
@@ -63,7 +63,7 @@ class ReachPeers:
     peers: tuple[Peer, ...]
 
 
-class Deed(enum.Enum):
+class DiskTestOp(enum.Enum):
     """A disk test operation, run under a validation-only key. The values are on the wire."""
 
     CLEAN = "remove what an earlier validation has left"
@@ -74,7 +74,7 @@ class Deed(enum.Enum):
     LEAVE = "give up reservation and key"
 
 
-class DiskSaid(enum.Enum):
+class DiskTestOutcome(enum.Enum):
     """The outcome of a disk test operation. The values are part of the wire format."""
 
     DONE = "done"
@@ -83,24 +83,24 @@ class DiskSaid(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class DiskTest:
     """One operation on one disk. For PREEMPT, `victim` is the node that holds the reservation."""
 
     disk: DiskId
-    deed: Deed
+    operation: DiskTestOp
     victim: NodeName | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class TryDisks:
+class RunDiskTests:
     """Run all `trials` concurrently. Disks that this node uses for the cluster are refused."""
 
     wire_tag: ClassVar[str] = "TryDisks"
 
-    trials: tuple[Trial, ...]
+    trials: tuple[DiskTest, ...]
 
 
-Task = LookAround | ReachPeers | TryDisks
+ValidationTask = CollectInventory | ProbePeers | RunDiskTests
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,11 +114,11 @@ class Measure:
     term: Term
     incarnation: Incarnation
     request: int
-    task: Task
+    task: ValidationTask
 
 
 @dataclass(frozen=True, slots=True)
-class DiskLook:
+class DiskInventory:
     """A disk as seen by one node. `keys` counts registrations other than validation keys."""
 
     disk: DiskId
@@ -135,17 +135,17 @@ class DiskLook:
 
 
 @dataclass(frozen=True, slots=True)
-class Surroundings:
+class HostInventory:
     """The result of `CollectInventory`."""
 
     wire_tag: ClassVar[str] = "Surroundings"
 
-    listings: tuple[Listing, ...]
-    disks: tuple[DiskLook, ...] = ()
+    listings: tuple[InventorySection, ...]
+    disks: tuple[DiskInventory, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class WayTried:
+class PathProbe:
     """The connectivity from this node's address on `network` to `node` on `peer_network`.
 
     `received` of `sent` datagrams were echoed, with a median round-trip time of `delay_s`.
@@ -154,32 +154,32 @@ class WayTried:
 
     network: NetworkName
     node: NodeName
-    there: NetworkName
+    peer_network: NetworkName
     sent: int
-    heard: int
+    received: int
     delay_s: float
-    shut: tuple[str, ...] = ()
+    closed_ports: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
-class PeersReached:
+class PeerProbeResults:
     """The result of `ProbePeers`."""
 
     wire_tag: ClassVar[str] = "PeersReached"
 
-    ways: tuple[WayTried, ...]
+    paths: tuple[PathProbe, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Tried:
+class DiskTestResult:
     """The result of one `DiskTest`.
 
     REWRITE also reports the slowest read and write, and the digest of the blocks.
     """
 
     disk: DiskId
-    deed: Deed
-    said: DiskSaid
+    operation: DiskTestOp
+    outcome: DiskTestOutcome
     seconds: float = 0.0
     read_s: float = 0.0
     write_s: float = 0.0
@@ -188,15 +188,15 @@ class Tried:
 
 
 @dataclass(frozen=True, slots=True)
-class DisksTried:
+class DiskTestResults:
     """The result of `RunDiskTests`."""
 
     wire_tag: ClassVar[str] = "DisksTried"
 
-    tried: tuple[Tried, ...]
+    results: tuple[DiskTestResult, ...]
 
 
-Found = Surroundings | PeersReached | DisksTried
+ValidationResult = HostInventory | PeerProbeResults | DiskTestResults
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,7 +207,7 @@ class Measured:
     term: Term
     incarnation: Incarnation
     request: int
-    found: Found
+    result: ValidationResult
 
 
 @dataclass(frozen=True, slots=True)

@@ -71,7 +71,7 @@ class OpenFile:
 
 
 @dataclass(frozen=True, slots=True)
-class LookAtFile:
+class GetExtents:
     """Request the extents of an open file, starting at index `first`."""
 
     wire_tag: ClassVar[str] = "LookAtFile"
@@ -241,7 +241,7 @@ class Failed:
 
 VolumeRequest = (
     OpenFile
-    | LookAtFile
+    | GetExtents
     | CloseFile
     | ConvertExtents
     | CreateFile

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from protocol.scsi.errors import BadResponse
 
 LAST_LBA_MAX = 0xFFFFFFFF
-GIVES_BACK, READS_ZEROS = 0x80, 0x40
+LBPME, LBPRZ = 0x80, 0x40
 """LBPME and LBPRZ of READ CAPACITY (16)."""
 
 LUN_MAX = 16383
@@ -30,7 +30,7 @@ class Capacity:
         return struct.pack(">II", min(self.blocks - 1, LAST_LBA_MAX), self.block_bytes)
 
     def write16(self) -> bytes:
-        flags = GIVES_BACK | READS_ZEROS if self.thin else 0
+        flags = LBPME | LBPRZ if self.thin else 0
         head = (self.blocks - 1, self.block_bytes, self.physical_exponent, flags)
         return struct.pack(">QIxBB17x", *head)
 
@@ -46,7 +46,7 @@ class Capacity:
         if len(data) < 12:
             raise BadResponse(f"READ CAPACITY (16) returned {len(data)} bytes; expected 32.")
         last, block_bytes, exponent, flags = struct.unpack_from(">QIxBB", data.ljust(32, b"\0"))
-        return cls._checked(last, block_bytes, bool(flags & GIVES_BACK), exponent & 0x0F)
+        return cls._checked(last, block_bytes, bool(flags & LBPME), exponent & 0x0F)
 
     @classmethod
     def _checked(cls, last: int, block_bytes: int, thin: bool, exponent: int) -> "Capacity":

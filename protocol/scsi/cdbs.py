@@ -55,7 +55,7 @@ RANGES: dict[int, tuple[type, int]] = {
 }
 OPCODES = {kind: code for code, kind in RANGES.items()}
 # Start and end offsets of the LBA and of the block count, by CDB length.
-PLACES = {10: (2, 6, 7, 9), 12: (2, 6, 6, 10), 16: (2, 10, 10, 14)}
+FIELD_OFFSETS = {10: (2, 6, 7, 9), 12: (2, 6, 6, 10), 16: (2, 10, 10, 14)}
 BLOCKS_OF_ZERO_IN_FORM_6 = 256
 
 
@@ -94,7 +94,7 @@ def _read_range(cdb: bytes, kind: type, form: int) -> Command:
         read_or_write: type[Read] | type[Write] = kind
         return read_or_write(lba, cdb[4] or BLOCKS_OF_ZERO_IN_FORM_6, form=6)
     flags = cdb[1]
-    start, end, first, last = PLACES[form]
+    start, end, first, last = FIELD_OFFSETS[form]
     lba = int.from_bytes(cdb[start:end], "big")
     blocks = int.from_bytes(cdb[first:last], "big")
     if kind is SynchronizeCache:
@@ -234,7 +234,7 @@ def _write_range(
             flags = anchor << 4 | unmap << 3 | no_data
         case SynchronizeCache(immediate=immediate):
             flags = immediate << 1
-    start, end, first, last = PLACES[command.form]
+    start, end, first, last = FIELD_OFFSETS[command.form]
     block = bytearray(command.form)
     block[:2] = opcode, flags
     block[start:end] = command.lba.to_bytes(end - start, "big")

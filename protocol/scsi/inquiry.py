@@ -27,11 +27,11 @@ LBPU, LBPWS, LBPWS10, LBPRZ = 0x80, 0x40, 0x20, 0x04
 THIN = 2
 
 
-def _text(words: str, length: int) -> bytes:
-    return words.encode("ascii", "replace")[:length].ljust(length)
+def _encode_ascii(text: str, length: int) -> bytes:
+    return text.encode("ascii", "replace")[:length].ljust(length)
 
 
-def _words(data: bytes) -> str:
+def _decode_ascii(data: bytes) -> str:
     return data.decode("ascii", "replace").rstrip(" \0")
 
 
@@ -49,7 +49,11 @@ class StandardInquiry:
         data[0] = 0 if self.present else NO_UNIT
         data[2], data[3], data[4] = SPC4, 0x12, STANDARD_BYTES - 5
         data[7] = 0x02
-        data[8:36] = _text(self.vendor, 8) + _text(self.product, 16) + _text(self.revision, 4)
+        data[8:36] = (
+            _encode_ascii(self.vendor, 8)
+            + _encode_ascii(self.product, 16)
+            + _encode_ascii(self.revision, 4)
+        )
         data[58:66] = struct.pack(">4H", *VERSIONS)
         return bytes(data)
 
@@ -60,7 +64,12 @@ class StandardInquiry:
                 f"Standard inquiry data must have at least 36 bytes, not {len(data)}."
             )
         vendor, product, revision = data[8:16], data[16:32], data[32:36]
-        return cls(_words(vendor), _words(product), _words(revision), data[0] >> 5 == 0)
+        return cls(
+            _decode_ascii(vendor),
+            _decode_ascii(product),
+            _decode_ascii(revision),
+            data[0] >> 5 == 0,
+        )
 
 
 def write_page(page: int, body: bytes) -> bytes:
@@ -99,7 +108,7 @@ class SerialNumber:
 
     @classmethod
     def read(cls, data: bytes) -> "SerialNumber":
-        return cls(_words(read_page(SERIAL, data)))
+        return cls(_decode_ascii(read_page(SERIAL, data)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +141,7 @@ class Designators:
                 case 0x14:
                     port = int.from_bytes(body, "big")
                 case 0x18:
-                    name = _words(body)
+                    name = _decode_ascii(body)
             rest = rest[4 + rest[3] :]
         if naa is None:
             raise BadResponse("Page 83h has no NAA id, which is needed to identify the disk.")

@@ -91,17 +91,17 @@ class OutParameters:
     @classmethod
     def read(cls, data: bytes) -> "OutParameters":
         if len(data) < OUT_BYTES:
-            raise _short(len(data))
+            raise _length_error(len(data))
         key, action_key, flags = struct.unpack_from(">QQ4xB", data)
         ports = None
         if flags & SPECIFY_PORTS:
             ports = _read_ports(data)
         elif len(data) != OUT_BYTES:
-            raise _short(len(data))
+            raise _length_error(len(data))
         return cls(key, action_key, bool(flags & PERSISTS), bool(flags & ALL_PORTS), ports)
 
 
-def _short(length: int) -> IllegalRequest:
+def _length_error(length: int) -> IllegalRequest:
     return IllegalRequest(
         PARAMETER_LIST_LENGTH,
         f"The parameter list has {length} bytes; without ports it must have {OUT_BYTES}.",
@@ -114,7 +114,7 @@ def _bad_port(message: str) -> IllegalRequest:
 
 def _read_ports(data: bytes) -> tuple[str, ...]:
     if len(data) < OUT_BYTES + 4:
-        raise _short(len(data))
+        raise _length_error(len(data))
     (announced,) = struct.unpack_from(">I", data, OUT_BYTES)
     rest = data[OUT_BYTES + 4 :]
     if announced != len(rest):

@@ -178,14 +178,14 @@ def read_sense(data: bytes) -> Sense:
 
 
 def _read_fixed(data: bytes) -> Sense:
-    told = bool(data[0] & 0x80)
+    has_information = bool(data[0] & 0x80)
     deferred = data[0] & 0x7F == FIXED_DEFERRED
     whole = data[:FIXED_BYTES].ljust(FIXED_BYTES, b"\0")
     return Sense(
         key=_key(whole[2]),
         asc=whole[12],
         ascq=whole[13],
-        information=int.from_bytes(whole[3:7], "big") if told else None,
+        information=int.from_bytes(whole[3:7], "big") if has_information else None,
         field=int.from_bytes(whole[16:18], "big") if whole[15] & 0x80 else None,
         in_cdb=not whole[15] & 0x80 or bool(whole[15] & 0x40),
         deferred=deferred,

@@ -9,10 +9,10 @@ from typing import Any
 from protocol.io.unix_path import short_path
 from san.io.target import Target
 
-Words = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
-class Admin:
+class AdminServer:
     """Serves the commands `cut`, `heal`, `slow` and `show`, with one reply line per request."""
 
     def __init__(self, target: Target) -> None:
@@ -20,7 +20,7 @@ class Admin:
         self._server: asyncio.Server | None = None
 
     async def listen(self, path: Path) -> None:
-        _clear(path)
+        _remove_stale_socket(path)
         with short_path(path) as place:
             self._server = await asyncio.start_unix_server(self._serve, place)
 
@@ -38,21 +38,21 @@ class Admin:
         finally:
             writer.close()
 
-    def answer(self, line: bytes) -> Words:
-        deeds: dict[object, Callable[[Words], Words]] = {
+    def answer(self, line: bytes) -> JsonObject:
+        handlers: dict[object, Callable[[JsonObject], JsonObject]] = {
             "cut": self._cut,
             "heal": self._heal,
             "slow": self._slow,
             "show": self._show,
         }
         try:
-            words = json.loads(line)
-            return deeds[words["do"]](words)
+            request = json.loads(line)
+            return handlers[request["do"]](request)
         except (ValueError, TypeError, KeyError) as error:
             return {"error": f"invalid request ({error!r}): expected cut, heal, slow or show"}
 
-    def _cut(self, words: Words) -> Words:
-        source, portal = str(words["from"]), words.get("portal")
+    def _cut(self, request: JsonObject) -> JsonObject:
+        source, portal = str(request["from"]), request.get("portal")
         self._target.cut.add((source, portal))
         closed = 0
         for connection in list(self._target.connections.values()):
@@ -61,15 +61,15 @@ class Admin:
                 closed += 1
         return {"closed": closed}
 
-    def _heal(self, words: Words) -> Words:
-        self._target.cut.discard((str(words["from"]), words.get("portal")))
+    def _heal(self, request: JsonObject) -> JsonObject:
+        self._target.cut.discard((str(request["from"]), request.get("portal")))
         return {"closed": 0}
 
-    def _slow(self, words: Words) -> Words:
-        self._target.delay_s = max(0.0, float(words["delay_s"]))
+    def _slow(self, request: JsonObject) -> JsonObject:
+        self._target.delay_s = max(0.0, float(request["delay_s"]))
         return {"delay_s": self._target.delay_s}
 
-    def _show(self, words: Words) -> Words:
+    def _show(self, request: JsonObject) -> JsonObject:
         initiators = dict(self._target.core.sessions)
         return {
             "connections": [
@@ -84,6 +84,6 @@ class Admin:
         }
 
 
-def _clear(path: Path) -> None:
+def _remove_stale_socket(path: Path) -> None:
     """Remove a socket file left by an unclean shutdown."""
     path.unlink(missing_ok=True)

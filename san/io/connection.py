@@ -10,14 +10,14 @@ from protocol.iscsi.digests import Buffer
 from protocol.iscsi.errors import IscsiError
 from protocol.iscsi.parser import PduParser
 from protocol.iscsi.pdus import Pdu, frame
-from san.events import BytesBroke, ConnectionLost, PduArrived
+from san.events import ConnectionLost, ParseFailed, PduArrived
 
 if TYPE_CHECKING:
     from san.io.target import Target
 
 # Limit on buffered responses: four 1 MiB reads keep the link busy.
 HIGH_WATER_BYTES = 4 << 20
-SOON_BUFFERS = 16
+FLUSH_THRESHOLD_BUFFERS = 16
 HARD_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER with a zero timeout: close with a reset
 
 
@@ -27,11 +27,11 @@ class InitiatorConnection(asyncio.BufferedProtocol):
     def __init__(self, target: "Target", portal: str) -> None:
         self.target = target
         self.portal = portal
-        self.number = target.number()
+        self.number = target.next_connection_number()
         self.peer = ""
         self.transport: asyncio.Transport | None = None
         self.parser = PduParser(place=self._place)
-        self.held: list[Callable[[], None]] = []
+        self.deferred_reads: list[Callable[[], None]] = []
         """Medium reads deferred until the send buffer has drained."""
         self.is_full = False
         self._closing = False
@@ -46,7 +46,7 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         self.transport.set_write_buffer_limits(HIGH_WATER_BYTES)
         peer = self.transport.get_extra_info("peername")
         self.peer = peer[0] if peer else ""
-        self.target.opened(self)
+        self.target.on_opened(self)
 
     def get_buffer(self, sizehint: int) -> memoryview:
         return self.parser.get_buffer()
@@ -57,10 +57,10 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         try:
             while not self._closing and (pdu := parser.next_pdu()) is not None:
                 target.handle(PduArrived(number, pdu))
-                if len(self._pending) >= SOON_BUFFERS:
+                if len(self._pending) >= FLUSH_THRESHOLD_BUFFERS:
                     self.flush()  # let the initiator process these in the meantime
         except IscsiError as error:
-            target.handle(BytesBroke(number, error))
+            target.handle(ParseFailed(number, error))
         self.flush()
 
     def eof_received(self) -> bool:
@@ -70,7 +70,7 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         self._closing = True
         self._pending.clear()
         self.target.handle(ConnectionLost(self.number))
-        self.target.closed(self)
+        self.target.on_closed(self)
         self.resume_writing()
 
     def pause_writing(self) -> None:
@@ -83,8 +83,8 @@ class InitiatorConnection(asyncio.BufferedProtocol):
         self.is_full = False
         if self.transport is not None and not self._closing:
             self.transport.resume_reading()
-        while self.held and not self.is_full:
-            self.held.pop(0)()
+        while self.deferred_reads and not self.is_full:
+            self.deferred_reads.pop(0)()
 
     # ---- called by the target
 

@@ -18,7 +18,7 @@ from san.reservation_record import BadRecord, ReservationRecord, read_record, wr
 
 KEEP_SIZE, PUNCH_HOLE = 0x01, 0x02
 BUFFERS_MAX = 512  # per call; the kernel's limit is 1024 (IOV_MAX)
-HAS_FLAGS = hasattr(os, "RWF_DSYNC")  # missing if built for an old libc (conda-forge)
+HAS_RWF_FLAGS = hasattr(os, "RWF_DSYNC")  # missing if built for an old libc (conda-forge)
 RECORD_SUFFIX = ".reservations"
 FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
@@ -134,14 +134,14 @@ class LunFile:
             try:
                 count = os.preadv(self._file, [view[done:]], offset + done)
             except OSError as error:
-                raise self._failed(Failure.UNREADABLE, error, offset + done) from None
+                raise self._medium_error(Failure.UNREADABLE, error, offset + done) from None
             if not count:
                 raise MediumFailed(Failure.GONE, f"{self.path} ends before its last block.")
             done += count
 
     def read_cached(self, lba: int, buffer: memoryview) -> bool:
         """Fill `buffer` from the page cache without blocking. Return whether that succeeded."""
-        if not HAS_FLAGS:
+        if not HAS_RWF_FLAGS:
             return False
         try:
             offset = lba * self.block_bytes
@@ -158,7 +158,7 @@ class LunFile:
         if fua:
             self.check_present()
         offset = lba * self.block_bytes
-        flags = os.RWF_DSYNC if fua and HAS_FLAGS else 0
+        flags = os.RWF_DSYNC if fua and HAS_RWF_FLAGS else 0
         rest = [memoryview(buffer) for buffer in buffers if len(buffer)]
         while rest:
             try:
@@ -166,10 +166,10 @@ class LunFile:
             except OSError as error:
                 if fua and error.errno == errno.EIO:
                     self._unsynced = error.strerror
-                raise self._failed(Failure.UNWRITABLE, error, offset) from None
+                raise self._medium_error(Failure.UNWRITABLE, error, offset) from None
             offset += count
-            rest = _after(rest, count)
-        if fua and not HAS_FLAGS:
+            rest = _skip_bytes(rest, count)
+        if fua and not HAS_RWF_FLAGS:
             self.flush()
 
     def flush(self) -> None:
@@ -194,7 +194,7 @@ class LunFile:
             return
         code = ctypes.get_errno()
         if code not in (errno.EOPNOTSUPP, errno.ENOSYS):
-            raise self._failed(Failure.UNWRITABLE, OSError(code, os.strerror(code)), offset)
+            raise self._medium_error(Failure.UNWRITABLE, OSError(code, os.strerror(code)), offset)
         zeros = bytes(min(length, 1 << 20))
         for start in range(0, length, len(zeros)):
             piece = zeros[: length - start]
@@ -208,7 +208,7 @@ class LunFile:
                 "since the last successful flush may be lost.",
             )
 
-    def _failed(self, failure: Failure, error: OSError, offset: int) -> MediumFailed:
+    def _medium_error(self, failure: Failure, error: OSError, offset: int) -> MediumFailed:
         if error.errno in FULL_ERRORS:
             failure = Failure.FULL
         message = f"{self.path} at byte {offset}: {error.strerror}."
@@ -255,7 +255,7 @@ class LunFile:
             return True
 
 
-def _after(views: list[memoryview], count: int) -> list[memoryview]:
+def _skip_bytes(views: list[memoryview], count: int) -> list[memoryview]:
     """Return `views` without their first `count` bytes."""
     for index, view in enumerate(views):
         if count < len(view):

@@ -3,17 +3,17 @@
 import contextlib
 from collections.abc import Iterator, Sequence
 
-from protocol.iscsi.buffers import fresh
+from protocol.iscsi.buffers import allocate_buffer
 from protocol.iscsi.digests import Buffer
-from san.io.evidence import Evidence, Kind
 from san.io.lun_file import LunFile
+from san.io.write_log import Kind, WriteLog
 from san.medium import (
     CompareMedium,
-    Deed,
     Failure,
     FillMedium,
     FlushMedium,
     MediumFailed,
+    MediumOperation,
     ReadMedium,
     SaveReservations,
     UnmapMedium,
@@ -21,36 +21,36 @@ from san.medium import (
 )
 from san.nexus import Nexus
 
-PIECE_BYTES = 1 << 20
-AT_ONCE_BYTES_MAX = 64 << 10
+CHUNK_BYTES = 1 << 20
+INLINE_READ_BYTES_MAX = 64 << 10
 # A removed file is detected within this many reads and writes, and by every flush.
-LOOK_EVERY = 64
+PRESENCE_CHECK_INTERVAL = 64
 
 
 class Medium:
     """A unit's file and write log. Methods block and may be called from any thread."""
 
-    def __init__(self, lun: int, file: LunFile, evidence: Evidence | None = None) -> None:
+    def __init__(self, lun: int, file: LunFile, evidence: WriteLog | None = None) -> None:
         self.lun = lun
         self.file = file
         self.evidence = evidence
-        self._looks = 0
+        self._io_count = 0
 
-    def carry_out(self, deed: Deed, nexus: Nexus) -> memoryview | None:
+    def execute(self, operation: MediumOperation, nexus: Nexus) -> memoryview | None:
         """Run an operation and return the data if it is a read. Raises `MediumFailed`."""
-        match deed:
+        match operation:
             case ReadMedium(lba, blocks):
-                self._look()
-                found = fresh(blocks * self.file.block_bytes)
+                self._check_present_periodically()
+                found = allocate_buffer(blocks * self.file.block_bytes)
                 self.file.read_into(lba, found)
                 return found
             case WriteMedium(lba, blocks, buffers, fua, key):
-                self._look()
+                self._check_present_periodically()
                 self.file.write(lba, buffers, fua)
-                self._wrote(nexus, key, lba, blocks, buffers)
+                self._log_write(nexus, key, lba, blocks, buffers)
             case FillMedium(lba, blocks, pattern, key):
                 self._fill(lba, blocks, pattern)
-                self._wrote(nexus, key, lba, blocks, [pattern], Kind.FILL)
+                self._log_write(nexus, key, lba, blocks, [pattern], Kind.FILL)
             case CompareMedium(lba, blocks, buffers):
                 self._compare(lba, blocks, buffers)
             case FlushMedium():
@@ -59,40 +59,40 @@ class Medium:
                 self.file.check_present()
                 for lba, blocks in ranges:
                     self.file.punch(lba, blocks)
-                    self._wrote(nexus, key, lba, blocks, (), Kind.UNMAP)
+                    self._log_write(nexus, key, lba, blocks, (), Kind.UNMAP)
             case SaveReservations():
-                self._save(deed)
+                self._save(operation)
             case _:
-                raise AssertionError(f"{deed} is a task operation, not a medium operation.")
+                raise AssertionError(f"{operation} is a task operation, not a medium operation.")
         return None
 
-    def read_at_once(self, deed: ReadMedium) -> memoryview | None:
+    def try_read_cached(self, operation: ReadMedium) -> memoryview | None:
         """Read from the page cache without blocking. Return None if the read needs `execute`."""
-        size = deed.blocks * self.file.block_bytes
-        if size > AT_ONCE_BYTES_MAX:
+        size = operation.blocks * self.file.block_bytes
+        if size > INLINE_READ_BYTES_MAX:
             return None
         try:
-            self._look()
+            self._check_present_periodically()
         except MediumFailed:
             return None
-        found = fresh(size)
-        return found if self.file.read_cached(deed.lba, found) else None
+        found = allocate_buffer(size)
+        return found if self.file.read_cached(operation.lba, found) else None
 
     def close(self) -> None:
         self.file.close()
 
-    def _look(self) -> None:
-        self._looks += 1
-        if self._looks % LOOK_EVERY == 1:
+    def _check_present_periodically(self) -> None:
+        self._io_count += 1
+        if self._io_count % PRESENCE_CHECK_INTERVAL == 1:
             self.file.check_present()
 
-    def _save(self, deed: SaveReservations) -> None:
-        if self.file.save(deed.record) and self.evidence is not None:
-            keys = [(nexus.transport_id, key) for nexus, key in deed.keys]
+    def _save(self, operation: SaveReservations) -> None:
+        if self.file.save(operation.record) and self.evidence is not None:
+            keys = [(nexus.transport_id, key) for nexus, key in operation.keys]
             with _recording():
-                self.evidence.registered(self.lun, deed.generation, keys)
+                self.evidence.log_keys(self.lun, operation.generation, keys)
 
-    def _wrote(
+    def _log_write(
         self,
         nexus: Nexus,
         key: int,
@@ -103,24 +103,24 @@ class Medium:
     ) -> None:
         if self.evidence is not None:
             with _recording():
-                self.evidence.wrote(nexus.transport_id, key, self.lun, lba, blocks, data, kind)
+                self.evidence.log_write(nexus.transport_id, key, self.lun, lba, blocks, data, kind)
 
     def _fill(self, lba: int, blocks: int, pattern: bytes) -> None:
         self.file.check_present()
         block_bytes = self.file.block_bytes
         block = pattern or bytes(block_bytes)
-        at_once = min(blocks, PIECE_BYTES // block_bytes)
-        piece = memoryview(block * at_once)
-        for start in range(0, blocks, at_once):
-            count = min(at_once, blocks - start)
+        chunk_blocks = min(blocks, CHUNK_BYTES // block_bytes)
+        piece = memoryview(block * chunk_blocks)
+        for start in range(0, blocks, chunk_blocks):
+            count = min(chunk_blocks, blocks - start)
             self.file.write(lba + start, [piece[: count * block_bytes]])
 
     def _compare(self, lba: int, blocks: int, buffers: Sequence[Buffer]) -> None:
         block_bytes = self.file.block_bytes
         wanted = b"".join(buffers)
-        at_once = PIECE_BYTES // block_bytes
-        for start in range(0, blocks, at_once):
-            count = min(at_once, blocks - start)
+        chunk_blocks = CHUNK_BYTES // block_bytes
+        for start in range(0, blocks, chunk_blocks):
+            count = min(chunk_blocks, blocks - start)
             found = bytearray(count * block_bytes)
             self.file.read_into(lba + start, found)
             if not wanted:

@@ -18,30 +18,30 @@ import xxhash
 
 from protocol.errors import Refused
 from protocol.iscsi.chap import SECRET_BYTES_MIN, Credentials
-from protocol.iscsi.names import checked_name
-from san.config import PORTAL_GROUP, Chap, TargetConfig
-from san.core import Core
-from san.io.admin import Admin
+from protocol.iscsi.names import normalize_name
+from san.config import PORTAL_GROUP, ChapConfig, TargetConfig
+from san.core import TargetCore
+from san.io.admin import AdminServer
 from san.io.connection import InitiatorConnection
-from san.io.evidence import Evidence
 from san.io.lun_file import LunFile
 from san.io.medium import Medium
 from san.io.target import Target
-from san.logical_unit import LogicalUnit, UnitFacts
+from san.io.write_log import WriteLog
+from san.logical_unit import LogicalUnit, UnitProperties
 from san.units import Units
 
 LOCALLY_ASSIGNED = "3"
 MALLOC_MMAP_THRESHOLD, MALLOC_TRIM_THRESHOLD = -3, -1
-KEPT_BYTES = 32 << 20
+MMAP_THRESHOLD_BYTES = 32 << 20
 
 
-def run(chosen: argparse.Namespace) -> None:
+def run(args: argparse.Namespace) -> None:
     """Serve until SIGTERM or SIGINT. Raises `ClusterError` or `ValueError` if startup fails."""
-    _keep_memory()
-    uvloop.run(_live(chosen))
+    _tune_allocator()
+    uvloop.run(_serve(args))
 
 
-def _keep_memory() -> None:
+def _tune_allocator() -> None:
     """Tune malloc to keep freed buffers, so that requests do not fault in new pages.
 
     Also run the cycle collector rarely: PDUs and tasks have no cycles but would be scanned
@@ -50,44 +50,44 @@ def _keep_memory() -> None:
     gc.freeze()
     gc.set_threshold(50_000, 20, 20)
     libc = ctypes.CDLL(None)
-    libc.mallopt(MALLOC_MMAP_THRESHOLD, KEPT_BYTES)
-    libc.mallopt(MALLOC_TRIM_THRESHOLD, 4 * KEPT_BYTES)
+    libc.mallopt(MALLOC_MMAP_THRESHOLD, MMAP_THRESHOLD_BYTES)
+    libc.mallopt(MALLOC_TRIM_THRESHOLD, 4 * MMAP_THRESHOLD_BYTES)
 
 
-async def _live(chosen: argparse.Namespace) -> None:
+async def _serve(args: argparse.Namespace) -> None:
     config = TargetConfig(
-        checked_name(chosen.target),
-        chap=None if chosen.chap_file is None else read_chap(chosen.chap_file),
+        normalize_name(args.target),
+        chap=None if args.chap_file is None else read_chap(args.chap_file),
     )
-    folder = chosen.state_dir / "luns"
-    for part in (chosen.state_dir, folder):
+    folder = args.state_dir / "luns"
+    for part in (args.state_dir, folder):
         part.mkdir(mode=0o700, parents=True, exist_ok=True)
-    evidence = Evidence(chosen.state_dir / "evidence")
-    files = {name: _opened(folder / f"{name}.img", size) for name, size in chosen.luns.items()}
+    evidence = WriteLog(args.state_dir / "evidence")
+    files = {name: _open_lun(folder / f"{name}.img", size) for name, size in args.luns.items()}
     ids = {name: unit_id(config.name, name) for name in files}
     units = {
         lun: LogicalUnit(
-            UnitFacts(ids[name], file.blocks, target=config.name, ports=(PORTAL_GROUP,)),
+            UnitProperties(ids[name], file.blocks, target=config.name, ports=(PORTAL_GROUP,)),
             file.load(),
         )
         for lun, (name, file) in enumerate(files.items())
     }
     media = {lun: Medium(lun, file, evidence) for lun, file in enumerate(files.values())}
-    listening = [_bound(host, port) for host, port in chosen.portals]
+    listening = [_bind(host, port) for host, port in args.portals]
     portals = tuple(_address(*sock.getsockname()[:2]) for sock in listening)
-    target = Target(Core(config, Units(units), portals), media)
+    target = Target(TargetCore(config, Units(units), portals), media)
     loop = asyncio.get_running_loop()
     servers = [
         await loop.create_server(_factory(target, portal), sock=sock, backlog=64)
         for portal, sock in zip(portals, listening, strict=True)
     ]
-    admin = Admin(target)
-    await admin.listen(chosen.state_dir / "admin.sock")
+    admin = AdminServer(target)
+    await admin.listen(args.state_dir / "admin.sock")
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    words = {"name": chosen.name, "pid": os.getpid(), "target": config.name}
-    _ready(chosen.ready_fd, {**words, "portals": list(portals), "luns": ids})
+    fields = {"name": args.name, "pid": os.getpid(), "target": config.name}
+    _announce_ready(args.ready_fd, {**fields, "portals": list(portals), "luns": ids})
     await stop.wait()
     admin.close()
     for server in servers:
@@ -100,7 +100,7 @@ def _factory(target: Target, portal: str) -> Callable[[], InitiatorConnection]:
     return lambda: InitiatorConnection(target, portal)
 
 
-def _bound(host: str, port: int) -> socket.socket:
+def _bind(host: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
@@ -118,7 +118,7 @@ def _address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def _opened(path: Path, size_bytes: int) -> LunFile:
+def _open_lun(path: Path, size_bytes: int) -> LunFile:
     """Open a LUN's file, creating it if it is missing. It is never resized."""
     if not path.exists():
         LunFile.create(path, size_bytes)
@@ -138,17 +138,17 @@ def unit_id(target: str, name: str) -> str:
     return LOCALLY_ASSIGNED + xxhash.xxh64_hexdigest(f"{target}/{name}".encode())[1:]
 
 
-def read_chap(path: Path) -> Chap:
+def read_chap(path: Path) -> ChapConfig:
     """Read CHAP credentials from a file that only its owner can access. Raises `Refused`."""
     try:
         if stat.S_IMODE(path.stat().st_mode) & 0o077:
             raise Refused(f"{path} can be read by others: chmod 600 it first.")
-        words = json.loads(path.read_text())
-        one = Credentials(str(words["name"]), str(words["secret"]).encode())
+        fields = json.loads(path.read_text())
+        one = Credentials(str(fields["name"]), str(fields["secret"]).encode())
         mutual = None
-        if "mutual_name" in words:
-            secret = str(words["mutual_secret"]).encode()
-            mutual = Credentials(str(words["mutual_name"]), secret)
+        if "mutual_name" in fields:
+            secret = str(fields["mutual_secret"]).encode()
+            mutual = Credentials(str(fields["mutual_name"]), secret)
     except (OSError, ValueError, TypeError, KeyError) as error:
         raise Refused(f"{path} is not a JSON object with name and secret: {error}.") from None
     for known in (one, mutual):
@@ -156,12 +156,12 @@ def read_chap(path: Path) -> Chap:
             raise Refused(f"{path}: a CHAP secret must have at least {SECRET_BYTES_MIN} bytes.")
     if mutual is not None and mutual.secret == one.secret:
         raise Refused(f"{path}: the two secrets must differ.")
-    return Chap((one,), mutual)
+    return ChapConfig((one,), mutual)
 
 
-def _ready(fd: int | None, words: dict[str, object]) -> None:
+def _announce_ready(fd: int | None, fields: dict[str, object]) -> None:
     """Write the ready line to `fd` and close it, or to stdout if `fd` is None."""
-    line = f"ready {json.dumps(words)}\n".encode()
+    line = f"ready {json.dumps(fields)}\n".encode()
     if fd is None:
         sys.stdout.buffer.write(line)
         sys.stdout.flush()

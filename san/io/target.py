@@ -11,21 +11,21 @@ import structlog
 
 from protocol.io.clock import boottime
 from protocol.iscsi.chap import CHALLENGE_BYTES
-from san.actions import Begin, CarryOut, Close, Send, SendData, Tell
-from san.core import Core
-from san.events import ConnectionOpened, DeedDone, DeedFailed, Event, TimePassed
+from san.actions import BeginFullFeature, Close, Log, RunOperation, Send, SendData
+from san.core import TargetCore
+from san.events import ConnectionOpened, Event, OperationDone, OperationFailed, Tick
 from san.io.connection import InitiatorConnection
 from san.io.medium import Medium
 from san.medium import MediumFailed, ReadMedium
 
 THREADS = 4
-LOOK_EVERY_S = 1.0
+TICK_INTERVAL_S = 1.0
 
 
 class Target:
     """The I/O driver of one core. Only medium operations run outside the event loop."""
 
-    def __init__(self, core: Core, media: Mapping[int, Medium]) -> None:
+    def __init__(self, core: TargetCore, media: Mapping[int, Medium]) -> None:
         self.core = core
         self.connections: dict[int, InitiatorConnection] = {}
         self.cut: set[tuple[str, str | None]] = set()
@@ -36,27 +36,27 @@ class Target:
         self._pool = ThreadPoolExecutor(THREADS, thread_name_prefix="medium")
         self._done: deque[Event] = deque()
         self._queue: deque[Event] = deque()
-        self._is_acting = False
+        self._is_dispatching = False
         self._woken = False
         self._count = 0
         self._log = structlog.get_logger()
-        self._timer = self._loop.call_later(LOOK_EVERY_S, self._tick)
-        self._act: dict[type, Callable[..., None]] = {
+        self._timer = self._loop.call_later(TICK_INTERVAL_S, self._tick)
+        self._handlers: dict[type, Callable[..., None]] = {
             Send: self._send,
             SendData: self._send_data,
-            CarryOut: self._carry_out,
-            Begin: self._begin,
+            RunOperation: self._run_operation,
+            BeginFullFeature: self._begin,
             Close: self._close,
-            Tell: self._tell,
+            Log: self._write_log,
         }
 
     # ---- connections
 
-    def number(self) -> int:
+    def next_connection_number(self) -> int:
         self._count += 1
         return self._count
 
-    def opened(self, connection: InitiatorConnection) -> None:
+    def on_opened(self, connection: InitiatorConnection) -> None:
         if {(connection.peer, None), (connection.peer, connection.portal)} & self.cut:
             connection.abort()
             return
@@ -65,7 +65,7 @@ class Target:
         challenge = os.urandom(1 + CHALLENGE_BYTES)
         self.handle(ConnectionOpened(connection.number, connection.portal, challenge))
 
-    def closed(self, connection: InitiatorConnection) -> None:
+    def on_closed(self, connection: InitiatorConnection) -> None:
         self.connections.pop(connection.number, None)
 
     # ---- events and actions
@@ -74,17 +74,17 @@ class Target:
         """Process an event and execute its actions. The caller must flush the connections."""
         queue = self._queue
         queue.append(event)
-        if self._is_acting:
+        if self._is_dispatching:
             return  # re-entered from an action: the event runs after the earlier actions
-        self._is_acting = True
-        act, core = self._act, self.core
+        self._is_dispatching = True
+        handlers, core = self._handlers, self.core
         try:
             while queue:
                 now = boottime()
                 for action in core.handle(queue.popleft(), now):
-                    act[type(action)](action)
+                    handlers[type(action)](action)
         finally:
-            self._is_acting = False
+            self._is_dispatching = False
 
     def flush(self) -> None:
         for connection in list(self.connections.values()):
@@ -110,7 +110,7 @@ class Target:
             for pdu in action.pdus:
                 connection.send(pdu)
 
-    def _begin(self, action: Begin) -> None:
+    def _begin(self, action: BeginFullFeature) -> None:
         connection = self.connections.get(action.connection)
         if connection is not None:
             # Queued login responses stay without digests, because `send` already framed them.
@@ -121,38 +121,38 @@ class Target:
         if connection is not None:
             connection.close()
 
-    def _tell(self, action: Tell) -> None:
+    def _write_log(self, action: Log) -> None:
         self._log.info(action.what, **dict(action.about))
 
-    def _carry_out(self, action: CarryOut) -> None:
+    def _run_operation(self, action: RunOperation) -> None:
         medium = self._media[action.lun]
         if isinstance(action.deed, ReadMedium):
             connection = self.connections.get(action.connection)
             if connection is not None and connection.is_full:
-                connection.held.append(lambda: self._submit(medium, action))
+                connection.deferred_reads.append(lambda: self._submit(medium, action))
                 return
             if not self.delay_s:
-                found = medium.read_at_once(action.deed)
+                found = medium.try_read_cached(action.deed)
                 if found is not None:
-                    self.handle(DeedDone(action.work, found))
+                    self.handle(OperationDone(action.work, found))
                     return
         self._submit(medium, action)
 
     # ---- media
 
-    def _submit(self, medium: Medium, action: CarryOut) -> None:
+    def _submit(self, medium: Medium, action: RunOperation) -> None:
         self._pool.submit(self._work, medium, action)
 
-    def _work(self, medium: Medium, action: CarryOut) -> None:
+    def _work(self, medium: Medium, action: RunOperation) -> None:
         """Run one operation in a pool thread."""
         event: Event
         if self.delay_s:
             time.sleep(self.delay_s)
         try:
-            event = DeedDone(action.work, medium.carry_out(action.deed, action.nexus))
+            event = OperationDone(action.work, medium.execute(action.deed, action.nexus))
         except MediumFailed as error:
             self._log.warning("medium-failed", lun=action.lun, reason=error.message)
-            event = DeedFailed(action.work, error.failure, error.block)
+            event = OperationFailed(action.work, error.failure, error.block)
         self._done.append(event)
         if not self._woken:
             self._woken = True
@@ -166,6 +166,6 @@ class Target:
         self.flush()
 
     def _tick(self) -> None:
-        self.handle(TimePassed())
+        self.handle(Tick())
         self.flush()
-        self._timer = self._loop.call_later(LOOK_EVERY_S, self._tick)
+        self._timer = self._loop.call_later(TICK_INTERVAL_S, self._tick)

@@ -26,7 +26,7 @@ from protocol.names import (
 CLUSTER = ClusterId("c1")
 LAN, CSV = NetworkName("lan"), NetworkName("csv")
 TIMING = Timing()
-L, OUTLAST = TIMING.support_s, TIMING.outlast_s
+L, OUTLAST = TIMING.grant_s, TIMING.grant_expiry_s
 TERM = Term(7)
 VM = VmName("sql01")
 SPEC = VmSpec(64 * 4096, Workload("wave"), Fill.RANDOM, 1)

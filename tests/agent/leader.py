@@ -1,8 +1,8 @@
 """A coordinator's part, played by hand: what it tells an agent, and what the agent says."""
 
-from agent.actions import SendBeat, SendToCoordinator
+from agent.actions import SendHeartbeat, SendToCoordinator
 from agent.core import AgentCore
-from agent.events import BeatReceived, LinkUp, MessageReceived, VmCreated
+from agent.events import HeartbeatReceived, LinkUp, MessageReceived, VmCreated
 from protocol.messages import (
     Heartbeat,
     HeartbeatAnswer,
@@ -45,16 +45,16 @@ def propose(core: AgentCore, proposed: View, now: float = 0.0, term: Term = TERM
     return told(core, ProposeView(CLUSTER, term, proposed), now)
 
 
-def beat(sender: str, to: str, seq: int = 1, number: int = 1) -> BeatReceived:
+def beat(sender: str, to: str, seq: int = 1, number: int = 1) -> HeartbeatReceived:
     message = Heartbeat(
         CLUSTER, NodeName(sender), life(sender, number), NodeName(to), seq, True, ViewNumber(1)
     )
-    return BeatReceived(LAN, message)
+    return HeartbeatReceived(LAN, message)
 
 
 def support_in(actions: list[object]) -> float:
     (send,) = actions
-    assert isinstance(send, SendBeat)
+    assert isinstance(send, SendHeartbeat)
     assert isinstance(send.message, HeartbeatAnswer)
     return send.message.support_s
 

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from agent.actions import Action
-from agent.events import PeerSaid
-from agent.migration.context import IllegalEvent, Move, NodeContext
+from agent.events import PeerMessageReceived
+from agent.migration.context import IllegalEvent, NodeContext, Transition
 from protocol.messages import Decided
 
 Step = Callable[[Any, Any, NodeContext], tuple[Any, tuple[Action, ...]]]
@@ -13,7 +13,7 @@ Step = Callable[[Any, Any, NodeContext], tuple[Any, tuple[Action, ...]]]
 
 def label(event: object) -> str:
     match event:
-        case PeerSaid(_, message):
+        case PeerMessageReceived(_, message):
             return type(message).__name__
         case Decided(decision=decision):
             return f"Decided {decision.value}"
@@ -38,13 +38,13 @@ def meet_all(
     return moves, refused
 
 
-def declared(moves: Iterable[Move], peer_says: Iterable[str]) -> set[tuple[str, str, str]]:
+def declared(moves: Iterable[Transition], peer_says: Iterable[str]) -> set[tuple[str, str, str]]:
     """Return a diagram's transitions without their conditions.
 
     'unexpected message' stands for every other message that the peer may send.
     """
-    plain = {(move.was, move.on.partition(":")[0], move.now) for move in moves}
-    forward = {(was, on) for was, on, now in plain if now != "GivenUp"}
+    plain = {(move.before, move.on.partition(":")[0], move.after) for move in moves}
+    forward = {(was, on) for was, on, now in plain if now != "AbortedLocally"}
     for was, on, now in sorted(plain):
         if on == "unexpected message":
             plain.remove((was, on, now))

@@ -16,19 +16,19 @@ from agent.actions import (
 )
 from agent.core import AgentCore
 from agent.events import (
-    DiskGone,
     GuestObserved,
     LinkDown,
     LinkUp,
     VmCreated,
     VmDestroyed,
+    VmDiskLost,
     VmFailed,
 )
-from agent.membership.restart_wait import forgotten
-from agent.memory.image_cache import ImagesKept
+from agent.membership.restart_wait import evicted_record
+from agent.memory.image_cache import ImageCacheChanged
 from agent.storage.events import DisksSeen, SeenDisk
 from agent.validation import answers
-from agent.validation.actions import TakeMeasure
+from agent.validation.actions import RunMeasurement
 from protocol.disks import (
     NO_EPOCH,
     NO_KEY,
@@ -39,25 +39,31 @@ from protocol.disks import (
     DiskUse,
     witness_path,
 )
-from protocol.installation import READY, Installation, Management
+from protocol.installation import DEFAULT_INSTALLATION, Installation, Management
 from protocol.messages import (
+    AttemptAbandoned,
+    CachedImage,
     ChangeInstallation,
     FailVm,
-    GaveUp,
     Hello,
+    HelloRejected,
     InstallationChanged,
-    KeptImage,
     Measure,
     Ping,
     Pong,
     StopVm,
-    TurnedAway,
     UseDisks,
     VmStarted,
     VmStopped,
     Welcome,
 )
-from protocol.messages.validations import Deed, DiskSaid, LookAround, Surroundings, Trial
+from protocol.messages.validations import (
+    CollectInventory,
+    DiskTest,
+    DiskTestOp,
+    DiskTestOutcome,
+    HostInventory,
+)
 from protocol.names import (
     ClusterId,
     Hold,
@@ -140,7 +146,7 @@ def test_another_clusters_leader_is_hung_up_on() -> None:
 
 
 def test_who_is_turned_away_tries_elsewhere() -> None:
-    actions = told(agent("a"), TurnedAway("Node a is of cluster c2."))
+    actions = told(agent("a"), HelloRejected("Node a is of cluster c2."))
 
     assert CloseLink("Node a is of cluster c2.") in actions
 
@@ -167,8 +173,8 @@ def test_what_was_meant_for_another_life_is_not_obeyed() -> None:
 
 def test_a_pong_tells_what_is_kept_of_vms_that_left() -> None:
     core = running(living())
-    images = (KeptImage(VmName("old"), 1 << 20), KeptImage(VmName("new"), 1 << 30))
-    core.handle(ImagesKept(images), 0.5)
+    images = (CachedImage(VmName("old"), 1 << 20), CachedImage(VmName("new"), 1 << 30))
+    core.handle(ImageCacheChanged(images), 0.5)
 
     (pong,) = said(told(core, Ping(CLUSTER, TERM, 3), 1.0))
     assert isinstance(pong, Pong)
@@ -226,7 +232,7 @@ def test_a_stop_in_mid_migration_ends_the_attempt() -> None:
 
     assert actions[0] == DestroyVm(VM)
     (gave_up,) = said(actions)
-    assert isinstance(gave_up, GaveUp)
+    assert isinstance(gave_up, AttemptAbandoned)
     assert gave_up.reason == "sql01 is being stopped at epoch 1."
 
 
@@ -251,7 +257,7 @@ def test_a_vm_in_mid_migration_is_not_made_to_fail() -> None:
 def test_a_guest_whose_disk_is_lost_is_ended_and_told_as_failed() -> None:
     core = running(living())
 
-    note, destroy = core.handle(DiskGone(VM, "The registration was preempted."), 0.0)
+    note, destroy = core.handle(VmDiskLost(VM, "The registration was preempted."), 0.0)
     assert isinstance(note, Log)
     assert destroy == DestroyVm(VM)
     (stopped,) = said([*core.handle(VmDestroyed(VM), 0.0)])
@@ -263,7 +269,7 @@ def test_a_migration_decides_about_a_guest_whose_disk_is_lost() -> None:
     core = running(living())
     told(core, migrate(core))
 
-    actions = core.handle(DiskGone(VM, "Epoch 1 is over."), 0.0)
+    actions = core.handle(VmDiskLost(VM, "Epoch 1 is over."), 0.0)
 
     assert DestroyVm(VM) not in actions
     assert SetHolds(VM, E1, Hold.FAULT) in actions
@@ -293,12 +299,12 @@ ONE, TWO = DiskId("6001"), DiskId("6002")
 
 
 def order(cluster: ClusterId = CLUSTER, term: Term = TERM, number: int = 1) -> Measure:
-    return Measure(cluster, term, life("a", number), 7, LookAround())
+    return Measure(cluster, term, life("a", number), 7, CollectInventory())
 
 
-def taken(core: AgentCore, asked: Measure) -> TakeMeasure:
+def taken(core: AgentCore, asked: Measure) -> RunMeasurement:
     (action,) = told(core, asked)
-    assert isinstance(action, TakeMeasure)
+    assert isinstance(action, RunMeasurement)
     return action
 
 
@@ -312,8 +318,8 @@ def test_a_node_of_no_cluster_measures_for_who_asks_and_belongs_to_none() -> Non
 
     action = taken(core, order(NONE))
 
-    answer = answers.answer(action.order, Surroundings(()))
-    assert said([*core.handle(events.Answered(answer), 1.0)]) == [answer]
+    answer = answers.build_reply(action.order, HostInventory(()))
+    assert said([*core.handle(events.QueryAnswered(answer), 1.0)]) == [answer]
     assert answer.request == 7
     assert core.record == NodeRecord()
 
@@ -325,7 +331,7 @@ def test_a_member_measures_for_its_leader_alone(wrong: Measure) -> None:
     replies = told(core, wrong)
 
     assert any(isinstance(action, CloseLink) for action in replies)
-    assert isinstance(taken(living("a"), order()), TakeMeasure)
+    assert isinstance(taken(living("a"), order()), RunMeasurement)
 
 
 def test_what_another_life_was_asked_is_not_measured() -> None:
@@ -343,10 +349,10 @@ def test_a_disk_of_the_cluster_is_kept_out_of_every_trial() -> None:
     action = taken(core, order())
 
     assert {one.disk for one in action.seen} == {ONE, TWO}
-    kept_out = answers.refused(action, Trial(ONE, Deed.RESERVE))
+    kept_out = answers.refuse_if_in_use(action, DiskTest(ONE, DiskTestOp.RESERVE))
     assert kept_out is not None
-    assert (kept_out.said, kept_out.reason) == (DiskSaid.FAILED, answers.IN_USE)
-    assert answers.refused(action, Trial(TWO, Deed.RESERVE)) is None
+    assert (kept_out.outcome, kept_out.reason) == (DiskTestOutcome.FAILED, answers.IN_USE)
+    assert answers.refuse_if_in_use(action, DiskTest(TWO, DiskTestOp.RESERVE)) is None
 
 
 def test_the_disk_of_the_witness_is_kept_out_as_well() -> None:
@@ -370,7 +376,7 @@ def change(cluster: ClusterId = NONE, clustering: bool | None = False) -> Change
 def test_a_node_of_no_cluster_has_it_on_disk_before_it_says_so() -> None:
     core = agent("a")
     core.handle(events.LinkUp(), 0.0)
-    wanted = READY.changed(False, dict(OFF))
+    wanted = DEFAULT_INSTALLATION.with_changes(False, dict(OFF))
 
     persist, tell = told(core, change())
 
@@ -403,7 +409,7 @@ def test_a_member_keeps_the_feature_whoever_orders_otherwise() -> None:
     (answer,) = said(told(core, change(CLUSTER)))
 
     assert isinstance(answer, InstallationChanged)
-    assert answer.installation == READY.changed(None, dict(OFF))
+    assert answer.installation == DEFAULT_INSTALLATION.with_changes(None, dict(OFF))
 
 
 @pytest.mark.parametrize(
@@ -420,4 +426,4 @@ def test_a_member_is_set_up_by_its_leader_alone(wrong: ChangeInstallation) -> No
 def test_who_is_evicted_stays_set_up() -> None:
     bare = Installation(managed_by=())
 
-    assert forgotten(NodeRecord(CLUSTER, TERM, installation=bare)).installation == bare
+    assert evicted_record(NodeRecord(CLUSTER, TERM, installation=bare)).installation == bare

@@ -1,6 +1,6 @@
-from agent.actions import NodeRecord, Persist, Rejoin, SendBeat, SendToCoordinator, SetLease
+from agent.actions import NodeRecord, Persist, Rejoin, SendHeartbeat, SendToCoordinator, SetLease
 from agent.core import AgentCore
-from agent.events import BeatReceived, LinkDown, LinkUp, Tick
+from agent.events import HeartbeatReceived, LinkDown, LinkUp, Tick
 from protocol.messages import Ping, Pong, ViewAcked, Welcome
 from protocol.names import Term, Timing, ViewNumber
 from tests.agent.ground import CLUSTER, OUTLAST, TERM, TIMING, L, agent, life, member, view, votes
@@ -55,7 +55,7 @@ def test_a_new_timing_makes_the_start_wait_longer_never_shorter() -> None:
     told(core, Welcome(CLUSTER, TERM, life("a"), slower))
     propose(core, view(2, member("a")))
 
-    assert core.wake_at() == slower.outlast_s
+    assert core.wake_at() == slower.grant_expiry_s
 
 
 def test_support_for_who_is_left_out_ends_at_once_and_the_ack_comes_when_promises_ran_out() -> None:
@@ -125,9 +125,9 @@ def exchange(cores: dict[str, AgentCore], until_s: float) -> dict[str, list[floa
             name, action = waiting.pop(0)
             if isinstance(action, SetLease):
                 leases[name].append(action.end_s)
-            if isinstance(action, SendBeat) and action.message.to in cores:
+            if isinstance(action, SendHeartbeat) and action.message.to in cores:
                 to = action.message.to
-                heard = cores[to].handle(BeatReceived(action.network, action.message), now)
+                heard = cores[to].handle(HeartbeatReceived(action.network, action.message), now)
                 waiting += [(to, follows) for follows in heard]
     return leases
 

@@ -78,7 +78,7 @@ def test_no_module_imports_from_a_higher_layer():
 @pytest.mark.parametrize(
     ("source", "expected"),
     [
-        ("from agent.vm.registry import Vms", ["vm.registry.Vms"]),
+        ("from agent.vm.registry import VmRegistry", ["vm.registry.VmRegistry"]),
         ("from agent import core", ["core"]),
         ("def f():\n    import agent.io.driver", ["io.driver"]),
         ("from agent.io import clock\nfrom agent import events, memory, storage", []),

@@ -10,7 +10,7 @@ import rich.console
 import uvloop
 
 from cli.app import build
-from cli.errors import ShellError
+from cli.errors import CliError
 from cli.io.runner import LiveRunner, invoke
 
 # The first loop of a process opens a pipe for all of them, which is no leak of any test.
@@ -43,10 +43,10 @@ def call(url: str, *words: str, patience_s: float = 0.0, types: str | None = Non
     desk = LiveRunner(
         find_api,
         out=rich.console.Console(file=out, width=160),
-        aloud=rich.console.Console(file=err, width=160),
-        patience_s=patience_s,
+        stderr=rich.console.Console(file=err, width=160),
+        timeout_s=patience_s,
         look_every_s=0.001,
-        type_line=lambda question: types,
+        read_answer=lambda question: types,
     )
-    code = invoke(PROGRAM, words, desk, (ShellError,))
+    code = invoke(PROGRAM, words, desk, (CliError,))
     return Said(code, out.getvalue(), err.getvalue())

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE, FAILED, INCONCLUSIVE, NO_API
-from tests.authority import vouched_for
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_NO_API, EXIT_OK
+from tests.authority import make_certificate
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error, serving
 from tests.cli.test_commands import VM
@@ -20,7 +20,7 @@ def test_without_an_api_it_is_exit_code_3() -> None:
 
     said = call(url, "status")
 
-    assert said.code == NO_API
+    assert said.code == EXIT_NO_API
     assert said.err == f"hvlab: cannot reach the API at {url}: Connection refused\n"
 
 
@@ -31,7 +31,7 @@ def test_of_several_coordinators_one_that_answers_is_asked(api: FakeApi) -> None
 
     said = call(f"{gone.url},{api.url}/api/v1/", "vm", "list", "--json", patience_s=5.0)
 
-    assert (said.code, said.data) == (DONE, [VM])
+    assert (said.code, said.data) == (EXIT_OK, [VM])
 
 
 def test_of_several_coordinators_the_one_that_leads_is_asked(api: FakeApi) -> None:
@@ -60,7 +60,7 @@ def test_a_password_in_the_url_is_for_the_server_and_for_nobody_else() -> None:
 def test_another_server_is_not_taken_for_the_api(api: FakeApi) -> None:
     api.say("GET /status", (404, "<html>"))
 
-    assert call(api.url, "status").code == NO_API
+    assert call(api.url, "status").code == EXIT_NO_API
 
 
 def test_a_lost_answer_is_inconclusive_and_not_asked_again(api: FakeApi) -> None:
@@ -68,7 +68,7 @@ def test_a_lost_answer_is_inconclusive_and_not_asked_again(api: FakeApi) -> None
 
     said = call(api.url, "vm", "create", "a", "--memory", "1MiB", patience_s=5.0)
 
-    assert said.code == INCONCLUSIVE
+    assert said.code == EXIT_INCONCLUSIVE
     assert "may have happened" in said.err
     assert len(api.asked) == 1
 
@@ -76,7 +76,7 @@ def test_a_lost_answer_is_inconclusive_and_not_asked_again(api: FakeApi) -> None
 def test_an_unknown_outcome_is_inconclusive(api: FakeApi) -> None:
     api.say("POST /vms/sql01/stop", (504, error("unknown", "It may have been done: look.")))
 
-    assert call(api.url, "vm", "stop", "sql01").code == INCONCLUSIVE
+    assert call(api.url, "vm", "stop", "sql01").code == EXIT_INCONCLUSIVE
 
 
 def test_what_was_certainly_not_done_is_asked_again(api: FakeApi) -> None:
@@ -85,7 +85,7 @@ def test_what_was_certainly_not_done_is_asked_again(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "start", "sql01", patience_s=5.0)
 
-    assert (said.code, said.out) == (DONE, "sql01 was started: Online on node1.\n")
+    assert (said.code, said.out) == (EXIT_OK, "sql01 was started: Online on node1.\n")
 
 
 def test_what_must_wait_for_the_members_to_settle_waits(api: FakeApi) -> None:
@@ -93,7 +93,7 @@ def test_what_must_wait_for_the_members_to_settle_waits(api: FakeApi) -> None:
 
     said = call(api.url, "node", "evict", "node4", "--yes", patience_s=5.0)
 
-    assert (said.code, said.out) == (DONE, "node4 was evicted.\n")
+    assert (said.code, said.out) == (EXIT_OK, "node4 was evicted.\n")
 
 
 def test_what_a_follower_may_not_do_is_asked_of_the_leader(api: FakeApi) -> None:
@@ -103,7 +103,7 @@ def test_what_a_follower_may_not_do_is_asked_of_the_leader(api: FakeApi) -> None
         api.say("GET /vms/sql01", (200, VM))
         leader.say("POST /vms/sql01/start", (202, {}))
 
-        assert call(api.url, "vm", "start", "sql01").code == DONE
+        assert call(api.url, "vm", "start", "sql01").code == EXIT_OK
         assert leader.asked == [("POST /vms/sql01/start", {})]
 
 
@@ -113,17 +113,17 @@ def test_a_follower_that_knows_no_leader_is_believed(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "start", "sql01")
 
-    assert (said.code, said.err) == (FAILED, "hvlab: c2 leads, ask it.\n")
+    assert (said.code, said.err) == (EXIT_FAILED, "hvlab: c2 leads, ask it.\n")
 
 
 def test_an_api_behind_https_is_believed_if_an_authority_vouches_for_it(
     api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    both, secret = vouched_for(tmp_path)
+    both, secret = make_certificate(tmp_path)
     api.say("GET /vms", (200, []))
 
     with serving(api, secret):
         monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
-        assert call(api.url, "vm", "list", "--json").code == NO_API
+        assert call(api.url, "vm", "list", "--json").code == EXIT_NO_API
         monkeypatch.setenv("SSL_CERT_FILE", str(both))
         assert call(api.url, "vm", "list", "--json").data == []

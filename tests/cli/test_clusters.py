@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.commands.test_nodes import node
 from tests.cli.fake_api import FakeApi, error
@@ -21,7 +21,7 @@ def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "create", "C2", "node3")
 
-    assert (said.code, said.out) == (DONE, "Created cluster C2 with node3.\n")
+    assert (said.code, said.out) == (EXIT_OK, "Created cluster C2 with node3.\n")
     assert "Joined without validation: node3" in said.err
     assert api.bodies("POST /clusters") == [{"name": "C2", "nodes": ["node3"]}]
 
@@ -33,7 +33,7 @@ def test_a_failed_validation_is_gone_against_by_force_alone(api: FakeApi) -> Non
     api.say("GET /clusters/C2/cluster", (200, cluster(validation=FAILED_BEFORE)))
 
     refused = call(api.url, "cluster", "create", "C2", "node3")
-    assert (refused.code, refused.err) == (FAILED, "hvlab: It has failed (force).\n")
+    assert (refused.code, refused.err) == (EXIT_FAILED, "hvlab: It has failed (force).\n")
 
     said = call(api.url, "cluster", "create", "C2", "node3", "--force", "--json")
     assert said.data["nodes"][0]["validation"] == FAILED_BEFORE
@@ -54,7 +54,7 @@ def test_a_cluster_is_removed_for_whoever_confirms(api: FakeApi) -> None:
     api.say("GET /clusters/C2/nodes", (200, [node(name="node3")]))
     api.say("GET /status", (200, {"available": []}), (200, {"available": ["node3"]}))
 
-    assert call(api.url, "cluster", "remove", "C2").code == OFF
+    assert call(api.url, "cluster", "remove", "C2").code == EXIT_USAGE
     assert api.asked == []
 
     said = call(api.url, "cluster", "remove", "C2", types="C2")
@@ -80,7 +80,7 @@ def test_what_keeps_a_cluster_is_let_go_first_but_never_its_groups(api: FakeApi)
     for question in [*api.answers]:
         method, path = question.split(" ", 1)
         api.answers[f"{method} /clusters/C1{path}"] = api.answers[question]
-    assert call(api.url, "cluster", "remove", "C1", "--yes").code == DONE
+    assert call(api.url, "cluster", "remove", "C1", "--yes").code == EXIT_OK
 
     asked = [question for question, _ in api.asked if not question.startswith("GET")]
     assert asked == [

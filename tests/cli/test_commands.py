@@ -8,7 +8,7 @@ import pytest
 import typer
 
 from cli.app import build
-from cli.errors import DONE, FAILED, NO_API, OFF
+from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error, serving
 from tests.cli.render.test_progress import attempt, live
@@ -33,7 +33,7 @@ def test_status_as_data_is_what_the_api_says(api: FakeApi) -> None:
 
     said = call(api.url, "status", "--json")
 
-    assert (said.code, said.data) == (DONE, {"cluster": None, "available": []})
+    assert (said.code, said.data) == (EXIT_OK, {"cluster": None, "available": []})
 
 
 def test_a_refusal_is_one_sentence_and_exit_code_1(api: FakeApi) -> None:
@@ -41,7 +41,7 @@ def test_a_refusal_is_one_sentence_and_exit_code_1(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "show", "nosuch")
 
-    assert (said.code, said.out) == (FAILED, "")
+    assert (said.code, said.out) == (EXIT_FAILED, "")
     assert said.err == "hvlab: There is no VM 'nosuch' [here].\n"
 
 
@@ -51,7 +51,7 @@ def test_a_refusal_as_data_is_on_stdout(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "show", "nosuch", "--json")
 
-    assert (said.code, said.data, said.err) == (FAILED, body, "")
+    assert (said.code, said.data, said.err) == (EXIT_FAILED, body, "")
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_words_that_are_off_are_one_sentence_and_exit_code_2(
 ) -> None:
     said = call(api.url, *words)
 
-    assert said.code == OFF
+    assert said.code == EXIT_USAGE
     assert says in said.err
     assert said.err.count("\n") == 1
     assert api.asked == []
@@ -82,14 +82,14 @@ def test_words_that_are_off_are_one_sentence_and_exit_code_2(
 def test_words_that_are_off_as_data_are_on_stdout(api: FakeApi) -> None:
     said = call(api.url, "vm", "create", "a", "--json")
 
-    assert said.code == OFF
+    assert said.code == EXIT_USAGE
     assert said.data["error"]["code"] == "bad-words"
 
 
 def test_what_the_api_cannot_make_sense_of_is_exit_code_2(api: FakeApi) -> None:
     api.say("POST /vms", (422, error("bad-memory", "A VM cannot have 0 bytes of memory.")))
 
-    assert call(api.url, "vm", "create", "a", "--memory", "0").code == OFF
+    assert call(api.url, "vm", "create", "a", "--memory", "0").code == EXIT_USAGE
 
 
 def test_create_waits_until_the_vm_is_online(api: FakeApi) -> None:
@@ -113,7 +113,7 @@ def test_create_waits_until_the_vm_is_online(api: FakeApi) -> None:
         "--json",
     )
 
-    assert (said.code, said.data, said.err) == (DONE, VM, "")
+    assert (said.code, said.data, said.err) == (EXIT_OK, VM, "")
     assert api.bodies("POST /vms") == [
         {
             "name": "sql01",
@@ -130,7 +130,7 @@ def test_create_off_neither_starts_nor_waits(api: FakeApi) -> None:
     api.say("POST /vms", (201, {}))
     api.say("GET /vms/sql01", (200, {**VM, "state": "Offline"}))
 
-    assert call(api.url, "vm", "create", "sql01", "--memory", "1MiB", "--off").code == DONE
+    assert call(api.url, "vm", "create", "sql01", "--memory", "1MiB", "--off").code == EXIT_OK
     assert api.bodies("POST /vms")[0]["start"] is False
 
 
@@ -143,7 +143,7 @@ def test_what_a_vm_uses_of_a_processor_is_turned_on_and_off(api: FakeApi, word: 
 
     assert api.bodies("PATCH /vms/sql01") == [{"compatible": word == "on"}]
     assert "Intel Xeon 5500, family 6, model 26" in said.out
-    assert call(api.url, "vm", "set", "sql01", "--compatible", "maybe").code == OFF
+    assert call(api.url, "vm", "set", "sql01", "--compatible", "maybe").code == EXIT_USAGE
 
 
 def test_a_vm_that_failed_to_start_is_exit_code_1(api: FakeApi) -> None:
@@ -152,7 +152,7 @@ def test_a_vm_that_failed_to_start_is_exit_code_1(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "create", "sql01", "--memory", "1MiB")
 
-    assert said.code == FAILED
+    assert said.code == EXIT_FAILED
     assert "hvlab: sql01 is Failed" in said.err
 
 
@@ -165,14 +165,14 @@ def test_a_vm_that_is_as_was_wished_is_fine(api: FakeApi, word: str, code: str, 
 
     said = call(api.url, "vm", word, "sql01")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert "already" in said.out
 
 
 def test_a_vm_that_is_busy_cannot_be_stopped(api: FakeApi) -> None:
     api.say("POST /vms/sql01/stop", (409, error("vm-busy", "sql01 is in attempt 4.")))
 
-    assert call(api.url, "vm", "stop", "sql01").code == FAILED
+    assert call(api.url, "vm", "stop", "sql01").code == EXIT_FAILED
 
 
 def test_delete_says_what_is_gone(api: FakeApi) -> None:
@@ -200,7 +200,7 @@ def test_migrate_is_followed_to_its_end_and_prints_the_record(api: FakeApi) -> N
 
     said = call(api.url, "migrate", "sql01", "--to", "node2", "--verify", "full")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert "byte-identical" in said.out
     assert "sql01 node1 -> node2: copying memory, round 0" in said.err
     body = {"to": "node2", "policy": "2008r2", "verify": "full"}
@@ -212,7 +212,7 @@ def test_migrate_as_data_is_the_record_alone(api: FakeApi) -> None:
 
     said = call(api.url, "migrate", "sql01", "--to", "node2", "--json")
 
-    assert (said.code, said.data, said.err) == (DONE, ENDED, "")
+    assert (said.code, said.data, said.err) == (EXIT_OK, ENDED, "")
 
 
 @pytest.mark.parametrize(
@@ -223,7 +223,7 @@ def test_a_migration_that_did_not_do_what_it_should_is_exit_code_1(
 ) -> None:
     migrating(api, {**ENDED, **ending})
 
-    assert call(api.url, "migrate", "sql01", "--to", "node2").code == FAILED
+    assert call(api.url, "migrate", "sql01", "--to", "node2").code == EXIT_FAILED
 
 
 def test_a_refused_migration_as_data_is_its_record_and_the_reason(api: FakeApi) -> None:
@@ -233,7 +233,7 @@ def test_a_refused_migration_as_data_is_its_record_and_the_reason(api: FakeApi) 
 
     said = call(api.url, "migrate", "sql01", "--to", "node2", "--json")
 
-    assert (said.code, said.data["outcome"]) == (FAILED, "refused")
+    assert (said.code, said.data["outcome"]) == (EXIT_FAILED, "refused")
     assert said.data["error"] == body["error"]
     assert call(api.url, "migrate", "sql01").err == "hvlab: Node node2 is busy: wait.\n"
 
@@ -243,7 +243,7 @@ def test_a_coordinator_that_is_away_for_a_while_is_waited_for(api: FakeApi) -> N
     api.say("POST /vms/sql01/migrate", (202, {"attempt": 3}))
     api.say("GET /attempts/3", (200, going), *[(0, None)] * 5, (200, ENDED))
 
-    assert call(api.url, "migrate", "sql01", "--to", "node2").code == DONE
+    assert call(api.url, "migrate", "sql01", "--to", "node2").code == EXIT_OK
 
 
 @dataclass
@@ -268,7 +268,7 @@ def test_ctrl_c_cancels_the_migration_and_says_how_it_ended() -> None:
 
         said = call(api.url, "migrate", "sql01", "--to", "node2")
 
-    assert said.code == FAILED
+    assert said.code == EXIT_FAILED
     assert len(api.bodies("POST /attempts/3/cancel")) == 1
     assert "Migration 3 of sql01 from node1 to node2: cancelled" in said.out
     assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
@@ -282,7 +282,7 @@ def test_a_cancel_that_comes_too_late_shows_how_it_ended() -> None:
 
         said = call(api.url, "migrate", "sql01", "--to", "node2")
 
-    assert (said.code, "It is committed." in said.err) == (DONE, True)
+    assert (said.code, "It is committed." in said.err) == (EXIT_OK, True)
 
 
 def node(draining: bool) -> dict[str, Any]:
@@ -298,7 +298,7 @@ def test_drain_waits_until_the_node_is_empty(api: FakeApi) -> None:
 
     said = call(api.url, "drain", "node1")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert said.out.startswith("node1 is drained: 1 VM moved.")
     assert api.bodies("POST /nodes/node1/pause") == [{"drain": True}]
     assert "sql01 node1 -> node2: completed" in said.err
@@ -312,13 +312,13 @@ def test_a_drain_that_leaves_something_behind_is_exit_code_1(api: FakeApi) -> No
 
     said = call(api.url, "drain", "node1", "--json")
 
-    assert (said.code, said.data["left"], said.data["moved"]) == (FAILED, ["sql01"], [])
+    assert (said.code, said.data["left"], said.data["moved"]) == (EXIT_FAILED, ["sql01"], [])
 
 
 def test_resume_asks_for_it(api: FakeApi) -> None:
     api.say("POST /nodes/node1/resume", (202, {}))
 
-    assert call(api.url, "resume", "node1").code == DONE
+    assert call(api.url, "resume", "node1").code == EXIT_OK
 
 
 def families(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
@@ -343,7 +343,7 @@ def test_the_families_of_commands_are_there() -> None:
 def test_every_command_has_help_with_an_example_and_prints_data(
     words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert call("http://127.0.0.1:1", *words, "--help").code == DONE
+    assert call("http://127.0.0.1:1", *words, "--help").code == EXIT_OK
 
     help_text = capsys.readouterr().out
     assert f"hvlab {' '.join(words)}" in help_text.split("Examples:")[1]
@@ -357,6 +357,6 @@ def test_without_an_api_every_command_is_one_sentence(words: tuple[str, ...]) ->
     """Whatever its arguments: what is missing, or that nobody answers."""
     said = call("http://127.0.0.1:1", *words)
 
-    assert said.code in (OFF, NO_API)
+    assert said.code in (EXIT_USAGE, EXIT_NO_API)
     assert said.err.startswith("hvlab: ")
     assert said.err.count("\n") == 1

@@ -1,6 +1,6 @@
 import pytest
 
-from cli.errors import BadWords
+from cli.errors import UsageError
 from cli.paths import path
 
 
@@ -11,5 +11,5 @@ def test_names_stay_one_step_whatever_they_are_made_of() -> None:
 
 @pytest.mark.parametrize("name", ["", ".", "..", "a\n", "\udcff", "x" * 65])
 def test_a_name_that_nothing_can_have_is_refused_before_anybody_is_asked(name: str) -> None:
-    with pytest.raises(BadWords, match=r"invalid name .*: expected 1 to 64 printable"):
+    with pytest.raises(UsageError, match=r"invalid name .*: expected 1 to 64 printable"):
         path("vms", name)

@@ -4,7 +4,7 @@ import sys
 
 import pytest
 
-from cli.io.runner import typed_line
+from cli.io.runner import prompt_terminal
 
 
 def test_a_person_at_a_terminal_is_asked_and_answers_a_line(
@@ -15,7 +15,7 @@ def test_a_person_at_a_terminal_is_asked_and_answers_a_line(
         monkeypatch.setattr(sys, "stdin", terminal)
         person.write(b" node3 \n")
 
-        assert typed_line("Which one?") == "node3"
+        assert prompt_terminal("Which one?") == "node3"
 
     assert capsys.readouterr() == ("", "Which one? ")
 
@@ -25,5 +25,5 @@ def test_a_script_is_not_asked(
 ) -> None:
     monkeypatch.setattr(sys, "stdin", io.StringIO("node3\n"))
 
-    assert typed_line("Which one?") is None
+    assert prompt_terminal("Which one?") is None
     assert capsys.readouterr().err == ""

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
-from cli.sconfig import NOTHING, menu
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from cli.sconfig import UNSUPPORTED, menu
 from tests.cli.calling import Said, call
 from tests.cli.fake_api import FakeApi, error
 
@@ -40,7 +40,7 @@ def test_the_feature_is_installed_after_its_question(
 
     said = typed(api, monkeypatch, "11\ny\n15\n")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": True}]
     assert "is not installed. Install it? (Y)es or (N)o: y\n" in said.out
     assert "The Failover Clustering feature is installed on node1.\n" in said.out
@@ -50,7 +50,7 @@ def test_the_feature_is_installed_after_its_question(
 def test_who_says_no_changes_nothing(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     said = typed(api, monkeypatch, "11\nn\n4\n2\n\n5\n12\n")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert [question for question, _ in api.asked if not question.startswith("GET")] == []
 
 
@@ -74,7 +74,7 @@ def test_a_refusal_is_told_and_is_the_exit_code(
 
     said = typed(api, monkeypatch, "11\ny\n15\n", failover_clustering=True)
 
-    assert (said.code, "Evict it first.\n" in said.out) == (FAILED, True)
+    assert (said.code, "Evict it first.\n" in said.out) == (EXIT_FAILED, True)
     assert api.bodies(f"PATCH {WHERE}") == [{"failover_clustering": False}]
 
 
@@ -88,12 +88,12 @@ def test_every_entry_does_something_or_says_why_not(
 
     first, *answers = said.out.split("Enter number to select an option: ")
     of_main_menu = [one for one in answers if not one.startswith("5\n=")]
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert len(of_main_menu) == len(numbers)
     for number, answer in zip(numbers, of_main_menu, strict=True):
         what = answer.removeprefix(f"{number}\n").partition("=====")[0].strip()
         assert f"{number:>2}) " in first
-        assert what == NOTHING.get(number, what).format(node="node1")
+        assert what == UNSUPPORTED.get(number, what).format(node="node1")
         assert bool(what) is (number != 12)
 
 
@@ -103,7 +103,7 @@ def test_what_is_no_entry_is_told(api: FakeApi, monkeypatch: pytest.MonkeyPatch)
     said = typed(api, monkeypatch, "\n".join(wrong))
 
     assert said.out.count(": choose 1 to 15.") == len(wrong)
-    assert said.code == OFF
+    assert said.code == EXIT_USAGE
 
 
 def test_data_comes_without_a_menu(api: FakeApi, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -117,7 +117,7 @@ def test_a_node_that_is_not_there_is_an_error(
 
     said = call(api.url, "sconfig", "node9")
 
-    assert (said.code, said.err) == (FAILED, "hvlab: No such node.\n")
+    assert (said.code, said.err) == (EXIT_FAILED, "hvlab: No such node.\n")
 
 
 def test_ctrl_c_ends_it_while_it_waits_for_an_answer(
@@ -131,7 +131,7 @@ def test_ctrl_c_ends_it_while_it_waits_for_an_answer(
     api.say(f"GET {WHERE}", (200, installation()))
     monkeypatch.setattr(sys, "stdin", Pressed())
 
-    assert call(api.url, "sconfig", "node1").code == DONE
+    assert call(api.url, "sconfig", "node1").code == EXIT_OK
     assert [question for question, _ in api.asked] == [f"GET {WHERE}"]
 
 

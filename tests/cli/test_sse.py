@@ -4,16 +4,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cli.sse import LINE_BYTES_MAX, EventReader, Heard, StreamTooLong
+from cli.sse import LINE_BYTES_MAX, EventReader, ServerEvent, StreamTooLong
 
 STREAM = (
     b': welcome\r\n\r\nevent: event\nid: 7\ndata: {"id": 1200,\ndata: "n": 1}\n\n'
     b":keepalive\n\nevent: gap\n\nevent: state\ndata:\n\ndata: plain\r\n\r\n"
 )
 HEARD = [
-    Heard("event", "7", '{"id": 1200,\n"n": 1}'),
-    Heard("state", "7", ""),
-    Heard("message", "7", "plain"),
+    ServerEvent("event", "7", '{"id": 1200,\n"n": 1}'),
+    ServerEvent("state", "7", ""),
+    ServerEvent("message", "7", "plain"),
 ]
 
 

@@ -21,13 +21,13 @@ import coordinator
 import hvlab
 import hvlab.plugin
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
-from agent.storage.errors import told
-from cli.errors import BadWords, Inconclusive, Interrupted, NoApi, ShellError, as_data
+from agent.storage.errors import error_from_code
+from cli.errors import CliError, Inconclusive, Interrupted, NoApi, UsageError, error_json
 from cli.powershell.catalogue import ALL
 from coordinator.migration.machine import State
 from lab.__main__ import program
-from lab.bench.moving import NotAvailable
-from lab.chaos.live import Broken
+from lab.bench.testbed import NotAvailable
+from lab.chaos.live import InvariantViolated
 from lab.checker.record import KINDS
 from lab.errors import (
     LabError,
@@ -38,18 +38,18 @@ from lab.errors import (
     UnknownFabric,
     UnknownNode,
 )
-from lab.matrix.rows import HURTS
-from lab.scenarios.live.triggers import Missed
-from lab.scenarios.playing import Otherwise
+from lab.matrix.rows import ROWS
+from lab.scenarios.execution import Diverged
+from lab.scenarios.live.triggers import TriggerMissed
 from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.faults.storage import STORAGE_FAULTS
-from lab.topology.topology import builtins, topology_schema
+from lab.topology.topology import builtin_names, topology_schema
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
 
 CLI_ERRORS = (
-    ShellError,
-    BadWords,
+    CliError,
+    UsageError,
     NoApi,
     Inconclusive,
     Interrupted,
@@ -61,9 +61,9 @@ CLI_ERRORS = (
     LabRunning,
     StartFailed,
     NotAvailable,
-    Broken,
-    Missed,
-    Otherwise,
+    InvariantViolated,
+    TriggerMissed,
+    Diverged,
 )
 CSV_ERRORS = (
     "BadName BadRange BatchFull Damaged Deposed DiskTooSmall FileExists FileInUse FolderNotEmpty "
@@ -108,12 +108,12 @@ def commands():
 
 def cli_errors():
     for kind in CLI_ERRORS:
-        yield f"{as_data(kind('text'))['error']['code']} exits with {kind.exit_code}"
+        yield f"{error_json(kind('text'))['error']['code']} exits with {kind.exit_code}"
 
 
 def csv_errors():
     """The volume owner sends an error's class name, and the client looks the class up by it."""
-    yield from (type(told(name, "text")).__name__ for name in CSV_ERRORS.split())
+    yield from (type(error_from_code(name, "text")).__name__ for name in CSV_ERRORS.split())
     yield from (NOT_OWNER, NOT_REDIRECTED, NO_LEASE, FENCED)
 
 
@@ -214,7 +214,7 @@ def openapi_lines(document):
 def topology():
     schema = topology_schema()
     yield from schema_lines(schema, "topology", schema["$defs"])
-    yield from (f"built-in {name}" for name in builtins())
+    yield from (f"built-in {name}" for name in builtin_names())
 
 
 def record_lines():
@@ -226,7 +226,7 @@ def record_lines():
 def simulated_faults():
     yield from (f"sim: {name}" for name in FAULTS)
     yield from (f"sim --storage: {name}" for name in STORAGE_FAULTS)
-    yield from (f"sim --matrix: {name}" for name in HURTS)
+    yield from (f"sim --matrix: {name}" for name in ROWS)
 
 
 def cmdlets():

@@ -13,15 +13,15 @@ import pytest
 from agent.io.state_dir import StateFolder
 from agent.storage.csvfs.fsck import check
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
-from agent.storage.csvfs.recovery import replayed
+from agent.storage.csvfs.recovery import replay_journal
 from agent.witness.io.folder import WitnessFolder
 from agent.witness.io.folder_db_copy import CopyFolder
-from agent.witness.lun_layout import RECORDS_BYTES, copy_at, newest_of, read_heading
-from agent.witness.record import packed, unpacked
+from agent.witness.lun_layout import RECORDS_BYTES, copy_offset, newest_version, parse_copy_header
+from agent.witness.record import pack_record, unpack_record
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
-from lab.checker.record import as_text, read_record
+from lab.checker.record import read_record, serialize_line
 from lab.home import read_record as read_lab
 from lab.topology.topology import load_topology
 from san.reservation_record import read_record as read_reservations
@@ -67,7 +67,7 @@ def stored_rows(path):
 
 def written_again(book):
     """Every row as this version would store it after reading it."""
-    rows = database.rows_of(book)
+    rows = database.export_rows(book)
     rows |= {f"left/{key}": row.data() for key, row in book.left.items()}
     return rows | {f"validation/{key:06d}": row.data for key, row in book.validations.items()}
 
@@ -96,7 +96,7 @@ def files_on_volume(image):
     superblock = read_superblock(head, blocks)
     area = image[superblock.metadata.start * BLOCK : superblock.metadata.end * BLOCK]
     assert check(head, area, blocks).findings == ()
-    nodes = replayed(superblock, area).metadata.nodes
+    nodes = replay_journal(superblock, area).metadata.nodes
 
     def path(node):
         return f"{path(nodes[node.parent])}/{node.name}" if node.name else ""
@@ -131,22 +131,22 @@ def test_witness_folder_has_its_record_and_database_copy(files):
     copy = CopyFolder(folder).newest()
 
     _, _, body = msgpack.unpackb((folder / f"record-{version}").read_bytes())
-    assert packed(record) == msgpack.unpackb(body)
-    snapshot = database.unpacked(copy.content, copy.name.term, copy.name.revision)
+    assert pack_record(record) == msgpack.unpackb(body)
+    snapshot = database.deserialize(copy.content, copy.name.term, copy.name.revision)
     assert snapshot.cluster == record.cluster
     _, rows = msgpack.unpackb(zlib.decompress(copy.content), strict_map_key=False)
-    assert_kept(leaves(dict(rows)), leaves(database.rows_of(snapshot.cache)))
+    assert_kept(leaves(dict(rows)), leaves(database.export_rows(snapshot.cache)))
 
 
 def test_witness_disk_has_its_record_and_database_copy(files):
     image = (files / "labs/san/san/luns/quorum1.img").read_bytes()
 
-    version, body = newest_of(image[:RECORDS_BYTES])
-    headings = [read_heading(image[copy_at(slot) :][:BLOCK]) for slot in (0, 1)]
+    version, body = newest_version(image[:RECORDS_BYTES])
+    headings = [parse_copy_header(image[copy_offset(slot) :][:BLOCK]) for slot in (0, 1)]
 
     assert version > 0
-    record = unpacked(msgpack.unpackb(body))
-    assert packed(record) == msgpack.unpackb(body)
+    record = unpack_record(msgpack.unpackb(body))
+    assert pack_record(record) == msgpack.unpackb(body)
     assert (
         record.cluster == check_store(files / "labs/san/coordinator/coordinator.sqlite").cluster_id
     )
@@ -162,7 +162,7 @@ def test_node_record_is_saved_again_without_loss(lab, files, tmp_path):
     assert before["votes"]
 
     with closing(StateFolder(folder)) as state:
-        state.keep(state.load())
+        state.save(state.load())
 
     assert_kept(leaves(before), leaves(msgpack.unpackb((folder / "node.msgpack").read_bytes())))
 
@@ -192,7 +192,7 @@ def test_lab_folder_is_read_whole(name, nodes, files):
 def test_run_record_is_read_whole(files):
     text = (files / "record.jsonl").read_text().splitlines(keepends=True)
 
-    written = [as_text(line) for line in read_record(text).lines]
+    written = [serialize_line(line) for line in read_record(text).lines]
 
     before, now = ([json.loads(line) for line in lines] for lines in (text, written))
     assert {"lab", "guest", "attempt", "write", "access", "end"} <= {one["what"] for one in before}

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.scenarios.script import parse
-from lab.scenarios.script_checks import mistake
+from lab.scenarios.script_checks import find_error
 from tests.compatibility import wire
 from tests.compatibility.pins import PINNED, assert_kept, pinned
 from tests.compatibility.surfaces import SURFACES
@@ -30,4 +30,4 @@ def test_message_fields_keep_their_positions():
 
 @pytest.mark.parametrize("text", SCENARIOS, ids=lambda text: text.partition("\n")[0][2:])
 def test_released_scenario_syntax_is_accepted(text):
-    assert mistake(parse(text)) is None
+    assert find_error(parse(text)) is None

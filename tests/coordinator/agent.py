@@ -3,14 +3,13 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
-from protocol.installation import READY, Installation
+from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.messages import (
     Arbitrate,
     AttemptReport,
+    BlackoutPart,
     ChangeInstallation,
-    Consented,
-    CopyKept,
-    CopyOffered,
+    CommitRequest,
     Decided,
     Ended,
     Evicted,
@@ -18,13 +17,12 @@ from protocol.messages import (
     FromAgent,
     Hello,
     InstallationChanged,
-    KeepCopy,
     Migrate,
-    Part,
     Ping,
     Pong,
     Progress,
     ProposeView,
+    ReadWitnessCopy,
     Reserve,
     Reserved,
     RoundRecord,
@@ -38,10 +36,12 @@ from protocol.messages import (
     VmRestored,
     VmStarted,
     VmStopped,
-    WantCopy,
     Welcome,
     WitnessChanged,
+    WitnessCopyPart,
+    WitnessCopyWritten,
     WitnessStatus,
+    WriteWitnessCopy,
 )
 from protocol.names import (
     ClusterId,
@@ -69,8 +69,8 @@ class Register:
     holder: Incarnation | None = None
     index: int = 0
     view: ViewNumber = ViewNumber(0)
-    coming: list[KeepCopy] = field(default_factory=list)
-    copy: tuple[KeepCopy, ...] = ()
+    coming: list[WriteWitnessCopy] = field(default_factory=list)
+    copy: tuple[WriteWitnessCopy, ...] = ()
     """The parts of the newest copy of the database that came whole."""
 
     full: str = ""
@@ -79,8 +79,12 @@ class Register:
 
 ROUND = RoundRecord(0, 1000, 10, 4_000_000, 0.01, 5)
 SWITCH = (
-    *(Part("pause", 0.001), Part("last pages", 0.002), Part("storage", 0.001)),
-    Part("commit", 0.003),
+    *(
+        BlackoutPart("pause", 0.001),
+        BlackoutPart("last pages", 0.002),
+        BlackoutPart("storage", 0.001),
+    ),
+    BlackoutPart("commit", 0.003),
 )
 
 
@@ -117,7 +121,7 @@ class Scripted:
     votes: VoteConfig | None = None
     asked_for: int = 0
     prevents: bool = False
-    installation: Installation = READY
+    installation: Installation = DEFAULT_INSTALLATION
     answers: bool = True
     """Whether it says that it was set up otherwise."""
 
@@ -179,7 +183,7 @@ class Scripted:
         if self.holds and self.view is not None:
             self.shown(self.view)  # it acknowledges again, with the witness
 
-    def keep(self, order: KeepCopy) -> None:
+    def keep(self, order: WriteWitnessCopy) -> None:
         at = self.witness
         assert at is not None
         at.coming = [*(at.coming if order.part else ()), order]
@@ -187,17 +191,19 @@ class Scripted:
             head = (self.known, self.term, self.incarnation, order.revision)
             if not at.full:
                 at.copy = tuple(at.coming)
-            self.say(CopyKept(*head, at.full))
+            self.say(WitnessCopyWritten(*head, at.full))
 
-    def offer(self, order: WantCopy) -> None:
+    def offer(self, order: ReadWitnessCopy) -> None:
         head = (order.cluster, order.term, self.incarnation)
         parts = () if self.witness is None else self.witness.copy
         for part in parts:
             self.say(
-                CopyOffered(*head, part.term, part.revision, part.part, part.parts, part.content)
+                WitnessCopyPart(
+                    *head, part.term, part.revision, part.part, part.parts, part.content
+                )
             )
         if not parts:
-            self.say(CopyOffered(*head, Term(0), 0, 0, 0, b"", "the disk has none"))
+            self.say(WitnessCopyPart(*head, Term(0), 0, 0, 0, b"", "the disk has none"))
 
     def hello(self) -> Hello:
         return Hello(
@@ -260,9 +266,9 @@ class Scripted:
                 self.shown(view)
             case Arbitrate():
                 self.arbitrate(message)
-            case KeepCopy():
+            case WriteWitnessCopy():
                 self.keep(message)
-            case WantCopy():
+            case ReadWitnessCopy():
                 self.offer(message)
             case StartVm(vm=vm, epoch=epoch, spec=spec):
                 self.vms[vm] = epoch
@@ -302,7 +308,7 @@ class Scripted:
         self.highest_view, self.votes = ViewNumber(0), None
 
     def set_up(self, order: ChangeInstallation) -> None:
-        self.installation = self.installation.changed(order.clustering, dict(order.ways))
+        self.installation = self.installation.with_changes(order.clustering, dict(order.ways))
         if self.answers:
             head = (self.known, self.term, self.incarnation, order.request)
             self.say(InstallationChanged(*head, self.installation))
@@ -330,7 +336,7 @@ class Scripted:
     def consent(self, order: Migrate) -> None:
         self.consented.add(order.attempt)
         head = (self.known, self.term, self.incarnation)
-        self.say(Consented(*head, order.attempt, order.vm, order.epoch))
+        self.say(CommitRequest(*head, order.attempt, order.vm, order.epoch))
 
     def decided(self, decided: Decided) -> None:
         if not self.ends:
@@ -349,5 +355,5 @@ class Scripted:
         if is_source and decided.attempt in self.consented:
             self.say(Ended(*head, True, decided.decision, SWITCH, True, (ROUND,), "small enough"))
         else:
-            parts = (Part("resume", 0.004),) if committed and not is_source else ()
+            parts = (BlackoutPart("resume", 0.004),) if committed and not is_source else ()
             self.say(Ended(*head, is_source, decided.decision, parts))

@@ -11,16 +11,16 @@ from typing import Any
 from coordinator.actions import Action, Answer, CloseLink, ReadRows, Send, TakeTerm, Transact
 from coordinator.core import CoordinatorCore
 from coordinator.events import (
-    Answered,
-    Asked,
+    AgentMessage,
     Event,
     LinkClosed,
     LinkId,
     RequestId,
+    RequestReceived,
     RowsRead,
-    Said,
     TermTaken,
     Tick,
+    TxnCompleted,
 )
 from coordinator.requests import CreateVm, FormCluster, Request, Response
 from coordinator.store.interface import Result
@@ -59,7 +59,7 @@ class World:
     def add(self, name: NodeName) -> Scripted:
         def say(message: FromAgent) -> None:
             if name in self.links:
-                self.inbox.append(Said(self.links[name], message))
+                self.inbox.append(AgentMessage(self.links[name], message))
 
         self.agents[name] = Scripted(name, say)
         return self.agents[name]
@@ -71,7 +71,7 @@ class World:
         for name in map(NodeName, names or sorted(self.agents)):
             self._next_link += 1
             self.links[name] = LinkId(self._next_link)
-            self.inbox.append(Said(self.links[name], self.agents[name].hello()))
+            self.inbox.append(AgentMessage(self.links[name], self.agents[name].hello()))
         self.drain()
 
     def disconnect(self, *names: str) -> None:
@@ -114,7 +114,7 @@ class World:
 
     def ask_later(self, body: Request) -> None:
         self._requests += 1
-        self.inbox.append(Asked(RequestId(self._requests), body))
+        self.inbox.append(RequestReceived(RequestId(self._requests), body))
 
     def ask(self, body: Request) -> Response | None:
         self.ask_later(body)
@@ -132,7 +132,7 @@ class World:
                     rows = self.store.range(prefix, limit=100_000)
                     self.inbox.append(RowsRead(work, rows))
                 case Transact(work):
-                    self.inbox.append(Answered(work, self._transact(action)))
+                    self.inbox.append(TxnCompleted(work, self._transact(action)))
                 case Send(link, message):
                     for name, at in list(self.links.items()):
                         if at == link:
@@ -170,13 +170,13 @@ class World:
         return [int((r.value or {})["id"]) for r in self.store.range("event/", limit=100_000)]
 
     def vm(self, name: str) -> dict[str, Any]:
-        return next(vm for vm in self.core.picture().vms if vm["name"] == name)
+        return next(vm for vm in self.core.snapshot().vms if vm["name"] == name)
 
     def attempt(self, number: int) -> dict[str, Any]:
-        return next(a for a in self.core.picture().attempts if a["attempt"] == number)
+        return next(a for a in self.core.snapshot().attempts if a["attempt"] == number)
 
     def node(self, name: str) -> dict[str, Any]:
-        return next(node for node in self.core.picture().nodes if node["name"] == name)
+        return next(node for node in self.core.snapshot().nodes if node["name"] == name)
 
     def running(self) -> dict[str, list[str]]:
         return {name: sorted(agent.vms) for name, agent in sorted(self.agents.items())}
@@ -212,7 +212,7 @@ def another(world: World, leader: str = "c2") -> World:
 
         def say(message: FromAgent, name: NodeName = name) -> None:
             if name in second.links:
-                second.inbox.append(Said(second.links[name], message))
+                second.inbox.append(AgentMessage(second.links[name], message))
 
         copy.say = say
         second.agents[name] = copy

@@ -60,7 +60,7 @@ class Stage:
     """All of `names` are connected members of a view that holds, and hear one another."""
 
     def __init__(self, names: str = "abc", memory_bytes: int = NODE_BYTES) -> None:
-        self.state = CoreState(config(), now=100.0, term=Term(3), led_at=90.0)
+        self.state = CoreState(config(), now=100.0, term=Term(3), leading_since=90.0)
         self.names = names
         self._revision = 0
         self._links = 0
@@ -97,15 +97,15 @@ class Stage:
             (),
             (),
         )
-        self.state.agents.greet(LinkId(self._links), hello, self.state.now)
+        self.state.agents.register(LinkId(self._links), hello, self.state.now)
         agent = self.agent(name)
-        agent.welcomed = agent.ponged = True
+        agent.welcomed = agent.has_reported = True
         agent.lease_s = 5.0
         self.hears(name, self.names)
         return agent
 
     def agent(self, name: str) -> Agent:
-        agent = self.state.agents.at(NodeName(name))
+        agent = self.state.agents.by_node(NodeName(name))
         assert agent is not None
         return agent
 
@@ -117,7 +117,7 @@ class Stage:
             if other != name
             for network in NETWORKS
         )
-        agent.hears = frozenset(route.node for route in agent.routes)
+        agent.reachable_peers = frozenset(route.node for route in agent.routes)
 
     def cut(self, name: str) -> None:
         """Its link is gone; the others may hear it still."""
@@ -150,7 +150,7 @@ class Stage:
         facts: dict[str, Any] = {"owner_incarnation": at, "epoch": 1, "on": True, "live": True}
         row = VmRow(name, spec(memory_bytes), NodeName(owner), **{**facts, **fields})
         self.put(vm_key(name), row.data())
-        if row.live and row.on and self.state.agents.at(row.owner) is not None:
+        if row.live and row.on and self.state.agents.by_node(row.owner) is not None:
             self.report(owner, name, int(row.epoch))
         return row
 
@@ -200,7 +200,7 @@ class Stage:
     def transaction(self, plan: Plan) -> Txn:
         writer = TxnWriter()
         writer.put(plan)
-        _, action = writer.take(self.state, WorkId(1))
+        _, action = writer.poll(self.state, WorkId(1))
         assert action is not None
         return action.txn
 

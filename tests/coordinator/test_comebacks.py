@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.groups.ownership import FailOver, Give, began_cold
+from coordinator.groups.ownership import FailOver, PlaceVm, is_cold_start
 from coordinator.groups.starts import IN_FLIGHT_MAX
 from coordinator.requests import CreateVm, Request, SetGroup
 from coordinator.store.rows import VIEW
@@ -133,9 +133,9 @@ def test_a_cold_start_is_over_after_its_delay() -> None:
     assert view is not None
     stage.put(VIEW, {**view.data(), "cold_at": stage.state.wall})
 
-    assert began_cold(stage.state)
+    assert is_cold_start(stage.state)
     stage.state.now += 31
-    assert not began_cold(stage.state)
+    assert not is_cold_start(stage.state)
 
 
 @pytest.mark.parametrize("name", "abc")
@@ -150,5 +150,5 @@ def test_after_a_cold_start_the_last_owner_comes_before_emptier_nodes(name: str)
     stage.put(VIEW, {**view.data(), "cold_at": stage.state.wall})
     assert ids_of(stage.write(FailOver(SQL, life(name, 9)))) == [1069, 1200]
     assert stage.row().owner == name
-    assert Give(SQL).prepare(stage.state) is None
+    assert PlaceVm(SQL).prepare(stage.state) is None
     assert {A, B, C} == set(stage.state.cache.nodes)

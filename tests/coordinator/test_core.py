@@ -12,7 +12,7 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
-from protocol.messages import GaveUp, VmStopped
+from protocol.messages import AttemptAbandoned, VmStopped
 from protocol.names import AttemptId, Epoch, NodeName, Step, Verify, VmName
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.ground import MOVE, SQL, TIMING, A, spec
@@ -88,18 +88,18 @@ def test_a_joined_node_is_up_once_the_old_and_the_new_votes_hold() -> None:
     world = formed()
     world.add(NodeName("d"))
     world.connect("d")
-    assert [node["name"] for node in world.core.picture().available] == ["d"]
+    assert [node["name"] for node in world.core.snapshot().available] == ["d"]
 
     answer = world.ask(JoinNode(NodeName("d")))
     world.all_hear_all()
 
     assert answer == Accepted({"node": "d"})
     assert world.node("d")["state"] == "Joining", "nobody was seen to hear it yet"
-    assert world.core.picture().status["quorum"]["votes"] == 4
+    assert world.core.snapshot().status["quorum"]["votes"] == 4
     world.after(1)
     assert world.node("d")["state"] == "Up"
     world.die("b")
-    world.after(TIMING.outlast_s - 1.5)
+    world.after(TIMING.grant_expiry_s - 1.5)
     assert len(world.row("view")["members"]) == 4, "after changed votes no view for a while"
     world.after(10)
     assert len(world.row("view")["members"]) == 3
@@ -171,7 +171,9 @@ def test_a_drain_gives_a_vm_up_after_two_tries() -> None:
     for number in (1, 2):
         source = world["a"]
         head = (source.known, source.term, source.incarnation)
-        source.say(GaveUp(*head, AttemptId(number), SQL, Epoch(number), True, Step.CONNECT, "no"))
+        source.say(
+            AttemptAbandoned(*head, AttemptId(number), SQL, Epoch(number), True, Step.CONNECT, "no")
+        )
         world.drain()
         world.after(2)
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.__main__ import main, parser, settings
+from coordinator.__main__ import build_parser, main, parse_settings
 from coordinator.config import Network
 from protocol.names import NetworkName
 
@@ -16,7 +16,7 @@ RIGHT = ["--listen", "127.0.0.1:0", "--api", "127.0.0.1:0", "--network", NETWORK
 def test_options_become_settings(tmp_path: Path) -> None:
     words = ["--state-dir", str(tmp_path), *RIGHT, "--listen", "[::1]:3343", "--delay-s", "0.25"]
 
-    chosen = settings(parser().parse_args(words))
+    chosen = parse_settings(build_parser().parse_args(words))
 
     assert chosen.listen == (("127.0.0.1", 0), ("::1", 3343))
     assert chosen.networks == (Network(NetworkName("csv"), "10.0.3.0/24", 1, 900),)
@@ -26,7 +26,7 @@ def test_options_become_settings(tmp_path: Path) -> None:
 def test_a_network_may_have_a_gateway_and_an_automatic_metric(tmp_path: Path) -> None:
     words = ["--state-dir", str(tmp_path), *RIGHT, "--network", f"lan={FLAGGED}"]
 
-    chosen = settings(parser().parse_args(words))
+    chosen = parse_settings(build_parser().parse_args(words))
 
     lan = Network(NetworkName("lan"), "10.0.0.0/8", 3, 1, gateway=True, auto_metric=True)
     assert chosen.networks[-1] == lan

@@ -7,7 +7,7 @@ import pytest
 from coordinator import requests
 from coordinator.dispatch import plan_for
 from coordinator.events import RequestId
-from coordinator.groups.ownership import Give
+from coordinator.groups.ownership import PlaceVm
 from coordinator.requests import (
     Accepted,
     AddClusterDisk,
@@ -132,7 +132,7 @@ def test_every_request_there_is_becomes_a_plan_that_answers_its_asker() -> None:
         plan = plan_for(RequestId(number), body)
         assert plan.request == number
         assert plan == plan_for(RequestId(number), body), "a plan is a value"
-    assert Give(SQL).request is None
+    assert PlaceVm(SQL).request is None
 
 
 def test_what_was_done_is_answered_with_what_it_was_done_to() -> None:

@@ -1,6 +1,6 @@
 import pytest
 
-from coordinator.properties import PROPERTIES, listed, number, value
+from coordinator.properties import PROPERTIES, list_properties, number, value
 from coordinator.requests import (
     Accepted,
     Declined,
@@ -96,7 +96,7 @@ def test_properties_of_a_later_personality_are_there_only_with_it() -> None:
     assert isinstance(refused, Declined)
     assert "2012r2" in refused.message
 
-    names = {entry["name"] for entry in listed(older.core._context.state.cache)}
+    names = {entry["name"] for entry in list_properties(older.core._context.state.cache)}
     assert PROPERTIES.keys() - names == {
         *("DynamicQuorum", "LowerQuorumPriorityNodeID", "MigrationsPerNode")
     }
@@ -117,7 +117,7 @@ def test_new_clocks_are_told_to_all_and_nobody_is_judged_by_them_before_all_can_
 
     world.ask(SetProperty("SameSubnetThreshold", 3))
     world.die("c")
-    world.after(Timing(threshold=10).outlast_s - 1)
+    world.after(Timing(threshold=10).grant_expiry_s - 1)
     assert len(world.row("view")["members"]) == 3, "the longer clocks count as long as they may"
     world.after(3)
     assert len(world.row("view")["members"]) == 2
@@ -140,7 +140,7 @@ def test_the_cluster_can_be_given_another_name() -> None:
     world = formed()
     assert world.ask(SetProperty("Name", "other")) == Accepted({"Name": "other"})
 
-    assert world.core.picture().status["cluster"] == "other"
+    assert world.core.snapshot().status["cluster"] == "other"
     assert isinstance(world.ask(SetProperty("Name", "")), Declined)
 
 

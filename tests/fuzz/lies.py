@@ -10,8 +10,13 @@ import numpy as np
 import zstandard
 
 from agent.migration.stream.batches import MAGIC, VERSION
-from agent.migration.stream.io.codecs import decoder_for
-from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived, StreamFailed
+from agent.migration.stream.io.codecs import create_decoder
+from agent.migration.stream.io.receiver import (
+    PageReceiver,
+    RoundReceived,
+    StreamEvent,
+    StreamFailed,
+)
 from protocol.errors import BadBatch, PeerUnreachable
 from tests.agent.migration.stream.io.page_ground import ATTEMPT, PATIENCE_S, Memory
 
@@ -41,7 +46,7 @@ def hear_out(said: bytes) -> str:
 
     Whatever was said: an error of ours, no byte outside the VM, and no memory to speak of.
     """
-    arrivals: queue.Queue[Arrival] = queue.Queue()
+    arrivals: queue.Queue[StreamEvent] = queue.Queue()
     here, there = socket.socketpair()
     before_kib = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     with closing(Memory(VM_PAGES)) as memory, here:
@@ -51,7 +56,7 @@ def hear_out(said: bytes) -> str:
             ATTEMPT,
             on_arrival=arrivals.put,
             fresh=np.ones(VM_PAGES, np.bool_),
-            decoder=decoder_for(),
+            decoder=create_decoder(),
         )
         here.sendall(said[:SAID_BYTES_MAX])
         here.shutdown(socket.SHUT_WR)

@@ -177,7 +177,7 @@ Steps for implementing live migration:
 Validate the cluster configuration:
   - claim: All tests should be run before a cluster is formed.
     tests:
-      - tests/coordinator/validation/test_running.py::test_nodes_are_validated_before_there_is_a_cluster
+      - tests/coordinator/validation/test_runner.py::test_nodes_are_validated_before_there_is_a_cluster
   - claim: They test hardware and software directly and each by itself, and so tell how well a cluster would do.
     tests:
       - tests/live/test_validation.py::test_nodes_are_validated_before_and_after_they_are_a_cluster
@@ -196,10 +196,10 @@ Validate the cluster configuration:
       - tests/cli/powershell/test_remoting.py::test_a_session_has_the_cmdlets_that_its_node_has
   - claim: Test-Cluster tests the servers that it is given.
     tests:
-      - tests/coordinator/validation/test_running.py::test_nodes_are_validated_before_there_is_a_cluster
+      - tests/coordinator/validation/test_runner.py::test_nodes_are_validated_before_there_is_a_cluster
   - claim: If one of them is in a cluster, all nodes of that are tested.
     tests:
-      - tests/coordinator/validation/test_running.py::test_a_member_brings_all_others_along
+      - tests/coordinator/validation/test_runner.py::test_a_member_brings_all_others_along
 
 Configure Cluster Shared Volumes:
   - claim: Several nodes read and write a shared volume at the same time.
@@ -229,7 +229,7 @@ Configure Cluster Shared Volumes:
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
   - claim: When the network of the shared volumes is in trouble, another one takes over.
     tests:
-      - tests/coordinator/networks/test_network_watch.py::test_traffic_of_the_cluster_moves_to_another_network_while_one_is_down
+      - tests/coordinator/networks/test_network_monitor.py::test_traffic_of_the_cluster_moves_to_another_network_while_one_is_down
       - tests/agent/storage/io/test_driver.py::test_another_network_carries_the_volume_when_one_fails
   - claim: They are enabled once for a cluster.
     tests:
@@ -328,7 +328,7 @@ Initiate a live migration:
   - claim: A node takes part in one migration at a time, as source or as target.
     tests:
       - tests/coordinator/migration/test_admission.py::test_no_node_ever_takes_part_in_two_attempts
-      - tests/coordinator/migration/test_waiting.py::test_without_a_priority_a_busy_node_is_a_refusal_as_in_2008_r2
+      - tests/coordinator/migration/test_scheduler.py::test_without_a_priority_a_busy_node_is_a_refusal_as_in_2008_r2
   - claim: So four nodes have two at once.
     tests: *at_once
   - claim: From PowerShell one can begin a second while the first is under way.

@@ -20,7 +20,7 @@ from cli.io.client import Client
 from cli.io.runner import run
 from cli.io.session import LiveSession
 from cli.powershell.conversing import converse
-from cli.session import Call, Complete
+from cli.session import CommonOptions, Complete
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 PARTS = re.compile(r"^## ([^\n]+)$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -80,7 +80,7 @@ class Typist(LiveSession):
     answers: list[tuple[Typed, str]]
     paper: io.StringIO
 
-    async def typed(self, prompt: str, complete: Complete) -> str | None:
+    async def read_line(self, prompt: str, complete: Complete) -> str | None:
         self.turn_over()
         if not self.lines or self.lines[0].prompt == "$ ":
             return None
@@ -161,7 +161,7 @@ class Terminal:
 
         async def talk() -> Typist:
             api = Client(lab.api)
-            typist = Typist(api, Call(), console, console)
+            typist = Typist(api, CommonOptions(), console, console)
             typist.lines, typist.answers, typist.paper = lines, [], paper
             await converse(typist)
             typist.turn_over()

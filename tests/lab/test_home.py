@@ -77,7 +77,7 @@ def test_a_record_survives_being_written_and_read(home: Home) -> None:
 
     assert read_record(lab.state_dir) == lab
     assert home.lab("demo") == home.lab() == lab
-    assert Home.of(lab).root == home.root
+    assert Home.containing(lab).root == home.root
 
 
 def test_a_lab_is_private_and_its_record_is_never_half_written(home: Home) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from lab.home import LabRecord
-from lab.process.procfs import machine_memory_bytes, runs
+from lab.process.procfs import is_running, machine_memory_bytes
 from protocol.names import PAGE_BYTES
 from tests.live.cli import Cli
 
@@ -74,7 +74,7 @@ class Bad(Cli):
         return {
             "status": status,
             "vms": vms,
-            "pids": sorted(process.pid for process in record.processes if runs(process)),
+            "pids": sorted(process.pid for process in record.processes if is_running(process)),
             "labs": sorted(child.name for child in (self.home.root / "labs").iterdir()),
             "octets": sorted(mark.name for mark in (self.home.root / "octets").iterdir()),
             "memory": sorted(path.name for path in record.state_dir.glob("nodes/*/vms/*")),

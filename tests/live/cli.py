@@ -11,7 +11,7 @@ from typing import Any
 
 import uvloop
 
-from cli.errors import DONE, ShellError
+from cli.errors import EXIT_OK, CliError
 from cli.io.runner import LiveRunner, invoke
 from lab.__main__ import program
 from lab.commands.labs import find_api
@@ -20,7 +20,7 @@ from lab.home import Home
 
 ROOT = Path(__file__).parent.parent.parent
 WITHIN_S = 120.0
-KNOWN = (ShellError, LabError)
+KNOWN = (CliError, LabError)
 # The first loop of a process opens a pipe for all of them, which is no leak of any test.
 uvloop.new_event_loop().close()
 
@@ -59,13 +59,13 @@ class Cli:
         os.environ.update(self.env)
         try:
             with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-                code = invoke(program, words, LiveRunner(find_api, patience_s=0.2), KNOWN)
+                code = invoke(program, words, LiveRunner(find_api, timeout_s=0.2), KNOWN)
         finally:
             os.environ.clear()
             os.environ.update(before)
         return code, out.getvalue(), err.getvalue()
 
-    def data(self, *words: str, code: int = DONE, apart: bool = False) -> Any:
+    def data(self, *words: str, code: int = EXIT_OK, apart: bool = False) -> Any:
         """What a command prints for scripts; it must end with `code`."""
         ended, out, err = (self.run if apart else self.call)(*words, "--json")
         assert ended == code, (words, out, err)

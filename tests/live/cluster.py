@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from lab.cluster import Cluster, running, topology_of
+from lab.cluster import Cluster, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.home import Home
 
@@ -29,10 +29,10 @@ async def live_cluster(
     """`more` are further lines of the topology."""
     home = Home(tmp_path / "home")
     story.append(home.folder("test") / "logs")
-    topology = topology_of(
+    topology = make_topology(
         nodes, memory=memory, delay="250ms", threshold=THRESHOLD, kept=kept, more=more
     )
-    async with running(topology, home, programs) as cluster:
+    async with running_cluster(topology, home, programs) as cluster:
         try:
             yield cluster
         except BaseException:

@@ -5,17 +5,17 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from lab.home import Home
 from lab.netns import records
-from lab.process.fork_server import nursery
+from lab.process.fork_server import use_fork_server
 from tests.live.bad_lab import TOPOLOGY, Bad
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _nursery() -> Iterator[None]:
+def _fork_server() -> Iterator[None]:
     """Importing their modules is most of what programs do when they start: once is enough."""
-    with nursery():
+    with use_fork_server():
         yield
 
 
@@ -25,7 +25,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Bad]:
     lab = Bad(tmp_path_factory.mktemp("bad"), TOPOLOGY)
     try:
         code, _, err = lab.run("up", str(lab.topology))
-        assert code == DONE, err
+        assert code == EXIT_OK, err
         lab.data("vm", "create", "off01", "--memory", "16MiB", "--node", "node2", "--off")
         lab.data("drain", "node3")
         yield lab
@@ -49,4 +49,4 @@ def home(tmp_path: Path) -> Iterator[Home]:
     """What networks a test makes from here is gone when it ends."""
     home = Home(tmp_path / "home")
     yield home
-    assert [made.lab for made in records.recorded(home)] == []
+    assert [made.lab for made in records.read_all(home)] == []

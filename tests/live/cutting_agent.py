@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable
 
 from agent.__main__ import main
-from agent.migration.io.source import Outgoing, Source
+from agent.migration.io.source import OutgoingMigration, Source
 from protocol.messages import RoundRecord
 
 CUT_AT_PAGES = 2000
@@ -16,13 +16,15 @@ CUT_AT_PAGES = 2000
 class CutSource(Source):
     cuts = 0
 
-    async def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> RoundRecord:
-        job, sender = asyncio.ensure_future(super()._pass(going, work)), going.sender
+    async def _run_in_thread(
+        self, going: OutgoingMigration, work: Callable[[], RoundRecord]
+    ) -> RoundRecord:
+        job, sender = asyncio.ensure_future(super()._run_in_thread(going, work)), going.sender
         assert sender is not None
         while not job.done() and self.cuts < 2:
             if sender.moved_pages > CUT_AT_PAGES:
                 self.cuts += 1
-                for lane in sender._lanes:
+                for lane in sender._channels:
                     with contextlib.suppress(OSError):  # the sender ends them all, once one broke
                         lane.stream._sock.shutdown(socket.SHUT_RDWR)
                 break

@@ -13,7 +13,7 @@ class Dropping:
     """Finds what another tracker finds, but for the last page."""
 
     def __init__(self, exact: DirtyTracker) -> None:
-        self.name, self.marks_first = exact.name, exact.marks_first
+        self.name, self.marks_before_write = exact.name, exact.marks_before_write
         self.begin = exact.begin
         self.close = exact.close
         self.peek, self.take = exact.peek, exact.take
@@ -22,13 +22,13 @@ class Dropping:
     def collect(self) -> Runs:
         return runs_from_numbers(self._exact.collect().numbers()[:-1])
 
-    def look(self) -> Runs:
-        return runs_from_numbers(self._exact.look().numbers()[:-1])
+    def scan(self) -> Runs:
+        return runs_from_numbers(self._exact.scan().numbers()[:-1])
 
 
 class DroppingSource(Source):
-    def _tracker(self, worker: VmWorker) -> DirtyTracker:
-        return Dropping(super()._tracker(worker))
+    def _create_tracker(self, worker: VmWorker) -> DirtyTracker:
+        return Dropping(super()._create_tracker(worker))
 
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ from agent.guests import PAGE_WORDS, Pages
 from agent.vm.io.control_block import WorkerState
 from lab.cluster import Cluster
 from lab.polling import until
-from lab.process.procfs import runs, send
+from lab.process.procfs import is_running, send_signal
 from lab.recording.worker_probe import WorkerProbe, workers
 
 
@@ -69,10 +69,10 @@ class Frozen:
         async def stands() -> bool | None:
             return worker.control.reply.state is WorkerState.PAUSED or None
 
-        send(worker.process, signal.SIGCONT)
+        send_signal(worker.process, signal.SIGCONT)
         await until("the guest did not stand still", stands)
         await self.look_again(cluster)
-        assert runs(worker.process), "nobody has ended it"
+        assert is_running(worker.process), "nobody has ended it"
 
     async def look_again(self, _: Cluster) -> None:
         """When all that it might do is done. The memory of a worker that is gone stays readable,

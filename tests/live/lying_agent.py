@@ -10,7 +10,7 @@ from agent.__main__ import main
 from agent.actions import Connect, SendRound
 from agent.memory.page_runs import all_pages, runs_from_numbers
 from agent.migration.io.dialer import Streams
-from agent.migration.io.source import Outgoing, Source
+from agent.migration.io.source import OutgoingMigration, Source
 from agent.migration.stream.batches import HEADER_BYTES, Kind, encode
 from protocol.messages import OpenStorage
 from protocol.names import PAGE_BYTES, AttemptId, Epoch, VmName
@@ -52,13 +52,15 @@ class LyingSource(Source):
         self._last_token = order.token
         super().connect(replace(order, token=token))
 
-    async def _stands(self, order: Connect, going: Outgoing, streams: Streams) -> bool:
+    async def _start_streams(
+        self, order: Connect, going: OutgoingMigration, streams: Streams
+    ) -> bool:
         streams.socks[1].sendall(forged(self._lie, order.attempt))
-        return await super()._stands(order, going, streams)
+        return await super()._start_streams(order, going, streams)
 
     def send_round(self, order: SendRound) -> None:
         if self._lie == "out-of-turn":
-            self.say(order.attempt, OpenStorage(order.attempt, Epoch(2)))
+            self.send(order.attempt, OpenStorage(order.attempt, Epoch(2)))
         super().send_round(order)
 
 

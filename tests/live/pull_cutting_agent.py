@@ -9,16 +9,16 @@ from agent.__main__ import main
 from agent.memory.page_runs import Pages
 from agent.migration.io.source import Source
 from agent.migration.postcopy import wire
-from agent.migration.postcopy.events import OpenPull
+from agent.migration.postcopy.events import OpenPostcopy
 from agent.migration.postcopy.io.page_server import PageServer
 
 CUT_AT_PAGES = 256
 
 
 class CutSource(Source):
-    def open_pull(self, order: OpenPull) -> None:
-        super().open_pull(order)
-        serving = self._attempts[order.attempt].serving
+    def open_postcopy(self, order: OpenPostcopy) -> None:
+        super().open_postcopy(order)
+        serving = self._attempts[order.attempt].postcopy
         if serving is not None:
             cut_twice(serving._server)
 
@@ -31,7 +31,7 @@ def cut_twice(server: PageServer) -> None:
         sock: socket.socket,
         kind: wire.Kind,
         numbers: Pages,
-        payload: wire.Content = wire.NOTHING,
+        payload: wire.Content = wire.NO_PAYLOAD,
     ) -> None:
         if waits and waits[0](kind, server):
             del waits[0]

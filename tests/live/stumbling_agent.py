@@ -12,8 +12,8 @@ from tests.live.dropping_agent import Dropping
 class StumblingSource(Source):
     has_stumbled = "node1" not in sys.argv
 
-    def _tracker(self, worker: VmWorker) -> DirtyTracker:
-        exact = super()._tracker(worker)
+    def _create_tracker(self, worker: VmWorker) -> DirtyTracker:
+        exact = super()._create_tracker(worker)
         if self.has_stumbled:
             return exact
         self.has_stumbled = True

@@ -10,11 +10,11 @@ from pathlib import Path
 import psutil
 import pytest
 
-from lab.cluster import ANY_PORT, topology_of
+from lab.cluster import ANY_PORT, make_topology
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
-from lab.process.procfs import family
+from lab.process.procfs import descendants
 from lab.recording.worker_probe import pss_bytes
 from tests.live.cluster import live_cluster
 
@@ -29,7 +29,7 @@ async def test_an_agent_without_vms_and_its_warm_parent_are_small(
     """The fewer agents share their libraries, the more of them each one pays for."""
     async with live_cluster(1, tmp_path, story) as cluster:
         node = cluster.lab.nodes[0].process
-        warm = family(node)
+        warm = descendants(node)
         assert len(warm) == 1
         assert pss_bytes(node) + pss_bytes(warm[0]) < PSS_MAX_BYTES
 
@@ -40,7 +40,7 @@ async def test_sixteen_agents_and_a_coordinator_begin_and_end_without_much_work(
     home = Home(tmp_path / "home")
     story.append(home.folder("test") / "logs")
     before_s = processor_s()
-    record = await start_lab(topology_of(16, memory="64MiB"), home, ANY_PORT, Programs())
+    record = await start_lab(make_topology(16, memory="64MiB"), home, ANY_PORT, Programs())
     agents_s = sum(sum(psutil.Process(node.pid).cpu_times()[:2]) for node in record.nodes)
     await stop_lab(record)
     assert agents_s + processor_s() - before_s < START_MAX_PROCESSOR_S

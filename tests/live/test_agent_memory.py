@@ -47,11 +47,11 @@ def memfds(process: Process) -> list[str]:
 
 async def ended(cluster: Cluster, vm: str, to: str, **fields: object) -> Data:
     begun = await cluster.api.post(f"/vms/{vm}/migrate", {"to": to, **fields})
-    return await cluster.ended(begun["attempt"])
+    return await cluster.wait_ended(begun["attempt"])
 
 
 async def goes_on(cluster: Cluster, name: str, node: str) -> None:
-    vm = await cluster.online(name)
+    vm = await cluster.wait_online(name)
     assert vm["node"] == node
 
     async def has_stepped() -> bool | None:

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from cli.errors import FAILED
+from cli.errors import EXIT_FAILED
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, encode, encode_frame
 from protocol.messages import Ping
 from protocol.names import ClusterId, Term
@@ -193,7 +193,7 @@ def refused(argv: list[str]) -> str:
     done = subprocess.run(
         argv, cwd=ROOT, capture_output=True, text=True, timeout=WITHIN_S, check=False
     )
-    assert (done.returncode, done.stdout) == (FAILED, ""), done.stderr
+    assert (done.returncode, done.stdout) == (EXIT_FAILED, ""), done.stderr
     assert "Traceback" not in done.stderr
     return done.stderr.splitlines()[-1]
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE, FAILED, NO_API, OFF
+from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
 from lab.process.procfs import machine_memory_bytes
 from tests.live.bad_lab import MACHINE_BYTES, Bad, one_sentence, short
 
@@ -59,7 +59,7 @@ def test_a_topology_that_is_off_names_its_line_and_starts_nothing(
 
     code, out, err = unhurt.call("up", str(path))
 
-    assert (code, out) == (OFF, "")
+    assert (code, out) == (EXIT_USAGE, "")
     assert one_sentence(err).startswith(f"hvlab: {path}, line ")
     assert says in err
     assert not (unhurt.home.root / "failed").exists()
@@ -90,7 +90,7 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
 
     code, out, err = unhurt.call("up", str(path))
 
-    assert (code, out) == (FAILED, "")
+    assert (code, out) == (EXIT_FAILED, "")
     assert says in one_sentence(err)
     assert f"but this machine has {machine_memory_bytes() // 2**20}MiB: " in err
 
@@ -101,24 +101,40 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["up", "{topology}"], FAILED, "lab 'bad' is already running: end it with hvlab down"),
-        (["up", "nowhere"], OFF, "no topology 'nowhere': give a file, or one of demo, "),
-        (["up", "/no/such.yaml"], OFF, "cannot read the topology /no/such.yaml: No such file"),
-        (["up", "demo", "--name", "A lab"], OFF, "'A lab' is no name: use 1 to 32 of a-z"),
-        (["up", "demo", "--fabric", "wool"], OFF, "no fabric 'wool': choose one of loopback"),
-        (["down", "--name", "nolab"], NO_API, "there is no lab 'nolab': running: bad"),
-        (["down", "--name", "../bad"], NO_API, "there is no lab '../bad': running: bad"),
-        (["down", "--all", "--name", "bad"], OFF, "exclude each other: say one of them"),
-        (["status", "--name", "nolab"], NO_API, "there is no lab 'nolab'"),
-        (["status", "--api", "http://127.0.0.1:1"], NO_API, "no API answers at http://127.0.0.1:1"),
-        (["status", "--api", "ftp://127.0.0.1"], NO_API, "is no URL: write it like http://"),
-        (["status", "--api", ""], NO_API, "'' is no URL: write it like http://"),
-        (["fault", "kill", "node9"], OFF, "no node 'node9': it has node1, node2, node3, node4"),
-        (["fault", "pause", "sql01"], OFF, "no node 'sql01': it has node1"),
-        (["fault", "restart", "node1"], FAILED, "node1 still runs as pid"),
-        (["fault", "burn", "node1"], OFF, "No such command 'burn'"),
-        (["logs", "node9"], OFF, "no node 'node9'"),
-        (["paint"], OFF, "No such command 'paint'"),
+        (["up", "{topology}"], EXIT_FAILED, "lab 'bad' is already running: end it with hvlab down"),
+        (["up", "nowhere"], EXIT_USAGE, "no topology 'nowhere': give a file, or one of demo, "),
+        (
+            ["up", "/no/such.yaml"],
+            EXIT_USAGE,
+            "cannot read the topology /no/such.yaml: No such file",
+        ),
+        (["up", "demo", "--name", "A lab"], EXIT_USAGE, "'A lab' is no name: use 1 to 32 of a-z"),
+        (
+            ["up", "demo", "--fabric", "wool"],
+            EXIT_USAGE,
+            "no fabric 'wool': choose one of loopback",
+        ),
+        (["down", "--name", "nolab"], EXIT_NO_API, "there is no lab 'nolab': running: bad"),
+        (["down", "--name", "../bad"], EXIT_NO_API, "there is no lab '../bad': running: bad"),
+        (["down", "--all", "--name", "bad"], EXIT_USAGE, "exclude each other: say one of them"),
+        (["status", "--name", "nolab"], EXIT_NO_API, "there is no lab 'nolab'"),
+        (
+            ["status", "--api", "http://127.0.0.1:1"],
+            EXIT_NO_API,
+            "no API answers at http://127.0.0.1:1",
+        ),
+        (["status", "--api", "ftp://127.0.0.1"], EXIT_NO_API, "is no URL: write it like http://"),
+        (["status", "--api", ""], EXIT_NO_API, "'' is no URL: write it like http://"),
+        (
+            ["fault", "kill", "node9"],
+            EXIT_USAGE,
+            "no node 'node9': it has node1, node2, node3, node4",
+        ),
+        (["fault", "pause", "sql01"], EXIT_USAGE, "no node 'sql01': it has node1"),
+        (["fault", "restart", "node1"], EXIT_FAILED, "node1 still runs as pid"),
+        (["fault", "burn", "node1"], EXIT_USAGE, "No such command 'burn'"),
+        (["logs", "node9"], EXIT_USAGE, "no node 'node9'"),
+        (["paint"], EXIT_USAGE, "No such command 'paint'"),
     ],
     ids=short,
 )
@@ -137,27 +153,75 @@ def test_words_about_labs_that_are_off(unhurt: Bad, words: list[str], code: int,
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["sql01", "--memory", "16MiB"], FAILED, "'sql01' exists already: choose another name"),
-        (["a", "--memory", "0"], OFF, "cannot have 0 bytes of memory: give it at least 4096"),
-        (["a", "--memory", "-4096"], OFF, "'-4096' is below zero"),
-        (["a", "--memory", "5000"], OFF, "no multiple of the page of 4096 bytes: 4096 or 8192"),
-        (["a", "--memory", "12 parsecs"], OFF, "'12 parsecs' is no size: write it like 1GiB"),
-        (["a", "--memory", "900TiB"], OFF, "No node has 900TiB of memory; the largest has"),
-        (["a", "--memory", "9999999TiB"], OFF, "is more than 9223372036854775807 bytes"),
-        (["a", "--memory", "2GiB", "--node", "node1"], FAILED, "Node node1 has 1056964608 bytes"),
-        (["a", "--memory", "1MiB", "--node", "node9"], FAILED, "no node 'node9'"),
-        (["a", "--memory", "1MiB", "--node", "node3"], FAILED, "node3 is Paused and accepts no"),
-        (["a b", "--memory", "1MiB"], OFF, "'a b' is no name for a VM: use 1 to 64 letters"),
-        (["..", "--memory", "1MiB"], OFF, "with a letter or a digit at either end"),
-        (["", "--memory", "1MiB"], OFF, "'name' is wrong"),
-        (["a"], OFF, "Missing option '--memory'"),
-        (["a", "--memory", "1MiB", "--workload", "dance"], OFF, "no workload 'dance': choose one"),
-        (["a", "--memory", "1MiB", "--workload", "wave:"], OFF, "ends in a colon: leave it out"),
-        (["a", "--memory", "1MiB", "--workload", "wave:rate=fast"], OFF, "'fast' is no rate"),
-        (["a", "--memory", "1MiB", "--workload", "wave:glow=1"], OFF, "is no setting of a work"),
-        (["a", "--memory", "1MiB", "--workload", "wave:set=2MiB"], OFF, "does not fit a VM of"),
-        (["a", "--memory", "1MiB", "--fill", "pi"], OFF, "'pi' is not one of 'random', 'files'"),
-        (["a", "--memory", "1MiB", "--seed", "-1"], OFF, "'seed' is wrong"),
+        (
+            ["sql01", "--memory", "16MiB"],
+            EXIT_FAILED,
+            "'sql01' exists already: choose another name",
+        ),
+        (
+            ["a", "--memory", "0"],
+            EXIT_USAGE,
+            "cannot have 0 bytes of memory: give it at least 4096",
+        ),
+        (["a", "--memory", "-4096"], EXIT_USAGE, "'-4096' is below zero"),
+        (
+            ["a", "--memory", "5000"],
+            EXIT_USAGE,
+            "no multiple of the page of 4096 bytes: 4096 or 8192",
+        ),
+        (
+            ["a", "--memory", "12 parsecs"],
+            EXIT_USAGE,
+            "'12 parsecs' is no size: write it like 1GiB",
+        ),
+        (["a", "--memory", "900TiB"], EXIT_USAGE, "No node has 900TiB of memory; the largest has"),
+        (["a", "--memory", "9999999TiB"], EXIT_USAGE, "is more than 9223372036854775807 bytes"),
+        (
+            ["a", "--memory", "2GiB", "--node", "node1"],
+            EXIT_FAILED,
+            "Node node1 has 1056964608 bytes",
+        ),
+        (["a", "--memory", "1MiB", "--node", "node9"], EXIT_FAILED, "no node 'node9'"),
+        (
+            ["a", "--memory", "1MiB", "--node", "node3"],
+            EXIT_FAILED,
+            "node3 is Paused and accepts no",
+        ),
+        (["a b", "--memory", "1MiB"], EXIT_USAGE, "'a b' is no name for a VM: use 1 to 64 letters"),
+        (["..", "--memory", "1MiB"], EXIT_USAGE, "with a letter or a digit at either end"),
+        (["", "--memory", "1MiB"], EXIT_USAGE, "'name' is wrong"),
+        (["a"], EXIT_USAGE, "Missing option '--memory'"),
+        (
+            ["a", "--memory", "1MiB", "--workload", "dance"],
+            EXIT_USAGE,
+            "no workload 'dance': choose one",
+        ),
+        (
+            ["a", "--memory", "1MiB", "--workload", "wave:"],
+            EXIT_USAGE,
+            "ends in a colon: leave it out",
+        ),
+        (
+            ["a", "--memory", "1MiB", "--workload", "wave:rate=fast"],
+            EXIT_USAGE,
+            "'fast' is no rate",
+        ),
+        (
+            ["a", "--memory", "1MiB", "--workload", "wave:glow=1"],
+            EXIT_USAGE,
+            "is no setting of a work",
+        ),
+        (
+            ["a", "--memory", "1MiB", "--workload", "wave:set=2MiB"],
+            EXIT_USAGE,
+            "does not fit a VM of",
+        ),
+        (
+            ["a", "--memory", "1MiB", "--fill", "pi"],
+            EXIT_USAGE,
+            "'pi' is not one of 'random', 'files'",
+        ),
+        (["a", "--memory", "1MiB", "--seed", "-1"], EXIT_USAGE, "'seed' is wrong"),
     ],
     ids=short,
 )
@@ -183,7 +247,7 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unh
         "zero",
         "--json",
     )
-    assert code == FAILED, (out, err)
+    assert code == EXIT_FAILED, (out, err)
     assert "more memory than this machine has free" in json.loads(out)["error"]["message"]
     assert unhurt.get("/vms/huge")["state"] == "Failed"
     unhurt.data("vm", "stop", "huge")
@@ -193,15 +257,15 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unh
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["sql01", "--to", "node1"], FAILED, "is on node node1 already: choose another node"),
-        (["sql01", "--to", "node9"], FAILED, "There is no node 'node9': name one that"),
-        (["sql01", "--to", "node3"], FAILED, "node3 is Paused and accepts no VMs: resume it"),
-        (["off01", "--to", "node1"], FAILED, "off01 is off: start it before you migrate it"),
-        (["nope", "--to", "node2"], FAILED, "There is no VM 'nope': name one that exists"),
-        (["sql01", "--to", "node2", "--policy", "magic"], OFF, "choose one of 2008r2"),
-        (["sql01", "--to", "node2", "--verify", "hope"], OFF, "'off', 'sampled', 'full'"),
-        (["sql01", "--to", ""], OFF, "it is the name of another node that is Up"),
-        (["", "--to", "node2"], OFF, "'' is no name: say which VM or node is meant"),
+        (["sql01", "--to", "node1"], EXIT_FAILED, "is on node node1 already: choose another node"),
+        (["sql01", "--to", "node9"], EXIT_FAILED, "There is no node 'node9': name one that"),
+        (["sql01", "--to", "node3"], EXIT_FAILED, "node3 is Paused and accepts no VMs: resume it"),
+        (["off01", "--to", "node1"], EXIT_FAILED, "off01 is off: start it before you migrate it"),
+        (["nope", "--to", "node2"], EXIT_FAILED, "There is no VM 'nope': name one that exists"),
+        (["sql01", "--to", "node2", "--policy", "magic"], EXIT_USAGE, "choose one of 2008r2"),
+        (["sql01", "--to", "node2", "--verify", "hope"], EXIT_USAGE, "'off', 'sampled', 'full'"),
+        (["sql01", "--to", ""], EXIT_USAGE, "it is the name of another node that is Up"),
+        (["", "--to", "node2"], EXIT_USAGE, "'' is no name: say which VM or node is meant"),
     ],
     ids=short,
 )
@@ -221,7 +285,7 @@ def test_a_name_that_would_lead_elsewhere_means_no_other_vm(unhurt: Bad, name: s
     for words in (["vm", "stop"], ["vm", "delete"], ["vm", "show"], ["migrate"]):
         code, out, err = unhurt.call(*words, name)
 
-        assert (code, out) == (OFF if len(name) > 64 else FAILED, "")
+        assert (code, out) == (EXIT_USAGE if len(name) > 64 else EXIT_FAILED, "")
         assert re.search("There is no VM|is no name", one_sentence(err))
 
 
@@ -242,7 +306,7 @@ def test_a_name_that_would_lead_elsewhere_means_no_other_vm(unhurt: Bad, name: s
 def test_what_cannot_be_done_now_is_refused(unhurt: Bad, words: list[str], says: str) -> None:
     code, out, err = unhurt.call(*words)
 
-    assert (code, out) == (FAILED, ""), err
+    assert (code, out) == (EXIT_FAILED, ""), err
     assert says in one_sentence(err)
 
 
@@ -252,49 +316,69 @@ def test_what_cannot_be_done_now_is_refused(unhurt: Bad, words: list[str], says:
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["cluster", "set", "SameSubnetDelay=249"], OFF, "SameSubnetDelay must be 250 to 2000"),
-        (["cluster", "set", "SameSubnetDelay=2001"], OFF, "must be 250 to 2000"),
-        (["cluster", "set", "SameSubnetDelay=500", "SameSubnetThreshold=2"], OFF, "be 3 to 120"),
-        (["cluster", "set", "SameSubnetDelay=fast"], OFF, "SameSubnetDelay"),
-        (["cluster", "set", "SameSubnetDelya=500"], FAILED, "SameSubnetDelay"),
-        (["cluster", "set", "FixQuorum=1"], FAILED, "FixQuorum"),
-        (["cluster", "set", "SameSubnetDelay"], OFF, "sets nothing: write NAME=VALUE"),
-        (["cluster", "get", "Nothing"], OFF, "there is no property 'Nothing'"),
-        (["quorum", "set", "NodeAndDiskMajority"], OFF, "needs a witness: say --witness PATH"),
-        (["quorum", "set", "NodeAndFileShareMajority"], OFF, "needs a witness"),
-        (["quorum", "set", "DiskOnly"], OFF, "needs a witness"),
-        (["quorum", "set", "NodeMajority", "--witness", "/srv/w"], OFF, "has no witness"),
-        (["quorum", "set", "DiskOnly", "--witness", "w"], FAILED, "the full path of a folder"),
+        (
+            ["cluster", "set", "SameSubnetDelay=249"],
+            EXIT_USAGE,
+            "SameSubnetDelay must be 250 to 2000",
+        ),
+        (["cluster", "set", "SameSubnetDelay=2001"], EXIT_USAGE, "must be 250 to 2000"),
+        (
+            ["cluster", "set", "SameSubnetDelay=500", "SameSubnetThreshold=2"],
+            EXIT_USAGE,
+            "be 3 to 120",
+        ),
+        (["cluster", "set", "SameSubnetDelay=fast"], EXIT_USAGE, "SameSubnetDelay"),
+        (["cluster", "set", "SameSubnetDelya=500"], EXIT_FAILED, "SameSubnetDelay"),
+        (["cluster", "set", "FixQuorum=1"], EXIT_FAILED, "FixQuorum"),
+        (["cluster", "set", "SameSubnetDelay"], EXIT_USAGE, "sets nothing: write NAME=VALUE"),
+        (["cluster", "get", "Nothing"], EXIT_USAGE, "there is no property 'Nothing'"),
+        (
+            ["quorum", "set", "NodeAndDiskMajority"],
+            EXIT_USAGE,
+            "needs a witness: say --witness PATH",
+        ),
+        (["quorum", "set", "NodeAndFileShareMajority"], EXIT_USAGE, "needs a witness"),
+        (["quorum", "set", "DiskOnly"], EXIT_USAGE, "needs a witness"),
+        (["quorum", "set", "NodeMajority", "--witness", "/srv/w"], EXIT_USAGE, "has no witness"),
+        (["quorum", "set", "DiskOnly", "--witness", "w"], EXIT_FAILED, "the full path of a folder"),
         (
             ["quorum", "set", "DiskOnly", "--witness", "/ClusterStorage/Volume1/w"],
-            *(OFF, "lies on a cluster shared volume"),
+            *(EXIT_USAGE, "lies on a cluster shared volume"),
         ),
         (
             ["quorum", "set", "NodeAndFileShareMajority", "--witness", "//node2/w"],
-            *(OFF, "lies on node node2 of this cluster"),
+            *(EXIT_USAGE, "lies on node node2 of this cluster"),
         ),
-        (["quorum", "force", "node1"], OFF, "forcing needs an oath"),
-        (["quorum", "force", "node1", "--oath", "no other node runs"], FAILED, "has its quorum"),
-        (["node", "evict", "node9", "--yes"], FAILED, "node9"),
-        (["node", "evict", "node4"], OFF, "Say --yes if that is meant"),
-        (["node", "stop", "node9"], FAILED, "node9"),
-        (["node", "weight", "node1", "2"], OFF, "2 is not in the range 0<=x<=1"),
-        (["node", "weight", "node9", "0"], FAILED, "node9"),
-        (["node", "join", "node9"], FAILED, "node9"),
-        (["network", "set", "nope", "--metric", "5"], FAILED, "nope"),
-        (["network", "set", "migration", "--metric", "0"], OFF, "'metric' is wrong"),
-        (["network", "set", "migration", "--role", "2"], OFF, "a network has no role 2"),
-        (["network", "order", "nope"], FAILED, "nope"),
-        (["group", "set", "sql01", "FailoverPeriod=1194"], OFF, "FailoverPeriod"),
-        (["group", "set", "sql01", "Nothing=1"], FAILED, "Nothing"),
-        (["group", "set", "sql01", "PreferredOwners=node9"], FAILED, "node9"),
-        (["group", "move", "sql01", "--to", "node9"], FAILED, "node9"),
-        (["group", "move", "nope"], FAILED, "There is no group 'nope'"),
-        (["group", "fail", "nope"], FAILED, "nope"),
-        (["resource", "set", "Virtual Machine sql01", "RestartAction=3"], OFF, "RestartAction"),
-        (["resource", "show", "nope"], FAILED, "There is no resource 'nope'"),
-        (["events", "--since", "yesterday"], OFF, "'yesterday' is no time"),
-        (["events", "--level", "loud"], OFF, "'loud' is no level"),
+        (["quorum", "force", "node1"], EXIT_USAGE, "forcing needs an oath"),
+        (
+            ["quorum", "force", "node1", "--oath", "no other node runs"],
+            EXIT_FAILED,
+            "has its quorum",
+        ),
+        (["node", "evict", "node9", "--yes"], EXIT_FAILED, "node9"),
+        (["node", "evict", "node4"], EXIT_USAGE, "Say --yes if that is meant"),
+        (["node", "stop", "node9"], EXIT_FAILED, "node9"),
+        (["node", "weight", "node1", "2"], EXIT_USAGE, "2 is not in the range 0<=x<=1"),
+        (["node", "weight", "node9", "0"], EXIT_FAILED, "node9"),
+        (["node", "join", "node9"], EXIT_FAILED, "node9"),
+        (["network", "set", "nope", "--metric", "5"], EXIT_FAILED, "nope"),
+        (["network", "set", "migration", "--metric", "0"], EXIT_USAGE, "'metric' is wrong"),
+        (["network", "set", "migration", "--role", "2"], EXIT_USAGE, "a network has no role 2"),
+        (["network", "order", "nope"], EXIT_FAILED, "nope"),
+        (["group", "set", "sql01", "FailoverPeriod=1194"], EXIT_USAGE, "FailoverPeriod"),
+        (["group", "set", "sql01", "Nothing=1"], EXIT_FAILED, "Nothing"),
+        (["group", "set", "sql01", "PreferredOwners=node9"], EXIT_FAILED, "node9"),
+        (["group", "move", "sql01", "--to", "node9"], EXIT_FAILED, "node9"),
+        (["group", "move", "nope"], EXIT_FAILED, "There is no group 'nope'"),
+        (["group", "fail", "nope"], EXIT_FAILED, "nope"),
+        (
+            ["resource", "set", "Virtual Machine sql01", "RestartAction=3"],
+            EXIT_USAGE,
+            "RestartAction",
+        ),
+        (["resource", "show", "nope"], EXIT_FAILED, "There is no resource 'nope'"),
+        (["events", "--since", "yesterday"], EXIT_USAGE, "'yesterday' is no time"),
+        (["events", "--level", "loud"], EXIT_USAGE, "'loud' is no level"),
     ],
     ids=short,
 )
@@ -311,21 +395,21 @@ def test_what_the_cluster_cannot_be_told_changes_nothing(
 
 
 def test_a_migration_to_a_node_that_is_down_is_refused(lab: Bad) -> None:
-    assert lab.call("fault", "kill", "node4")[0] == DONE
+    assert lab.call("fault", "kill", "node4")[0] == EXIT_OK
     lab.until_node("node4", "Down")
     before = lab.steady()
 
     code, out, err = lab.call("migrate", "sql01", "--to", "node4")
-    assert (code, out) == (FAILED, ""), err
+    assert (code, out) == (EXIT_FAILED, ""), err
     assert "node4 is Down and accepts no VMs: wait until it is Up" in one_sentence(err)
     code, out, err = lab.call("fault", "kill", "node4")
-    assert (code, out) == (FAILED, ""), err
+    assert (code, out) == (EXIT_FAILED, ""), err
     assert "node4 does not run: there is nothing to kill" in one_sentence(err)
     assert lab.settled(before) == before
 
 
 def test_without_its_coordinator_every_question_ends_with_exit_code_3(lab: Bad) -> None:
-    assert lab.call("fault", "kill", "coordinator")[0] == DONE
+    assert lab.call("fault", "kill", "coordinator")[0] == EXIT_OK
 
     for words in (
         ["status"],
@@ -334,5 +418,5 @@ def test_without_its_coordinator_every_question_ends_with_exit_code_3(lab: Bad) 
         ["migrate", "sql01", "--to", "node2"],
     ):
         code, out, err = lab.call(*words)
-        assert (code, out) == (NO_API, "")
+        assert (code, out) == (EXIT_NO_API, "")
         assert f"no API answers at {lab.record.api}" in one_sentence(err)

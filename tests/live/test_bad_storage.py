@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from agent.storage.csvfs.extents import BLOCK_BYTES
-from agent.storage.csvfs.journal import RECORD, SLOT, Frame, unpacked
-from agent.storage.csvfs.layout import SUPERBLOCK_PLACES, read_superblock
-from cli.errors import DONE, FAILED, OFF
+from agent.storage.csvfs.journal import RECORD, SLOT, Frame, decode_frame
+from agent.storage.csvfs.layout import SUPERBLOCK_LOCATIONS, read_superblock
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.live.bad_lab import Bad, one_sentence, short
 from tests.live.cli import ROOT, WITHIN_S
 
@@ -66,7 +66,7 @@ class Stored(Bad):
 
         def frame(kind: bytes, block: int) -> Frame | None:
             area = bytes(image[block * BLOCK_BYTES :][: superblock.slot_blocks * BLOCK_BYTES])
-            return unpacked(kind, superblock.uuid, area, 0, wraps=False)
+            return decode_frame(kind, superblock.uuid, area, 0, wraps=False)
 
         slots = [frame(SLOT, place) for place in superblock.slots]
         kept = max(slot.sequence for slot in slots if slot is not None)
@@ -93,12 +93,12 @@ class Stored(Bad):
 
     def happened(self, number: int, words: str) -> bool:
         code, out, _ = self.call("events", "--id", str(number), "--json")
-        return code == DONE and words in out
+        return code == EXIT_OK and words in out
 
     def move(self, volume: str) -> None:
         """Away from its owner, as soon as another node may have it."""
         give_up_at = time.monotonic() + SOON_S
-        while (said := self.call("csv", "move", volume, "--no-wait"))[0] != DONE:
+        while (said := self.call("csv", "move", volume, "--no-wait"))[0] != EXIT_OK:
             assert time.monotonic() < give_up_at, said
 
 
@@ -108,7 +108,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stored]:
     lab = Stored(tmp_path_factory.mktemp("stored"), TOPOLOGY)
     try:
         code, _, err = lab.run("up", str(lab.topology))
-        assert code == DONE, err
+        assert code == EXIT_OK, err
         with lab.lun("foreign").open("r+b") as file:
             file.seek(1080)
             file.write(b"\x53\xef" * 200)
@@ -128,50 +128,86 @@ ON1 = (*LEDGER, "--volume", "Volume1")
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["disk", "show", "nope"], FAILED, "There is no disk 'nope': name one that `disk list`"),
-        (["disk", "add", "nope"], FAILED, "No node sees a disk 'nope': name one that"),
-        (["disk", "remove", "nope"], FAILED, "There is no clustered disk 'nope'"),
-        (["disk", "remove", "Cluster Disk 1"], FAILED, "is not in Available Storage (5965)"),
-        (["disk", "owner", "nope", "node1"], FAILED, "There is no clustered disk 'nope'"),
-        (["disk", "owner", "Cluster Disk 5", "node9"], FAILED, "no node 'node9'"),
-        (["disk", "owner", "Cluster Disk 1", "node2"], FAILED, "move it with `csv move Volume1`"),
-        (["csv", "add", "Cluster Disk 1"], FAILED, "is Cluster Shared Volume: first remove the"),
-        (["csv", "add", "Cluster Disk 9"], FAILED, "There is no clustered disk 'Cluster Disk 9'"),
-        (["csv", "add", "Cluster Disk 6"], FAILED, "a volume needs 16777216: take"),
-        (["csv", "add", "Cluster Disk 6", "--force"], FAILED, "take a larger LUN (5964)"),
-        (["csv", "show", "Volume9"], FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "check", "Volume9"], FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "remove", "Volume9"], FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "remove", "Volume1"], FAILED, "Volume1 has files of led1 (5947): move or delete"),
-        (["csv", "move", "Volume9"], FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "move", "Volume1", "--to", "node9"], FAILED, "no node 'node9': name one"),
-        (["csv", "redirect", "Volume9", "on"], FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "redirect", "Volume1", "maybe"], OFF, "'maybe' is neither on nor off"),
-        (["csv", "maintenance", "Volume9", "on"], FAILED, "no shared volume 'Volume9'"),
-        (["csv", "rename", "Volume1", "Volume2"], FAILED, "A volume 'Volume2' exists already"),
-        (["csv", "rename", "Volume2", "a/b"], OFF, "'a/b' is no name for a volume: use 1 to 64"),
-        (["csv", "rename", "Volume2", ".."], OFF, "'..' is no name for a volume"),
-        (["csv", "rename", "Volume2", LONG], OFF, "should have at most 64 characters"),
-        (["csv", "enable", "--root", "../x"], OFF, "'../x' is no name for the root of the volumes"),
-        (["vm", "create", "a", *LEDGER], OFF, "the VM has none: give it one, on a volume"),
+        (
+            ["disk", "show", "nope"],
+            EXIT_FAILED,
+            "There is no disk 'nope': name one that `disk list`",
+        ),
+        (["disk", "add", "nope"], EXIT_FAILED, "No node sees a disk 'nope': name one that"),
+        (["disk", "remove", "nope"], EXIT_FAILED, "There is no clustered disk 'nope'"),
+        (["disk", "remove", "Cluster Disk 1"], EXIT_FAILED, "is not in Available Storage (5965)"),
+        (["disk", "owner", "nope", "node1"], EXIT_FAILED, "There is no clustered disk 'nope'"),
+        (["disk", "owner", "Cluster Disk 5", "node9"], EXIT_FAILED, "no node 'node9'"),
+        (
+            ["disk", "owner", "Cluster Disk 1", "node2"],
+            EXIT_FAILED,
+            "move it with `csv move Volume1`",
+        ),
+        (
+            ["csv", "add", "Cluster Disk 1"],
+            EXIT_FAILED,
+            "is Cluster Shared Volume: first remove the",
+        ),
+        (
+            ["csv", "add", "Cluster Disk 9"],
+            EXIT_FAILED,
+            "There is no clustered disk 'Cluster Disk 9'",
+        ),
+        (["csv", "add", "Cluster Disk 6"], EXIT_FAILED, "a volume needs 16777216: take"),
+        (["csv", "add", "Cluster Disk 6", "--force"], EXIT_FAILED, "take a larger LUN (5964)"),
+        (["csv", "show", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
+        (["csv", "check", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
+        (["csv", "remove", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
+        (
+            ["csv", "remove", "Volume1"],
+            EXIT_FAILED,
+            "Volume1 has files of led1 (5947): move or delete",
+        ),
+        (["csv", "move", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
+        (["csv", "move", "Volume1", "--to", "node9"], EXIT_FAILED, "no node 'node9': name one"),
+        (["csv", "redirect", "Volume9", "on"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
+        (["csv", "redirect", "Volume1", "maybe"], EXIT_USAGE, "'maybe' is neither on nor off"),
+        (["csv", "maintenance", "Volume9", "on"], EXIT_FAILED, "no shared volume 'Volume9'"),
+        (["csv", "rename", "Volume1", "Volume2"], EXIT_FAILED, "A volume 'Volume2' exists already"),
+        (
+            ["csv", "rename", "Volume2", "a/b"],
+            EXIT_USAGE,
+            "'a/b' is no name for a volume: use 1 to 64",
+        ),
+        (["csv", "rename", "Volume2", ".."], EXIT_USAGE, "'..' is no name for a volume"),
+        (["csv", "rename", "Volume2", LONG], EXIT_USAGE, "should have at most 64 characters"),
+        (
+            ["csv", "enable", "--root", "../x"],
+            EXIT_USAGE,
+            "'../x' is no name for the root of the volumes",
+        ),
+        (["vm", "create", "a", *LEDGER], EXIT_USAGE, "the VM has none: give it one, on a volume"),
         (
             ["vm", "create", "a", *LEDGER, "--volume", "Volume9", "--disk", "1MiB"],
-            *(FAILED, "no shared volume 'Volume9' (5945): name one of Volume1, Volume2"),
+            *(EXIT_FAILED, "no shared volume 'Volume9' (5945): name one of Volume1, Volume2"),
         ),
         (
             ["vm", "create", "a", *LEDGER, "--volume", "../led1", "--disk", "1MiB"],
-            *(FAILED, "There is no shared volume '../led1'"),
+            *(EXIT_FAILED, "There is no shared volume '../led1'"),
         ),
-        (["vm", "create", "../led1", *ON1, "--disk", "1MiB"], OFF, "is no name for a VM"),
-        (["vm", "create", "a", *ON1, "--disk", "0"], OFF, "and the first one of the VM has 0"),
-        (["vm", "create", "a", *ON1, "--disk", "-1"], OFF, "'-1' is below zero"),
-        (["vm", "create", "a", *ON1, "--disk", "34000"], OFF, "it is a multiple of 512, up to"),
+        (["vm", "create", "../led1", *ON1, "--disk", "1MiB"], EXIT_USAGE, "is no name for a VM"),
+        (
+            ["vm", "create", "a", *ON1, "--disk", "0"],
+            EXIT_USAGE,
+            "and the first one of the VM has 0",
+        ),
+        (["vm", "create", "a", *ON1, "--disk", "-1"], EXIT_USAGE, "'-1' is below zero"),
+        (
+            ["vm", "create", "a", *ON1, "--disk", "34000"],
+            EXIT_USAGE,
+            "it is a multiple of 512, up to",
+        ),
         (
             ["vm", "create", "a", *ON1, "--disk", "1GiB"],
-            FAILED,
+            EXIT_FAILED,
             "wants 1073741824 bytes of Volume1",
         ),
-        (["vm", "create", "a", *ON1, "--disk", "9EB"], OFF, "'9EB' is no size"),
+        (["vm", "create", "a", *ON1, "--disk", "9EB"], EXIT_USAGE, "'9EB' is no size"),
     ],
     ids=short,
 )
@@ -207,7 +243,7 @@ def test_a_san_that_cannot_be_starts_no_lab(
 
     code, out, err = unhurt.call("up", str(path))
 
-    assert (code, out) == (OFF, "")
+    assert (code, out) == (EXIT_USAGE, "")
     assert says in one_sentence(err)
 
 
@@ -229,7 +265,7 @@ def test_a_san_that_cannot_make_its_luns_says_why_and_leaves_no_lab_behind(
         check=False,
     )
 
-    assert (done.returncode, done.stdout) == (FAILED, "")
+    assert (done.returncode, done.stdout) == (EXIT_FAILED, "")
     begun, said = done.stderr.splitlines()
     assert begun == "wrong: starting a san, a coordinator and 1 node"
     kept = unhurt.home.root / "failed" / "wrong"
@@ -247,7 +283,7 @@ def test_a_disk_that_holds_something_else_is_formatted_only_by_force(lab: Stored
     for says in ("did not become a volume: ", "holds something that hvlab did not write (5964)"):
         code, out, err = lab.call("csv", "add", "Cluster Disk 5")
 
-        assert (code, out) == (FAILED, "")
+        assert (code, out) == (EXIT_FAILED, "")
         assert says in one_sentence(err)
         assert hashlib.sha256(lab.lun("foreign").read_bytes()).digest() == held
         assert lab.until("/disks/Cluster%20Disk%205", state="Online")["role"] == "Available Storage"
@@ -266,7 +302,7 @@ def test_a_volume_that_is_added_again_still_has_its_files(lab: Stored) -> None:
 def test_a_vm_that_finds_no_room_fails_with_the_reason_and_the_volume_goes_on(lab: Stored) -> None:
     code, out, err = lab.call("vm", "create", "full", *ON1, "--disk", "61MiB")
 
-    assert code == FAILED, out
+    assert code == EXIT_FAILED, out
     assert "are free on the volume: delete files" in err
     assert lab.get("/vms/full")["state"] == "Failed"
     lab.data("vm", "stop", "full")
@@ -286,7 +322,7 @@ def test_a_node_without_a_path_is_not_made_the_owner(lab: Stored) -> None:
                 break
             assert time.monotonic() < give_up_at, nodes
         code, out, err = lab.call("csv", "move", "Volume1", "--to", other)
-        assert (code, out) == (FAILED, "")
+        assert (code, out) == (EXIT_FAILED, "")
         assert f"Node {other} could not own Cluster Disk 1 now" in one_sentence(err)
         assert lab.goes_on()
     finally:
@@ -303,18 +339,18 @@ def test_a_broken_journal_makes_its_volume_read_only_with_a_sentence(lab: Stored
     lab.until("/disks/Cluster%20Disk%203", state="Online")
 
     code, _, err = lab.call("vm", "start", "led3")
-    assert code == FAILED
+    assert code == EXIT_FAILED
     # Its owner offers it to no VM; another node may have to open a file to be told.
     assert "stays read-only" in err or "no node reaches Volume3" in err
     code, out, _ = lab.call("csv", "check", "Volume3")
-    assert code == FAILED
+    assert code == EXIT_FAILED
     assert "Volume3 is DAMAGED" in out
     assert "the volume shows what was before and stays read-only" in " ".join(out.split())
     assert lab.goes_on()
 
 
 def test_without_a_whole_superblock_nobody_mounts_and_the_rest_goes_on(lab: Stored) -> None:
-    lab.damage("data4", [*SUPERBLOCK_PLACES])
+    lab.damage("data4", [*SUPERBLOCK_LOCATIONS])
     lab.move("Volume4")
 
     why = lab.until("/volumes/Volume4", state="offline", owner=None)["reason"]
@@ -341,9 +377,9 @@ def test_a_node_with_a_wrong_secret_reaches_no_disk_and_goes_on_through_the_owne
 ) -> None:
     """The san's log says why, the cluster that the node was not let in, and no I/O is lost."""
     secrets = lab.record.state_dir / "chap.json"
-    assert lab.call("fault", "kill", "node2")[0] == DONE
+    assert lab.call("fault", "kill", "node2")[0] == EXIT_OK
     secrets.write_text(json.dumps({"name": "hvlab", "secret": "not-the-secret-of-it"}))
-    assert lab.run("fault", "restart", "node2")[0] == DONE
+    assert lab.run("fault", "restart", "node2")[0] == EXIT_OK
 
     give_up_at = time.monotonic() + SOON_S
     while True:
@@ -359,9 +395,9 @@ def test_a_node_with_a_wrong_secret_reaches_no_disk_and_goes_on_through_the_owne
 
 
 def test_while_the_san_is_away_guests_wait_and_the_cluster_answers(lab: Stored) -> None:
-    assert lab.call("fault", "kill", "san")[0] == DONE
+    assert lab.call("fault", "kill", "san")[0] == EXIT_OK
     assert lab.get("/vms/led1")["state"] == "Online"
-    assert lab.call("disk", "list")[0] == DONE
+    assert lab.call("disk", "list")[0] == EXIT_OK
     code, _, err = lab.call("fault", "cut", "san", "--node", "node1")
-    assert code == FAILED
+    assert code == EXIT_FAILED
     assert "the san does not listen" in one_sentence(err)

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import Declined
-from lab.cluster import Data, running, topology_of
+from cli.errors import RequestRefused
+from lab.cluster import Data, make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.home import Home
 from lab.polling import until
@@ -18,11 +18,11 @@ async def test_a_node_is_of_no_cluster_before_it_is_set_up_and_stays_so_after_a_
     home: Home, story: list[Path]
 ) -> None:
     name = f"lab-{secrets.token_hex(4)}"
-    async with running(topology_of(2, name=name).with_bare_nodes(), home) as lab:
+    async with running_cluster(make_topology(2, name=name).with_bare_nodes(), home) as lab:
         story.append(lab.lab.state_dir / "logs")
         both = {"name": "C1", "nodes": ["node1", "node2"]}
 
-        with pytest.raises(Declined, match="not installed on node node1"):
+        with pytest.raises(RequestRefused, match="not installed on node node1"):
             await lab.api.post("/cluster", both)
         wanted = {"failover_clustering": True, "remote_management": {"PowerShell": True}}
         await lab.api.patch(WHERE, wanted)
@@ -44,7 +44,7 @@ async def test_a_node_is_of_no_cluster_before_it_is_set_up_and_stays_so_after_a_
             **{"MMC": False, "PowerShell": True, "Server Manager": False}
         }
         assert after["failover_clustering"]
-        with pytest.raises(Declined, match="not installed on node node2"):
+        with pytest.raises(RequestRefused, match="not installed on node node2"):
             await lab.api.post("/cluster", both)
         await lab.api.post("/cluster", {"name": "C1", "nodes": ["node1"]})
-        await lab.until_node("node1", "Up")
+        await lab.wait_for_node("node1", "Up")

@@ -4,9 +4,9 @@ import signal
 import subprocess
 from pathlib import Path
 
-from cli.errors import FAILED
+from cli.errors import EXIT_FAILED
 from lab.home import Home
-from lab.process.procfs import runs
+from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 
@@ -25,11 +25,11 @@ def test_whoever_ends_a_measurement_ends_its_lab(tmp_path: Path) -> None:
         assert next(cases) != next(cases), "the first was measured on a lab, which goes on"
         (home,) = tmp_path.glob("hvlab-bench-*/home")
         (lab,) = Home(home).labs()
-        assert any(runs(process) for process in lab.processes)
+        assert any(is_running(process) for process in lab.processes)
         measuring.send_signal(signal.SIGTERM)
         said = measuring.stderr.read()
-        assert measuring.wait(WITHIN_S) == FAILED
+        assert measuring.wait(WITHIN_S) == EXIT_FAILED
 
     assert "hvlab: stopped before it was done" in said
-    assert not any(runs(process) for process in lab.processes)
+    assert not any(is_running(process) for process in lab.processes)
     assert not home.exists()

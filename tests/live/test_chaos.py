@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE, OFF
-from lab.process.procfs import runs
+from cli.errors import EXIT_OK, EXIT_USAGE
+from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 WORDS = ("chaos", "--fabric", "loopback", "--seed", "1")
@@ -18,7 +18,7 @@ WORDS = ("chaos", "--fabric", "loopback", "--seed", "1")
 def test_a_short_chaos_keeps_all_promises_and_tells_what_it_did(tmp_path: Path) -> None:
     cli = Cli(tmp_path, "")
 
-    said = cli.data(*WORDS, "--minutes", "0.05", "--save", str(tmp_path), code=DONE, apart=True)
+    said = cli.data(*WORDS, "--minutes", "0.05", "--save", str(tmp_path), code=EXIT_OK, apart=True)
 
     assert (said["verdict"], said["lives"], said["broken"]) == ("pass", 1, [])
     assert said["migrations"] > 0
@@ -33,12 +33,12 @@ def test_whoever_kills_the_runner_finds_nothing_of_its_lab_a_moment_later(tmp_pa
         assert runner.stderr is not None
         assert next(line for line in runner.stderr if "vm vm1 on node1" in line)
         (lab,) = cli.home.labs()
-        assert any(runs(process) for process in lab.processes)
+        assert any(is_running(process) for process in lab.processes)
         runner.send_signal(signal.SIGKILL)
         runner.stderr.read()  # ends when the guard does, which has the same one
         runner.wait(WITHIN_S)
 
-    assert not any(runs(process) for process in lab.processes)
+    assert not any(is_running(process) for process in lab.processes)
     assert cli.home.labs() == ()
 
 
@@ -81,7 +81,7 @@ def test_chaos_storage_module_runs_storage_rounds_with_seed_1(tmp_path):
         check=False,
     )
 
-    assert done.returncode == DONE, (done.stdout, done.stderr)
+    assert done.returncode == EXIT_OK, (done.stdout, done.stderr)
     check_storage_result(json.loads(done.stdout), rounds=1)
     assert "round 1 of 1" in done.stderr
 
@@ -98,5 +98,5 @@ def test_chaos_storage_module_runs_storage_rounds_with_seed_1(tmp_path):
 def test_flags_that_do_not_fit_together_are_a_usage_error(tmp_path, flags, named):
     code, _, error = Cli(tmp_path, "").call("chaos", *flags.split())
 
-    assert code == OFF
+    assert code == EXIT_USAGE
     assert named in error

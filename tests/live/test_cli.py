@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE, FAILED, NO_API, OFF
-from lab.process.procfs import runs
+from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_OK, EXIT_USAGE
+from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 TOPOLOGY = """\
@@ -38,14 +38,18 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
     processes = cli.home.lab("cli").processes
     yield cli
     assert cli.data("down", apart=True) == {"ended": ["cli"]}
-    assert not any(runs(process) for process in processes)
+    assert not any(is_running(process) for process in processes)
     assert cli.home.labs() == ()
 
 
 def test_without_a_lab_every_command_says_so_with_exit_code_3(idle: Cli) -> None:
     for words in (["status"], ["vm", "list"], ["down"], ["logs"], ["fault", "kill", "node1"]):
         code, out, err = idle.call(*words)
-        assert (code, out, err) == (NO_API, "", "hvlab: no lab runs: start one with hvlab up\n")
+        assert (code, out, err) == (
+            EXIT_NO_API,
+            "",
+            "hvlab: no lab runs: start one with hvlab up\n",
+        )
 
 
 def test_a_topology_that_is_off_starts_nothing_and_is_exit_code_2(idle: Cli) -> None:
@@ -54,7 +58,7 @@ def test_a_topology_that_is_off_starts_nothing_and_is_exit_code_2(idle: Cli) -> 
 
     code, out, err = idle.call("up", str(bad))
 
-    assert (code, out) == (OFF, "")
+    assert (code, out) == (EXIT_USAGE, "")
     assert "bad.yaml" in err
     assert err.count("\n") == 1
     assert idle.home.labs() == ()
@@ -63,7 +67,7 @@ def test_a_topology_that_is_off_starts_nothing_and_is_exit_code_2(idle: Cli) -> 
 def test_the_schema_is_json(idle: Cli) -> None:
     code, out, _ = idle.run("schema")
 
-    assert code == DONE
+    assert code == EXIT_OK
     assert "nodes" in json.loads(out)["properties"]
 
 
@@ -75,18 +79,18 @@ def test_status_has_the_fields_of_the_contract(cli: Cli) -> None:
     assert {"name", "state", "votes", "vms"} <= status["nodes"][0].keys()
     assert {"name", "state", "role", "metric", "subnet"} <= status["networks"][0].keys()
     assert {"name", "state", "owner", "epoch"} <= status["groups"][0].keys()
-    assert cli.call("status", "--name", "cli")[0] == DONE
+    assert cli.call("status", "--name", "cli")[0] == EXIT_OK
 
 
 def test_a_vm_lives_from_create_to_delete(cli: Cli) -> None:
     row = cli.data("vm", "create", "web01", "--memory", "16MiB", "--node", "node3")
     assert (row["state"], row["node"], row["memory_bytes"]) == ("Online", "node3", 16 * 2**20)
-    assert cli.call("vm", "create", "web01", "--memory", "16MiB")[0] == FAILED
-    assert cli.call("vm", "delete", "web01")[0] == FAILED
+    assert cli.call("vm", "create", "web01", "--memory", "16MiB")[0] == EXIT_FAILED
+    assert cli.call("vm", "delete", "web01")[0] == EXIT_FAILED
     assert "already" in cli.call("vm", "start", "web01")[1]
     assert cli.data("vm", "stop", "web01")["state"] == "Offline"
     assert cli.data("vm", "delete", "web01") == {"name": "web01", "deleted": True}
-    assert cli.data("vm", "show", "web01", code=FAILED)["error"]["code"] == "unknown-vm"
+    assert cli.data("vm", "show", "web01", code=EXIT_FAILED)["error"]["code"] == "unknown-vm"
 
 
 def test_a_migration_and_a_drain_move_a_working_vm(cli: Cli) -> None:
@@ -96,7 +100,7 @@ def test_a_migration_and_a_drain_move_a_working_vm(cli: Cli) -> None:
     record = cli.data("migrate", "sql01", "--to", other, "--verify", "full")
     assert (record["outcome"], record["verified"]) == ("completed", True)
     assert cli.data("vm", "show", "sql01")["node"] == other
-    refused = cli.data("migrate", "sql01", "--to", other, code=FAILED)
+    refused = cli.data("migrate", "sql01", "--to", other, code=EXIT_FAILED)
     assert refused["outcome"] == "refused"
 
     drained = cli.data("drain", other)
@@ -132,9 +136,9 @@ def test_faults_hit_whom_they_name_and_logs_tell(cli: Cli) -> None:
 
     assert cli.data("fault", "pause", "node3", "--agent-only")["pids"] == [agent]
     assert agent in cli.data("fault", "resume", "node3")["pids"]
-    assert cli.call("fault", "kill", "node9")[0] == OFF
+    assert cli.call("fault", "kill", "node9")[0] == EXIT_USAGE
     code, out, _ = cli.call("logs", "node3", "--lines", "1", "--json")
-    assert code == DONE
+    assert code == EXIT_OK
     assert all(json.loads(line)["program"] == "node3" for line in out.splitlines())
 
 
@@ -142,7 +146,7 @@ def test_the_coordinator_comes_back_with_what_it_knew(cli: Cli) -> None:
     before = cli.data("status")
 
     assert cli.data("fault", "kill", "coordinator")["target"] == "coordinator"
-    assert cli.call("status")[0] == NO_API
+    assert cli.call("status")[0] == EXIT_NO_API
     cli.data("fault", "restart", "coordinator", apart=True)
 
     after = cli.data("status")
@@ -165,8 +169,8 @@ def test_an_interrupted_start_leaves_no_process(tmp_path: Path) -> None:
         (lab,) = cli.home.labs()
         starting.send_signal(signal.SIGINT)
         said = starting.stderr.read()
-        assert starting.wait(WITHIN_S) == FAILED
+        assert starting.wait(WITHIN_S) == EXIT_FAILED
 
     assert "hvlab: stopped before it was done" in said
-    assert not any(runs(process) for process in lab.processes)
+    assert not any(is_running(process) for process in lab.processes)
     assert cli.home.labs() == ()

@@ -3,9 +3,9 @@
 from pathlib import Path
 from typing import Any
 
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from cli.io.client import Client
-from lab.cluster import Cluster, running, topology_of
+from lab.cluster import Cluster, make_topology, running_cluster
 from lab.home import Home
 from lab.polling import until
 from tests.live.cluster import THRESHOLD
@@ -18,11 +18,11 @@ async def test_a_node_goes_to_another_cluster_while_vms_run_in_both(
 ) -> None:
     home = Home(tmp_path / "home")
     story.append(home.folder("test") / "logs")
-    topology = topology_of(4, memory="64MiB", threshold=THRESHOLD)
-    async with running(topology, home, spares=["node3", "node4"]) as first:
+    topology = make_topology(4, memory="64MiB", threshold=THRESHOLD)
+    async with running_cluster(topology, home, spares=["node3", "node4"]) as first:
         api = first.api
         await api.post("/clusters", {"name": "C2", "nodes": ["node3", "node4"], **SOON})
-        second = Cluster(first.lab, api.of("C2"))
+        second = Cluster(first.lab, api.for_cluster("C2"))
         for cluster, node in ((first, "node1"), (second, "node3")):
             await cluster.create("sql01", "1MiB", node, "uniform:rate=1MB/s")
         steps = (await second.vm("sql01"))["steps"]
@@ -34,8 +34,8 @@ async def test_a_node_goes_to_another_cluster_while_vms_run_in_both(
         await until("node4 did not come up", lambda: is_up(api, "node4"))
         moved = await first.migrate("sql01", "node4")
 
-        assert (await first.ended(moved))["outcome"] == "completed"
-        vm = await second.online("sql01", steps)
+        assert (await first.wait_ended(moved))["outcome"] == "completed"
+        vm = await second.wait_online("sql01", steps)
         assert (vm["node"], vm["epoch"]) == ("node3", 1), "nobody there has noticed"
         assert await names(api) == {"test": ["node1", "node2", "node4"], "C2": ["node3"]}
 
@@ -46,7 +46,7 @@ async def test_a_node_goes_to_another_cluster_while_vms_run_in_both(
         await free(api, "node3")
         await api.post("/nodes", {"node": "node3"})
         assert await names(api) == {"test": ["node1", "node2", "node3", "node4"]}
-        await first.online("sql01", (await first.vm("sql01"))["steps"])
+        await first.wait_online("sql01", (await first.vm("sql01"))["steps"])
 
 
 async def free(api: Client, node: str) -> None:
@@ -60,7 +60,7 @@ async def evicted(api: Client, node: str) -> bool | None:
     """For a moment after one change of votes there is no other."""
     try:
         await api.delete(f"/nodes/{node}")
-    except Declined as exc:
+    except RequestRefused as exc:
         if exc.code == "view-pending":
             return None
         raise

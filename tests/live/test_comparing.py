@@ -2,18 +2,18 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.loads import CALM
+from lab.bench.loads import LIGHT
 from lab.bench.migration import growth
-from lab.bench.migration.comparing import Compared, compared
+from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
 from lab.bench.migration.comparisons import Case, Comparison
 
 TINY = Comparison(
     "tiny",
     "two ways that there are and one that there is not",
     (
-        Case("plain", CALM),
-        Case("2 streams", CALM, travel={"streams": 2}),
-        Case("no such policy", CALM, "no-such-policy"),
+        Case("plain", LIGHT),
+        Case("2 streams", LIGHT, travel={"streams": 2}),
+        Case("no such policy", LIGHT, "no-such-policy"),
     ),
 )
 
@@ -22,7 +22,9 @@ TINY = Comparison(
 async def test_a_tiny_comparison_runs_from_end_to_end(tmp_path: Path) -> None:
     notes: list[str] = []
 
-    result: Compared = await compared(TINY, 16 << 20, 1, tmp_path, notes.append, wire=False)
+    result: ComparisonResult = await run_comparison(
+        TINY, 16 << 20, 1, tmp_path, notes.append, wire=False
+    )
 
     plain, two, missing = result.found
     assert (plain.missing, two.missing) == ("", "")
@@ -40,7 +42,9 @@ async def test_a_tiny_comparison_runs_from_end_to_end(tmp_path: Path) -> None:
 async def test_two_sizes_take_turns_verified_and_under_a_ticker(tmp_path: Path) -> None:
     notes: list[str] = []
 
-    small, large = await growth.in_turns(growth.WRITING, 8 << 20, 2, tmp_path, notes.append)
+    small, large = await growth.measure_interleaved(
+        growth.WRITING, 8 << 20, 2, tmp_path, notes.append
+    )
 
     assert [note.split(",")[0] for note in notes] == ["8MiB", "64MiB", "64MiB", "8MiB"]
     assert all(run.verified for run in (*small.runs, *large.runs))

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.containers import engine
-from lab.containers.docker import works
+from lab.containers.docker import succeeds
 from tests.live.wires import needs_rights
 
 ROOT = Path(__file__).parent.parent.parent
@@ -16,7 +16,7 @@ WITHIN_S = 300.0
 pytestmark = [
     needs_rights,
     pytest.mark.skipif(not engine.is_installed(), reason="no container engine is installed"),
-    pytest.mark.skipif(works("docker", "version"), reason="the engine that runs is left alone"),
+    pytest.mark.skipif(succeeds("docker", "version"), reason="the engine that runs is left alone"),
 ]
 
 

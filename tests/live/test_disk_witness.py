@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from lab.cluster import Cluster, Data
 from lab.deploy.supervisor import kill_node, kill_san, restart_node, restart_san
 from lab.polling import until
@@ -47,7 +47,7 @@ async def put_quorum(cluster: Cluster, **body: object) -> None:
     async def put() -> Data | None:
         try:
             return dict(await cluster.api.put("/quorum", body))
-        except Declined as error:
+        except RequestRefused as error:
             if "changing just now" not in str(error):
                 raise
             return None
@@ -63,7 +63,7 @@ async def test_the_disk_goes_on_with_the_node_that_is_left_and_outlives_the_san(
         assert witness["path"].startswith("lun:")
         row = await disk(cluster, "Witness")
         assert row["owner"] == witness["holder"]
-        with pytest.raises(Declined, match="it is Witness"):
+        with pytest.raises(RequestRefused, match="it is Witness"):
             await cluster.api.delete(f"/disks/{row['id']}")
 
         await kill_san(cluster.lab)
@@ -73,7 +73,7 @@ async def test_the_disk_goes_on_with_the_node_that_is_left_and_outlives_the_san(
         first = (await held(cluster))["holder"]
         (second,) = {"node1", "node2"} - {first}
         await kill_node(cluster.lab, first)
-        await cluster.until_node(first, "Down", RESTART_S)
+        await cluster.wait_for_node(first, "Down", RESTART_S)
         await held(cluster, second, RESTART_S)
         assert (await cluster.api.get("/quorum"))["has_quorum"]
 
@@ -81,9 +81,9 @@ async def test_the_disk_goes_on_with_the_node_that_is_left_and_outlives_the_san(
         await kill_node(cluster.lab, second)
         cluster.lab = await restart_node(cluster.lab, second)
         await held(cluster, second, RESTART_S)
-        await cluster.until_node(second, "Up", RESTART_S)
+        await cluster.wait_for_node(second, "Up", RESTART_S)
         cluster.lab = await restart_node(cluster.lab, first)
-        await cluster.until_node(first, "Up", RESTART_S)
+        await cluster.wait_for_node(first, "Up", RESTART_S)
 
 
 async def test_a_disk_becomes_the_witness_and_comes_back(tmp_path: Path, story: list[Path]) -> None:

@@ -10,12 +10,12 @@ from cli.io.client import Client
 from coordinator.store.interface import Put, StaleTerm, Txn
 from coordinator.store.io.etcd import EtcdStore
 from lab.cluster import Cluster, Data
-from lab.deploy.leaders import leader, led_by
+from lab.deploy.leaders import leader, wait_for_leader
 from lab.deploy.supervisor import kill_coordinator, kill_store
-from lab.faults.process_ops import freeze, thaw
+from lab.faults.process_ops import pause, unpause
 from lab.home import CoordinatorRecord, LabRecord
 from lab.polling import until
-from lab.process.procfs import runs
+from lab.process.procfs import is_running
 from lab.recording.worker_probe import running_on
 from tests.live.cluster import live_cluster
 
@@ -65,7 +65,7 @@ async def follows(one: CoordinatorRecord, other: str) -> Data:
 async def refused_everywhere(cluster: Cluster, old_term: int) -> None:
     """Nothing under the old term is written, whichever member of etcd is asked."""
     for member in cluster.lab.stores:
-        if not runs(member.process):
+        if not is_running(member.process):
             continue
         store = await EtcdStore.open((member.url,), f"hvlab/{cluster.lab.name}")
         try:
@@ -79,15 +79,15 @@ async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_ob
     tmp_path: Path, story: list[Path], record_property: Callable[[str, object], None]
 ) -> None:
     async with live_cluster(3, tmp_path, story, more=SEVERAL) as cluster:
-        first = await led_by(cluster.lab)
+        first = await wait_for_leader(cluster.lab)
         begun = await status_at(first)
         await cluster.create("web01", "16MiB", "node3")
 
-        await freeze(cluster.lab, first.name, True)
+        await pause(cluster.lab, first.name, True)
         froze_at = moments()
         second = await led_by_another(cluster, first.name)
         record_property("led_again_after_freeze_s", round(moments() - froze_at, 2))
-        await thaw(cluster.lab, first.name, True)
+        await unpause(cluster.lab, first.name, True)
 
         woken = await follows(first, second.name)
         assert woken["term"] > begun["term"]
@@ -99,7 +99,7 @@ async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_ob
         await cluster.create("sql01", "256MiB", "node1", "wave:rate=30MB/s")
         assert (await cluster.api.get("/status"))["term"] == woken["term"]
         number = await cluster.migrate("sql01", "node2")
-        await cluster.copying(number)
+        await cluster.wait_copying(number)
         await kill_coordinator(cluster.lab, second.name)
         died_at = moments()
         third = await led_by_another(cluster, second.name)
@@ -110,14 +110,14 @@ async def test_a_leader_that_dies_or_freezes_is_followed_by_another_and_never_ob
         cluster.api = Client(third.ready["api"])
         await ended_one_way(cluster, number)
         for node in ("node1", "node2", "node3"):
-            await cluster.until_node(node, "Up")
+            await cluster.wait_for_node(node, "Up")
 
 
 async def ended_one_way(cluster: Cluster, number: int) -> None:
     """The migration that ran when its coordinator died has one outcome, and the VM runs once."""
-    record = await cluster.ended(number)
+    record = await cluster.wait_ended(number)
     node = {"completed": "node2", "failed": "node1"}[record["outcome"]]
-    assert (await cluster.online("sql01"))["node"] == node
+    assert (await cluster.wait_online("sql01"))["node"] == node
     assert running_on(cluster.lab, "sql01") == [node]
 
 

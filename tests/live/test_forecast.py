@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.live.cli import Cli
 
 MB, MIB = 1_000_000, 2**20
@@ -84,5 +84,5 @@ def test_a_vm_that_is_off_is_not_watched(cli: Cli) -> None:
 
     code, _, err = cli.call("estimate", "wave01")
 
-    assert (code, "is Offline: nothing is written" in err) == (FAILED, True)
-    assert code != DONE
+    assert (code, "is Offline: nothing is written" in err) == (EXIT_FAILED, True)
+    assert code != EXIT_OK

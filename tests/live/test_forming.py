@@ -6,7 +6,7 @@ import pytest
 
 from cli.io.client import Client
 from lab.cluster import ANY_PORT
-from lab.containers.forming import form_at
+from lab.containers.bootstrap import form_at
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home

@@ -8,13 +8,13 @@ import pytest
 
 from agent.events import GuestPaused
 from lab.polling import until
-from lab.process.procfs import Process, family
-from protocol.io.realtime import may_hasten
+from lab.process.procfs import Process, descendants
+from protocol.io.realtime import can_boost
 from protocol.names import Hold, Workload
 from tests.agent.io.machine import VM, E, machines, spec_of, with_guest
 from tests.live.cluster import live_cluster
 
-pytestmark = pytest.mark.skipif(not may_hasten(), reason="real-time priority is not allowed here")
+pytestmark = pytest.mark.skipif(not can_boost(), reason="real-time priority is not allowed here")
 
 EASED = os.SCHED_OTHER | os.SCHED_RESET_ON_FORK
 """The flag stays with a thread that has been in haste."""
@@ -38,18 +38,18 @@ async def test_both_ends_the_coordinator_and_the_worker_were_in_haste_and_are_no
         source, target, bystander = (node.process for node in cluster.lab.nodes)
         (coordinator,) = (one.process for one in cluster.lab.coordinators)
 
-        record = await cluster.ended(await cluster.migrate("sql01", "node2"))
-        await cluster.online("sql01", before["steps"])
+        record = await cluster.wait_ended(await cluster.migrate("sql01", "node2"))
+        await cluster.wait_online("sql01", before["steps"])
 
         async def eased() -> bool | None:
-            found = policies(source, target, coordinator, *family(source, target))
+            found = policies(source, target, coordinator, *descendants(source, target))
             return True if found == {os.SCHED_OTHER, EASED} else None
 
         assert record["outcome"] == "completed"
         assert await until("somebody is still in haste", eased)
         assert {os.sched_getscheduler(one.pid) for one in (source, target, coordinator)} == {EASED}
-        assert EASED in policies(*family(target)), "its worker"
-        assert policies(bystander, *family(bystander)) == {os.SCHED_OTHER}
+        assert EASED in policies(*descendants(target)), "its worker"
+        assert policies(bystander, *descendants(bystander)) == {os.SCHED_OTHER}
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from lab.bench.cluster.heartbeats import CONTROL, Load, beats_under
+from lab.bench.cluster.heartbeats import CONTROL, Load, measure_heartbeats
 
 SHORT = Load(5.0, (512 << 20,), share=0.99)
 
@@ -12,11 +12,11 @@ def silent(words: str) -> None:
 
 
 async def test_heartbeats_do_not_suffer_from_migrations(tmp_path: Path) -> None:
-    beats = await beats_under(SHORT, tmp_path, silent)
+    beats = await measure_heartbeats(SHORT, tmp_path, silent)
     assert beats.migrations > 0
-    assert beats.suffer is None, beats
+    assert beats.problem is None, beats
 
 
 async def test_with_pages_sent_on_the_event_loop_the_same_check_fails(tmp_path: Path) -> None:
-    beats = await beats_under(SHORT, tmp_path, silent, CONTROL)
-    assert beats.suffer is not None, beats
+    beats = await measure_heartbeats(SHORT, tmp_path, silent, CONTROL)
+    assert beats.problem is not None, beats

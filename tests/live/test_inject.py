@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, running, topology_of
+from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
-from lab.faults.interface import struck
-from lab.faults.live import made
-from lab.faults.roles import victims
+from lab.faults.interface import injected
+from lab.faults.live import create_fault
+from lab.faults.roles import resolve_targets
 from lab.home import Home
 from lab.netns import records
 from lab.wires import faults as network_faults
@@ -23,29 +23,29 @@ async def test_faults_by_name_strike_heal_and_remove_nobody(
 ) -> None:
     home = Home(tmp_path / "home")
     story.append(home.folder("test") / "logs")
-    async with running(topology_of(2, clock="1.0", threshold=8), home) as cluster:
+    async with running_cluster(make_topology(2, clock="1.0", threshold=8), home) as cluster:
         await cluster.create("sql01", "16MiB", "node2", "wave:rate=1MB/s")
         with pytest.raises(LabError, match="no migration is under way"):
             await victim(cluster, "source")
         owner = await victim(cluster, "owner")
         for name in STRIKES:
-            async with struck(made(cluster.lab, name, owner)) as fault:
+            async with injected(create_fault(cluster.lab, name, owner)) as fault:
                 assert await fault.verify()
 
-        await cluster.online("sql01", (await cluster.vm("sql01"))["steps"])
+        await cluster.wait_online("sql01", (await cluster.vm("sql01"))["steps"])
         assert owner == "node2"
         assert (await cluster.vm("sql01"))["node"] == "node2"
         assert [event["id"] for event in await cluster.events() if event["id"] == 1135] == []
 
 
 async def test_drop_faults_cut_one_direction_and_restore_earlier_faults(tmp_path: Path) -> None:
-    topology = topology_of(2, threshold=8, more="relay: true\n")
-    async with running(topology, Home(tmp_path / "home")) as cluster:
+    topology = make_topology(2, threshold=8, more="relay: true\n")
+    async with running_cluster(topology, Home(tmp_path / "home")) as cluster:
         lab = cluster.lab
-        lossy = network_faults.wanted(lab, "node2", way="out", share=0.01)
+        lossy = network_faults.build_cuts(lab, "node2", way="out", share=0.01)
         network_faults.cut(lab, lossy)
         for name, way in (("drop-outbound", "out"), ("drop-inbound", "in"), ("isolate", "both")):
-            async with struck(made(lab, name, "node2")) as fault:
+            async with injected(create_fault(lab, name, "node2")) as fault:
                 assert await fault.verify()
                 assert {cut.way for cut in records.cuts(lab.state_dir) if cut.share == 1} == {way}
 
@@ -53,5 +53,5 @@ async def test_drop_faults_cut_one_direction_and_restore_earlier_faults(tmp_path
 
 
 async def victim(cluster: Cluster, role: str) -> str:
-    (found,) = await victims(cluster.lab, role, cluster.api, random.Random(1))
+    (found,) = await resolve_targets(cluster.lab, role, cluster.api, random.Random(1))
     return found

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import Declined
+from cli.errors import RequestRefused
 from lab.cluster import Data
 from lab.polling import until
 from tests.live.cluster import live_cluster
@@ -28,9 +28,9 @@ async def test_a_migration_is_as_fast_as_the_least_of_its_limits(
 
         async def moved(to: str, **fields: object) -> Data:
             begun = await cluster.api.post("/vms/sql01/migrate", {"to": to, **fields})
-            record = await cluster.ended(begun["attempt"])
+            record = await cluster.wait_ended(begun["attempt"])
             assert record["outcome"] == "completed", record
-            await cluster.online("sql01")
+            await cluster.wait_online("sql01")
             return record
 
         own = await moved("node2", rate="60MB/s", streams=2)
@@ -61,7 +61,7 @@ async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_
             return int(begun["attempt"])
 
         first, second = await asked("vm1"), await asked("vm2")
-        with pytest.raises(Declined, match="takes part in 2 at a time"):
+        with pytest.raises(RequestRefused, match="takes part in 2 at a time"):
             await asked("vm3")
         third = await asked("vm3", priority="high")
 
@@ -72,7 +72,7 @@ async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_
 
         assert await until("they did not go side by side", both_copy)
         assert (await cluster.attempt(third))["state"] == "Queued"
-        records = [await cluster.ended(number) for number in (first, second, third)]
+        records = [await cluster.wait_ended(number) for number in (first, second, third)]
 
         assert [record["outcome"] for record in records] == ["completed"] * 3, records
         assert records[2]["queued_s"] > 0.5

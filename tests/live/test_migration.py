@@ -5,7 +5,7 @@ from lab.cluster import Cluster, Data
 from lab.deploy.launch import Programs
 from lab.home import LabRecord
 from lab.polling import until
-from lab.recording.worker_probe import open_files, running_on
+from lab.recording.worker_probe import count_open_files, running_on
 from tests.live.cluster import live_cluster
 
 DROPPING = Programs(agent=(sys.executable, "-m", "tests.live.dropping_agent"))
@@ -19,9 +19,9 @@ async def test_a_busy_guest_moves_without_losing_a_byte_and_goes_on_where_it_was
     async with live_cluster(3, tmp_path, story) as cluster:
         before = await cluster.create("sql01", "256MiB", "node1", WAVE)
 
-        record = await cluster.ended(await cluster.migrate("sql01", "node2", "full"))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", "node2", "full"))
 
-        after = await cluster.online("sql01", before["steps"])
+        after = await cluster.wait_online("sql01", before["steps"])
         assert (record["outcome"], record["verified"]) == ("completed", True), record
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         assert record["network"] == "migration"
@@ -39,8 +39,8 @@ async def test_a_busy_guest_moves_without_losing_a_byte_and_goes_on_where_it_was
         await cluster.create("web01", "16MiB", "node1", WAVE)
         opened = descriptors(cluster.lab)
         for turn in range(20):
-            await cluster.ended(await cluster.migrate("web01", ("node3", "node1")[turn % 2]))
-            await cluster.online("web01")
+            await cluster.wait_ended(await cluster.migrate("web01", ("node3", "node1")[turn % 2]))
+            await cluster.wait_online("web01")
 
         async def closed() -> bool | None:
             return True if descriptors(cluster.lab) == opened else None
@@ -58,15 +58,15 @@ async def test_a_target_that_cannot_keep_the_configuration_costs_the_attempt_and
         before = await cluster.create("sql01", "16MiB", "node1", WAVE)
         (cluster.lab.state_dir / "nodes" / "node2" / "vms").write_text("not a folder")
 
-        record = await cluster.ended(await cluster.migrate("sql01", "node2"))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", "node2"))
 
         assert record["outcome"] == "failed"
         assert "configuration of sql01 cannot be written" in record["reason"]
         assert record["wire_bytes"] == 0
-        after = await cluster.online("sql01", before["steps"])
+        after = await cluster.wait_online("sql01", before["steps"])
         assert after["node"] == "node1"
         assert running_on(cluster.lab, "sql01") == ["node1"]
-        record = await cluster.ended(await cluster.migrate("sql01", "node3"))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", "node3"))
         assert record["outcome"] == "completed", "the next attempt is a new one"
 
 
@@ -76,7 +76,7 @@ async def writing(cluster: Cluster, rate_bytes_per_s: float) -> Data | None:
 
 
 def descriptors(lab: LabRecord) -> list[int]:
-    return [open_files(lab.node(node).process) for node in ("node1", "node3")]
+    return [count_open_files(lab.node(node).process) for node in ("node1", "node3")]
 
 
 async def test_a_tracker_that_drops_a_dirty_page_is_caught_and_the_guest_stays(
@@ -87,7 +87,7 @@ async def test_a_tracker_that_drops_a_dirty_page_is_caught_and_the_guest_stays(
 
         here, there = "node1", "node2"
         for _ in range(TRIES):
-            record = await cluster.ended(await cluster.migrate("sql01", there, "full"))
+            record = await cluster.wait_ended(await cluster.migrate("sql01", there, "full"))
             if record["outcome"] == "failed" or record["rounds"][-1]["pages"]:
                 break
             here, there = there, here  # kept from the processor, the guest left nothing to drop
@@ -96,4 +96,4 @@ async def test_a_tracker_that_drops_a_dirty_page_is_caught_and_the_guest_stays(
         assert "memory differs" in record["reason"]
         after = await cluster.vm("sql01")
         assert after["node"] == here
-        await cluster.online("sql01", after["steps"])
+        await cluster.wait_online("sql01", after["steps"])

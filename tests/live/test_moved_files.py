@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from lab.cluster import Cluster, running
+from lab.cluster import Cluster, running_cluster
 from lab.faults import process_ops
 from lab.home import Home
 from lab.polling import until
@@ -40,7 +40,7 @@ async def vm_when(cluster: Cluster, what: str, **fields: Any) -> dict[str, Any]:
 async def test_a_ledger_whose_files_moved_restarts_elsewhere_with_every_entry(
     tmp_path: Path,
 ) -> None:
-    async with running(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
+    async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         await cluster.api.post(
             "/vms",
             {

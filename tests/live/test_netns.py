@@ -11,16 +11,22 @@ from pathlib import Path
 import pytest
 
 from hvlab._root import ROOT
-from lab.cluster import running, topology_of
+from lab.cluster import make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
 from lab.home import Home
 from lab.netns import records
-from lab.netns.entering import FOLDER, identity, inside, present, removed
-from lab.netns.fabric import Netns
-from lab.netns.making import taken_here
-from lab.process.procfs import runs
+from lab.netns.fabric import NetnsFabric
+from lab.netns.namespaces import (
+    FOLDER,
+    identity,
+    list_namespaces,
+    remove_namespace,
+    run_in_namespace,
+)
+from lab.netns.provision import used_interfaces_and_routes
+from lab.process.procfs import is_running
 from lab.process.spawn import kill, spawn
 from lab.wires import faults as network_faults
 from tests.live.wires import WIRES, made, needs_rights, wires
@@ -30,35 +36,35 @@ pytestmark = [needs_rights, pytest.mark.slow]
 
 def seen(home: Home, lab: str) -> tuple[set[str], set[str]]:
     """Namespaces and outer interfaces that have the tag of this lab."""
-    made_of = records.of_lab(home, lab)
+    made_of = records.find_by_lab(home, lab)
     assert made_of is not None
-    links, _ = taken_here()
+    links, _ = used_interfaces_and_routes()
     names = made_of.names
-    return {space for space in present() if names.owns(space)}, {names.outside} & links
+    return {space for space in list_namespaces() if names.owns(space)}, {names.outside} & links
 
 
 async def test_a_migration_goes_over_the_next_network_when_its_own_is_cut_and_nothing_stays(
     home: Home, story: list[Path]
 ) -> None:
-    topology = topology_of(4, name=f"lab-{secrets.token_hex(4)}")
-    async with running(topology, home, fabric=Netns()) as cluster:
+    topology = make_topology(4, name=f"lab-{secrets.token_hex(4)}")
+    async with running_cluster(topology, home, fabric=NetnsFabric()) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         spaces, links = seen(home, topology.name)
         assert len(spaces) == 4 + 1 + 1  # nodes, coordinator, switch
         assert len(links) == 1
         await cluster.create("vm", "16MiB", "node1")
-        first = await cluster.ended(await cluster.migrate("vm", "node2"))
+        first = await cluster.wait_ended(await cluster.migrate("vm", "node2"))
         assert (first["outcome"], first["network"]) == ("completed", "migration")
         sent = first["rounds"][0]  # some of it may still wait in the kernel
         assert sent["nic_bytes"] > sent["wire_bytes"] / 2
 
-        meant = network_faults.wanted(cluster.lab, "node1", network="migration")
+        meant = network_faults.build_cuts(cluster.lab, "node1", network="migration")
         network_faults.cut(cluster.lab, meant)
-        second = await cluster.ended(await cluster.migrate("vm", "node1"))
+        second = await cluster.wait_ended(await cluster.migrate("vm", "node1"))
         assert (second["outcome"], second["network"]) == ("completed", "management")
         assert network_faults.heal(cluster.lab, meant) == ()
-    assert present().isdisjoint(spaces)
-    assert taken_here()[0].isdisjoint(links)
+    assert list_namespaces().isdisjoint(spaces)
+    assert used_interfaces_and_routes()[0].isdisjoint(links)
 
 
 KILLED_IN_ITS_START = """
@@ -66,7 +72,7 @@ import os, signal, sys
 from pathlib import Path
 from lab.home import Home
 from lab.netns import making
-from lab.netns.fabric import Netns
+from lab.netns.fabric import NetnsFabric
 from lab.topology.topology import parse_topology
 begun, lives = making._host, [1]
 def host(*args):
@@ -78,7 +84,7 @@ making._host = host
 home = Home(Path(sys.argv[1]))
 topology = parse_topology(sys.argv[2])
 with home.starting(topology.name):
-    Netns().take(topology, home)
+    NetnsFabric().take(topology, home)
 """
 
 
@@ -94,11 +100,11 @@ def test_what_a_killed_start_leaves_is_found_named_and_removed(home: Home) -> No
     killed(KILLED_IN_ITS_START, str(home.root), WIRES.format(name=name, words=""))
     spaces, links = seen(home, name)
     assert spaces
-    said = Netns().clear(home)
+    said = NetnsFabric().clear(home)
     assert [name in line for line in said] == [True]
-    assert present().isdisjoint(spaces)
-    assert taken_here()[0].isdisjoint(links)
-    assert Netns().clear(home) == ()
+    assert list_namespaces().isdisjoint(spaces)
+    assert used_interfaces_and_routes()[0].isdisjoint(links)
+    assert NetnsFabric().clear(home) == ()
 
 
 FAKE = str(Path(__file__).with_name("fake_program.py"))
@@ -108,11 +114,12 @@ import asyncio, os, signal, sys
 from pathlib import Path
 from lab.home import Home
 from lab.deploy.launch import Programs
-from lab.netns.fabric import Netns
+from lab.netns.fabric import NetnsFabric
 from lab.deploy.supervisor import start_lab
 from lab.topology.topology import parse_topology
 from tests.live.test_netns import PROGRAMS
-asyncio.run(start_lab(parse_topology(sys.argv[2]), Home(Path(sys.argv[1])), Netns(), PROGRAMS))
+home = Home(Path(sys.argv[1]))
+asyncio.run(start_lab(parse_topology(sys.argv[2]), home, NetnsFabric(), PROGRAMS))
 os.kill(os.getpid(), signal.SIGKILL)
 """
 
@@ -126,7 +133,7 @@ async def test_a_lab_outlives_its_launcher_restarts_in_its_namespaces_and_ends_w
     record = home.lab(name)
     (relay,) = record.relays
     spaces, links = seen(home, name)
-    assert Netns().clear(home) == ()  # it runs: none of it is left over
+    assert NetnsFabric().clear(home) == ()  # it runs: none of it is left over
     assert home_of(record.node("n1").pid) == identity(record.node("n1").namespace)
     assert home_of(relay.pid) == identity(relay.namespace)
 
@@ -138,14 +145,14 @@ async def test_a_lab_outlives_its_launcher_restarts_in_its_namespaces_and_ends_w
         "stray",
         [*STRAY, f"{record.state_dir}/"],
         record.log_path("stray"),
-        says_ready=False,
+        reports_ready=False,
         namespace=record.node("n2").namespace,
     )
     await stop_lab(again)
     assert await kill([stray.process]) == ()  # it was killed already; now it is waited for, too
-    assert not runs(relay.process)
-    assert present().isdisjoint(spaces)
-    assert taken_here()[0].isdisjoint(links)
+    assert not is_running(relay.process)
+    assert list_namespaces().isdisjoint(spaces)
+    assert used_interfaces_and_routes()[0].isdisjoint(links)
 
 
 STRAY = (sys.executable, "-c", "import signal; signal.pause()")
@@ -159,17 +166,17 @@ def home_of(pid: int) -> tuple[int, int]:
 
 def test_what_has_our_name_and_another_owner_is_left_alone(home: Home) -> None:
     topology = wires()
-    Netns().take(topology, home)
-    made_of = records.of_lab(home, topology.name)
+    NetnsFabric().allocate(topology, home)
+    made_of = records.find_by_lab(home, topology.name)
     assert made_of is not None
     theirs = made_of.names.namespace("n1")
     relabel(theirs, "somebody's")
     with pytest.raises(LabError, match=theirs):
-        Netns().give_back(home, topology.name)
-    assert theirs in present()
+        NetnsFabric().release(home, topology.name)
+    assert theirs in list_namespaces()
     relabel(theirs, records.mark(home, topology.name, made_of.tag))
-    Netns().give_back(home, topology.name)
-    assert theirs not in present()
+    NetnsFabric().release(home, topology.name)
+    assert theirs not in list_namespaces()
 
 
 def relabel(namespace: str, alias: str) -> None:
@@ -179,7 +186,7 @@ def relabel(namespace: str, alias: str) -> None:
         with IPRoute() as kernel:
             kernel.link("set", index=1, ifalias=alias)
 
-    inside(namespace, set_alias)
+    run_in_namespace(namespace, set_alias)
 
 
 def test_a_name_that_another_home_has_taken_is_not_used_nor_removed(
@@ -192,15 +199,15 @@ def test_a_name_that_another_home_has_taken_is_not_used_nor_removed(
         with made(topology, other):
             theirs = seen(other, topology.name)[0]
             assert theirs.isdisjoint(mine)
-            assert Netns().clear(Home(tmp_path / "third")) == ()
-        assert mine <= present()
+            assert NetnsFabric().clear(Home(tmp_path / "third")) == ()
+        assert mine <= list_namespaces()
 
 
 def test_a_namespace_in_the_way_ends_the_start_with_nothing_left(home: Home) -> None:
     topology = wires()
     with made(topology, home):
         taken = seen(home, topology.name)[0]
-    assert present().isdisjoint(taken)
+    assert list_namespaces().isdisjoint(taken)
     squatted = FOLDER / sorted(taken)[-1]
     squatted.touch()
     try:
@@ -212,7 +219,7 @@ def test_a_namespace_in_the_way_ends_the_start_with_nothing_left(home: Home) -> 
 
 def removed_file(path: Path) -> None:
     with contextlib.suppress(OSError):
-        removed(path.name)
+        remove_namespace(path.name)
     path.unlink(missing_ok=True)
 
 
@@ -220,7 +227,7 @@ def test_nobody_else_is_on_the_wires(home: Home) -> None:
     """A NIC has its network's name and the topology's address, and root has neither."""
     topology = wires()
     with made(topology, home) as layout:
-        names = inside(layout.namespaces["n1"], socket.if_nameindex)
+        names = run_in_namespace(layout.namespaces["n1"], socket.if_nameindex)
         assert {name for _, name in names} >= {"lo", "wire"}
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
             with pytest.raises(OSError, match="Cannot assign"):

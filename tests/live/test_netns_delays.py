@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.fabric.layout import USUAL_PORTS, Layout
+from lab.fabric.layout import DEFAULT_PORTS, Layout
 from lab.home import Home, LabRecord, read_record
-from lab.netns.entering import inside, present
-from lab.netns.fabric import Netns
-from lab.process.procfs import runs
-from lab.wires.faults import cut, heal, slowed, wanted
+from lab.netns.fabric import NetnsFabric
+from lab.netns.namespaces import list_namespaces, run_in_namespace
+from lab.process.procfs import is_running
+from lab.wires.faults import build_cuts, build_slowdowns, cut, heal
 from tests.live.test_netns import PROGRAMS
 from tests.live.wires import connected, needs_rights, wires
 
@@ -25,7 +25,7 @@ PIECE_BYTES = 200_000
 @pytest.fixture
 async def lab(home: Home) -> AsyncIterator[LabRecord]:
     """Two nodes that do nothing on a wire that does nothing."""
-    lab = await start_lab(wires(), home, Netns(), PROGRAMS)
+    lab = await start_lab(wires(), home, NetnsFabric(), PROGRAMS)
     yield lab
     if read_record(lab.state_dir):
         await stop_lab(lab)
@@ -37,7 +37,7 @@ def layout(lab: LabRecord) -> Layout:
         coordinators={},
         api_addresses={},
         loop="",
-        ports=USUAL_PORTS,
+        ports=DEFAULT_PORTS,
         namespaces={node.name: node.namespace for node in lab.nodes},
     )
 
@@ -52,7 +52,7 @@ def queues(lab: LabRecord) -> Any:
             kinds = [one.get_attr("TCA_KIND") for one in kernel.get_qdiscs(index=wire["index"])]
             return [wire.get_attr("IFLA_GSO_MAX_SIZE"), kinds]
 
-    return inside(lab.node("n1").namespace, look)
+    return run_in_namespace(lab.node("n1").namespace, look)
 
 
 def until(seconds: Callable[[], float], below: float) -> None:
@@ -67,7 +67,7 @@ async def test_a_connection_goes_on_while_its_wire_becomes_slower_and_faster_aga
 ) -> None:
     assert lab.relays == ()
     before = queues(lab)
-    with connected(layout(lab), USUAL_PORTS.migration) as (one, other):
+    with connected(layout(lab), DEFAULT_PORTS.migration) as (one, other):
 
         def there_and_back(size: int = 1) -> float:
             begun = time.perf_counter()
@@ -79,10 +79,10 @@ async def test_a_connection_goes_on_while_its_wire_becomes_slower_and_faster_aga
             return time.perf_counter() - begun
 
         until(there_and_back, below=0.05)
-        where = wanted(lab, "n1")
-        cut(lab, slowed(lab, where, 0, 0.05))
+        where = build_cuts(lab, "n1")
+        cut(lab, build_slowdowns(lab, where, 0, 0.05))
         assert min(there_and_back() for _ in range(5)) >= 0.1
-        cut(lab, slowed(lab, where, 1_000_000, 0))
+        cut(lab, build_slowdowns(lab, where, 1_000_000, 0))
         there_and_back(PIECE_BYTES)  # what may go at once after a pause has gone
         assert there_and_back(PIECE_BYTES) >= 0.1 + 0.8 * PIECE_BYTES / 1_000_000
         assert queues(lab) != before
@@ -94,5 +94,5 @@ async def test_a_connection_goes_on_while_its_wire_becomes_slower_and_faster_aga
     assert now is not None
     (relay,) = now.relays
     await stop_lab(lab)
-    assert not runs(relay.process)
-    assert relay.namespace not in present()
+    assert not is_running(relay.process)
+    assert relay.namespace not in list_namespaces()

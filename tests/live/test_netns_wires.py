@@ -8,16 +8,16 @@ import time
 
 import pytest
 
-from lab.fabric.layout import USUAL_PORTS
+from lab.fabric.layout import DEFAULT_PORTS
 from lab.home import Home
 from lab.links.impairment import Impairment
 from lab.netns import records
 from lab.netns.cuts import Cut, rules
-from lab.netns.filtering import replace
+from lab.netns.nftables import replace
 from lab.netns.plan import port_of
 from lab.relay.plan import PROBE_PORT
 from lab.topology.topology import Topology
-from lab.wires.probing import End, Probe
+from lab.wires.probing import Endpoint, Probe
 from tests.live.wires import connected, filled, made, needs_rights, received, socket_in, wires
 
 pytestmark = [needs_rights, pytest.mark.slow]
@@ -26,7 +26,7 @@ pytestmark = [needs_rights, pytest.mark.slow]
 def test_a_set_rate_is_what_a_connection_gets_less_its_headers(home: Home) -> None:
     topology, wanted = wires(", rate: 200Mbit/s"), 25_000_000 * 1448 / 1514
     rates: list[float] = []
-    with made(topology, home) as layout, connected(layout, USUAL_PORTS.migration) as (one, other):
+    with made(topology, home) as layout, connected(layout, DEFAULT_PORTS.migration) as (one, other):
         with filled(one, other):
             received(other, 0.3)
             for _ in range(10):  # a busy machine makes it slower, and never faster
@@ -40,7 +40,7 @@ def test_a_set_rate_is_what_a_connection_gets_less_its_headers(home: Home) -> No
 def test_a_probe_goes_from_namespace_to_namespace_and_finds_what_was_set(home: Home) -> None:
     with made(wires(", rate: 200Mbit/s"), home) as layout:
         addresses = {node: layout.nodes[node]["wire"] for node in ("n1", "n2")}
-        ends = [End(at, at, layout.namespaces[node]) for node, at in addresses.items()]
+        ends = [Endpoint(at, at, layout.namespaces[node]) for node, at in addresses.items()]
         measured = Probe(*ends, PROBE_PORT, Impairment(25_000_000)).measure()
     assert measured.heard == measured.sent
     assert measured.rate_bytes_per_s is not None
@@ -55,10 +55,10 @@ def test_a_heartbeat_does_not_wait_behind_a_migration_that_fills_the_wire(home: 
 
 def heartbeat_s(home: Home, words: str) -> float:
     """How long a heartbeat takes while pages fill its wire: the median of some."""
-    port, waits_s = USUAL_PORTS.heartbeat, []
+    port, waits_s = DEFAULT_PORTS.heartbeat, []
     with (
         made(wires(f", rate: 20Mbit/s{words}"), home) as layout,
-        connected(layout, USUAL_PORTS.migration) as (one, other),
+        connected(layout, DEFAULT_PORTS.migration) as (one, other),
         socket_in(layout, "n1", port, socket.SOCK_DGRAM) as here,
         socket_in(layout, "n2", port, socket.SOCK_DGRAM) as there,
         filled(one, other),
@@ -89,10 +89,10 @@ def test_a_cut_hits_what_it_names_and_nothing_else(
 ) -> None:
     topology = wires()
     with made(topology, home) as layout:
-        made_of = records.of_lab(home, topology.name)
+        made_of = records.find_by_lab(home, topology.name)
         assert made_of is not None
-        cut = Cut.of({"host": "n1", "network": "wire", **words})
-        port = USUAL_PORTS.heartbeat
+        cut = Cut.from_dict({"host": "n1", "network": "wire", **words})
+        port = DEFAULT_PORTS.heartbeat
         with (
             socket_in(layout, "n1", port, socket.SOCK_DGRAM) as one,
             socket_in(layout, "n2", port, socket.SOCK_DGRAM) as other,
@@ -104,8 +104,8 @@ def test_a_cut_hits_what_it_names_and_nothing_else(
             assert both_ways(one, other) == {"there": True, "back": True}
 
 
-def set_rules(topology: Topology, made_of: records.Made, *cuts: Cut) -> None:
-    wanted = rules(cuts, USUAL_PORTS, lambda host, network: port_of(topology, host, network))
+def set_rules(topology: Topology, made_of: records.Allocation, *cuts: Cut) -> None:
+    wanted = rules(cuts, DEFAULT_PORTS, lambda host, network: port_of(topology, host, network))
     assert replace(made_of.names.switch, wanted) == len(wanted)
 
 

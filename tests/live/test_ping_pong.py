@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from lab.chaos.storage.disks import entries_on
-from lab.chaos.storage.evidence import EntryFound
-from lab.cluster import Cluster, running
+from lab.chaos.storage.disks import scan_entries
+from lab.chaos.storage.evidence import LedgerEntry
+from lab.cluster import Cluster, running_cluster
 from lab.home import Home
 from lab.polling import until
 from lab.topology.topology import parse_topology
@@ -46,15 +46,15 @@ async def stopped(cluster: Cluster) -> int:
     return counted
 
 
-def found_on(cluster: Cluster) -> Sequence[EntryFound]:
+def found_on(cluster: Cluster) -> Sequence[LedgerEntry]:
     path = cluster.lab.san_dir / "luns" / "data1.img"
-    return sorted(entries_on(path, 0, ENTRY_BYTES), key=lambda found: found.sequence)
+    return sorted(scan_entries(path, 0, ENTRY_BYTES), key=lambda found: found.sequence)
 
 
 async def test_a_ledger_has_no_gap_and_no_repeat_after_a_hundred_migrations(
     tmp_path: Path, story: list[Path]
 ) -> None:
-    async with running(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
+    async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         await cluster.api.post(
             "/vms",
@@ -67,10 +67,10 @@ async def test_a_ledger_has_no_gap_and_no_repeat_after_a_hundred_migrations(
                 "disks": ["32MiB"],
             },
         )
-        await cluster.online("led1", 10)
+        await cluster.wait_online("led1", 10)
         for number in range(PING_PONGS):
             to = "node1" if number % 2 else "node2"
-            record = await cluster.ended(await cluster.migrate("led1", to))
+            record = await cluster.wait_ended(await cluster.migrate("led1", to))
             assert record["outcome"] == "completed", record["reason"]
         counted = await stopped(cluster)
         found = await asyncio.to_thread(found_on, cluster)

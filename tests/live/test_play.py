@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import FAILED
+from cli.errors import EXIT_FAILED
 from lab.netns import records
-from lab.netns.entering import present
-from lab.netns.making import taken_here
-from lab.process.procfs import runs
+from lab.netns.namespaces import list_namespaces
+from lab.netns.provision import used_interfaces_and_routes
+from lab.process.procfs import is_running
 from tests.live.cli import ROOT, WITHIN_S, Cli
 from tests.live.wires import needs_rights
 
@@ -38,18 +38,18 @@ def test_whoever_interrupts_a_scenario_finds_nothing_of_it_afterwards(
         assert playing.stderr is not None
         assert "cut-off" in next(line for line in playing.stderr if "# cut-off" in line)
         (lab,) = cli.home.labs()
-        assert any(runs(process) for process in lab.processes)
-        networks = records.of_lab(cli.home, lab.name)
+        assert any(is_running(process) for process in lab.processes)
+        networks = records.find_by_lab(cli.home, lab.name)
         assert (networks is None) is (fabric == "loopback")
         playing.send_signal(signal.SIGINT)
         said = playing.stderr.read()
-        assert playing.wait(WITHIN_S) == FAILED
+        assert playing.wait(WITHIN_S) == EXIT_FAILED
 
     assert "hvlab: stopped before it was done" in said
-    assert not any(runs(process) for process in lab.processes)
+    assert not any(is_running(process) for process in lab.processes)
     if networks is not None:  # the rules of a cut were in the switch's namespace
-        assert not any(map(networks.names.owns, present()))
-        assert networks.names.outside not in taken_here()[0]
+        assert not any(map(networks.names.owns, list_namespaces()))
+        assert networks.names.outside not in used_interfaces_and_routes()[0]
     assert cli.home.labs() == ()
     assert not cli.home.failed_logs(lab.name).exists()
     assert not (tmp_path / "verdicts.xml").exists()

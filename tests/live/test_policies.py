@@ -60,12 +60,12 @@ async def test_auto_converge_brings_a_guest_across_and_gives_it_its_time_back(
         before = await cluster.create("sql01", "32MiB", "node1", GUEST)
         await works(cluster, "node1")
 
-        record = await cluster.ended(await ordered(cluster, "node2", "auto-converge:step=0.2"))
+        record = await cluster.wait_ended(await ordered(cluster, "node2", "auto-converge:step=0.2"))
 
         assert (record["outcome"], record["verified"]) == ("completed", True), record
         assert max(one["throttle"] for one in record["rounds"]) >= 0.2
         assert record["rounds"][0]["throttle"] == 0.0
-        await cluster.online("sql01", before["steps"])
+        await cluster.wait_online("sql01", before["steps"])
         await works(cluster, "node2")
 
 
@@ -84,11 +84,11 @@ async def test_a_policy_of_ones_own_is_cancelled_in_the_middle_and_the_guest_has
 
         await cluster.api.post(f"/attempts/{number}/cancel", {})
 
-        record = await cluster.ended(number)
+        record = await cluster.wait_ended(number)
         assert record["outcome"] == "cancelled"
         await works(cluster, "node1")
 
-        refused = await cluster.ended(await ordered(cluster, "node2", "lab.missing"))
+        refused = await cluster.wait_ended(await ordered(cluster, "node2", "lab.missing"))
         assert refused["outcome"] == "failed"
         assert "There is no migration policy 'lab.missing' on this node" in refused["reason"]
         assert "lab.endless" in refused["reason"]

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from agent.migration.source import DIFFERS
-from cli.errors import Declined
+from agent.migration.source import DIGEST_MISMATCH
+from cli.errors import RequestRefused
 from lab.cluster import Cluster, Data
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
@@ -41,9 +41,9 @@ async def test_a_guest_that_runs_before_its_pages_came_finds_all_of_them(
     async with live_cluster(3, tmp_path, story) as cluster:
         before = await cluster.create("sql01", "128MiB", "node1", WAVE)
 
-        record = await cluster.ended(await asked(cluster, "sql01", "node2"))
+        record = await cluster.wait_ended(await asked(cluster, "sql01", "node2"))
 
-        after = await cluster.online("sql01", before["steps"])
+        after = await cluster.wait_online("sql01", before["steps"])
         assert (record["outcome"], record["verified"]) == ("completed", None), record
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         first, pulled = record["rounds"]
@@ -52,10 +52,10 @@ async def test_a_guest_that_runs_before_its_pages_came_finds_all_of_them(
         assert set(record["blackout"]) - {"last pages"} == {"pause", "commit", "resume"}
 
         # Its memory is whole: it goes on, by itself, and it can be moved again.
-        record = await cluster.ended(await asked(cluster, "sql01", "node3", verify="full"))
+        record = await cluster.wait_ended(await asked(cluster, "sql01", "node3", verify="full"))
         assert (record["outcome"], record["verified"]) == ("completed", True), record
         assert {"S14", "verify"} <= {*record["steps"], *record["blackout"]}
-        await cluster.online("sql01", after["steps"])
+        await cluster.wait_online("sql01", after["steps"])
         assert running_on(cluster.lab, "sql01") == ["node3"]
 
 
@@ -66,11 +66,11 @@ async def test_a_written_page_that_was_never_sent_again_is_found_before_the_comm
         before = await cluster.create("sql01", "32MiB", "node1", WAVE)
         number = await asked(cluster, "sql01", "node2", verify="full", rate="100MB/s")
 
-        record = await cluster.ended(number)
+        record = await cluster.wait_ended(number)
 
         assert record["outcome"] == "failed", record
-        assert DIFFERS in record["reason"], "by whichever end said it first"
-        assert (await cluster.online("sql01", before["steps"]))["node"] == "node1"
+        assert DIGEST_MISMATCH in record["reason"], "by whichever end said it first"
+        assert (await cluster.wait_online("sql01", before["steps"]))["node"] == "node1"
 
 
 @pytest.mark.parametrize(("verify", "verified"), [("off", None), ("full", True)])
@@ -81,9 +81,9 @@ async def test_a_connection_that_is_cut_in_the_middle_goes_on_over_the_next_netw
         before = await cluster.create("sql01", "64MiB", "node1", WAVE)
         number = await asked(cluster, "sql01", "node2", verify=verify, rate="50MB/s")
 
-        record = await cluster.ended(number)
+        record = await cluster.wait_ended(number)
 
-        after = await cluster.online("sql01", before["steps"])
+        after = await cluster.wait_online("sql01", before["steps"])
         assert (record["outcome"], record["verified"]) == ("completed", verified), record
         assert (after["node"], after["epoch"]) == ("node2", before["epoch"] + 1)
         first, pulled = record["rounds"]
@@ -91,9 +91,9 @@ async def test_a_connection_that_is_cut_in_the_middle_goes_on_over_the_next_netw
         assert pulled["pages"] > first["dirty_pages_at_end"], "what the cuts took was sent again"
 
         # Its guest would find a page that is not as it left it; and both copies are compared.
-        record = await cluster.ended(await cluster.migrate("sql01", "node1", "full"))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", "node1", "full"))
         assert (record["outcome"], record["verified"]) == ("completed", True), record
-        assert (await cluster.online("sql01", after["steps"]))["node"] == "node1"
+        assert (await cluster.wait_online("sql01", after["steps"]))["node"] == "node1"
 
 
 async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_without_its_source(
@@ -105,7 +105,7 @@ async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_with
         record = await pulling(cluster, number)
         assert record["decision"] == "committed"
         for deed, body in (("migrate", {"to": "node3"}), ("stop", {})):
-            with pytest.raises(Declined, match="wait for its end"):
+            with pytest.raises(RequestRefused, match="wait for its end"):
                 await cluster.api.post(f"/vms/sql01/{deed}", body)
 
         await kill_node(cluster.lab, "node1")
@@ -118,7 +118,7 @@ async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_with
         assert running_on(cluster.lab, "sql01") == [row["node"]]
         told = [event["text"] for event in await cluster.events()]
         assert [text for text in told if "pages that had not come" in text], told
-        assert (await cluster.ended(number))["outcome"] == "completed"
+        assert (await cluster.wait_ended(number))["outcome"] == "completed"
 
 
 async def test_a_target_that_is_lost_in_the_middle_costs_the_memory_and_nothing_stays_behind(
@@ -132,10 +132,10 @@ async def test_a_target_that_is_lost_in_the_middle_costs_the_memory_and_nothing_
         await kill_node(cluster.lab, "node2")
 
         # Its guest stood before a page that nobody brings any more; it ended all the same.
-        row = await cluster.online("sql01", 0, off="node2", within_s=FAILOVER_S)
+        row = await cluster.wait_online("sql01", 0, not_on="node2", within_s=FAILOVER_S)
         assert row["epoch"] > before["epoch"] + 1
         assert running_on(cluster.lab, "sql01") == [row["node"]]
-        assert (await cluster.ended(number))["outcome"] == "completed"
+        assert (await cluster.wait_ended(number))["outcome"] == "completed"
         other = "node3" if row["node"] == "node1" else "node1"
-        record = await cluster.ended(await cluster.migrate("sql01", other, "full"))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", other, "full"))
         assert record["verified"] is True, "both nodes are free again"

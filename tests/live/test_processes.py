@@ -24,9 +24,9 @@ from lab.errors import LabError, LabRunning, StartFailed, UnknownNode
 from lab.fabric.layout import Ports
 from lab.fabric.loopback import Loopback
 from lab.home import Home, LabRecord, locked
-from lab.process.procfs import family, runs
+from lab.process.procfs import descendants, is_running
 from lab.process.procfs import stat as process_stat
-from lab.process.reaper import Keeper, clear
+from lab.process.reaper import Reaper, reap_orphans
 from lab.topology.topology import parse_topology
 
 FAKE = str(Path(__file__).with_name("fake_program.py"))
@@ -77,7 +77,7 @@ async def until_state(pid: int, states: str) -> None:
 async def test_a_started_lab_is_ready_recorded_and_private(home: Home, lab: LabRecord) -> None:
     assert home.lab() == lab
     assert lab.is_running()
-    assert all(runs(process) for process in lab.processes)
+    assert all(is_running(process) for process in lab.processes)
     assert [node.ready["pid"] for node in lab.nodes] == [node.pid for node in lab.nodes]
     assert lab.coordinators[0].control == (f"{lab.coordinators[0].addresses['lan']}:7001",)
     assert lab.api == f"http://{lab.coordinators[0].addresses['lan']}:7002"
@@ -98,12 +98,12 @@ async def test_each_program_is_told_its_own_addresses_and_the_coordinators(lab: 
 
 
 async def test_stop_ends_every_process_and_leaves_nothing(home: Home, lab: LabRecord) -> None:
-    everyone = [*lab.processes, *family(*lab.processes)]
+    everyone = [*lab.processes, *descendants(*lab.processes)]
     assert len(everyone) == 3 + 2 * 2
 
     await stop_lab(lab, timeout_s=1.0)
 
-    assert not any(runs(process) for process in everyone)
+    assert not any(is_running(process) for process in everyone)
     assert home.labs() == ()
     assert list((home.root / "octets").iterdir()) == []
 
@@ -113,12 +113,12 @@ async def test_a_lab_is_ended_once_its_keeper_is_dead_and_not_before(
 ) -> None:
     files = home.root / "kept"
     files.mkdir()
-    Keeper(home, files / "dead").keep(lab.name)
+    Reaper(home, files / "dead").register(lab.name)
 
     with locked(files / "dead"):  # as long as he lives
-        await clear(home)
+        await reap_orphans(home)
         assert home.labs() == (lab,)
-    await clear(home)
+    await reap_orphans(home)
 
     assert not lab.is_running()
     assert home.labs() == ()
@@ -128,11 +128,11 @@ async def test_a_lab_is_ended_once_its_keeper_is_dead_and_not_before(
 async def test_what_ignores_the_request_to_end_is_killed(home: Home) -> None:
     record = await start(home, "stubborn-1")
     signal_node(record, "stubborn-1", signal.SIGSTOP, whole=True)
-    everyone = [*record.processes, *family(*record.processes)]
+    everyone = [*record.processes, *descendants(*record.processes)]
 
     await stop_lab(record, timeout_s=0.1)
 
-    assert not any(runs(process) for process in everyone)
+    assert not any(is_running(process) for process in everyone)
 
 
 @pytest.mark.parametrize(
@@ -174,7 +174,7 @@ async def test_a_cancelled_start_leaves_no_process(home: Home) -> None:
         await starting
 
     assert len(processes) == 3
-    assert not any(runs(process) for process in processes)
+    assert not any(is_running(process) for process in processes)
     assert not home.folder("lab").exists()
 
 
@@ -184,48 +184,48 @@ async def test_a_name_that_runs_is_refused_and_the_running_lab_is_untouched(
     with pytest.raises(LabRunning, match="'lab' is already running: end it with hvlab down"):
         await start(home, "node1")
     assert home.lab("lab") == lab
-    assert all(runs(process) for process in lab.processes)
+    assert all(is_running(process) for process in lab.processes)
 
 
 async def test_labs_of_one_home_run_side_by_side(home: Home, lab: LabRecord) -> None:
-    topology = parse_topology(text("node1")).called("other")
+    topology = parse_topology(text("node1")).with_name("other")
     other = await start_lab(topology, home, ANY_PORT, PROGRAMS)
 
     assert not set(other.nodes[0].addresses.values()) & set(lab.nodes[0].addresses.values())
     assert [record.name for record in home.running()] == ["lab", "other"]
 
     await stop_lab(other, timeout_s=1.0)
-    assert all(runs(process) for process in lab.processes)
+    assert all(is_running(process) for process in lab.processes)
 
 
 async def test_killing_a_node_takes_its_workers_along_and_nobody_else(lab: LabRecord) -> None:
     agent, other = (node.process for node in lab.nodes)
-    workers = family(agent)
+    workers = descendants(agent)
 
     killed = await kill_node(lab, "node1")
 
     assert set(killed) == {agent, *workers}
     assert len(workers) == 2
-    assert not any(runs(process) for process in killed)
-    assert runs(other)
-    assert len(family(other)) == 2
+    assert not any(is_running(process) for process in killed)
+    assert is_running(other)
+    assert len(descendants(other)) == 2
     with pytest.raises(LabError, match="node1 does not run"):
         await kill_node(lab, "node1")
 
 
 async def test_workers_are_found_when_their_agent_is_gone(lab: LabRecord) -> None:
     agent = lab.node("node1").process
-    workers = family(agent)
+    workers = descendants(agent)
     signal_node(lab, "node1", signal.SIGKILL, whole=False)
     await until_state(agent.pid, "ZX")
 
-    assert set(family(agent)) == set(workers)
+    assert set(descendants(agent)) == set(workers)
     assert set(await kill_node(lab, "node1")) == set(workers)
 
 
 async def test_a_pause_takes_the_agent_alone_or_the_whole_node(lab: LabRecord) -> None:
     agent = lab.node("node1").process
-    workers = family(agent)
+    workers = descendants(agent)
 
     assert signal_node(lab, "node1", signal.SIGSTOP, whole=False) == (agent,)
     await until_state(agent.pid, "T")
@@ -258,7 +258,7 @@ async def test_a_killed_node_restarts_as_a_new_process_in_its_old_folder(
     assert after.node("node1").process != lab.node("node1").process
     assert after.node("node1").argv == lab.node("node1").argv
     assert after.node("node2") == lab.node("node2")
-    assert runs(after.node("node1").process)
+    assert is_running(after.node("node1").process)
 
 
 async def test_nodes_restarted_at_once_are_all_recorded(home: Home, lab: LabRecord) -> None:
@@ -269,7 +269,7 @@ async def test_nodes_restarted_at_once_are_all_recorded(home: Home, lab: LabReco
     )
 
     after = home.lab("lab")
-    assert all(runs(process) for process in after.processes)
+    assert all(is_running(process) for process in after.processes)
     assert set(after.processes).isdisjoint(lab.processes)
 
 
@@ -313,13 +313,13 @@ print(asyncio.run(start_lab(topology, Home(Path({str(home.root)!r})), fabric, pr
     try:
         assert launcher.stdout.strip() == record.api
         assert launcher.stderr == ""
-        assert all(runs(process) for process in record.processes)
+        assert all(is_running(process) for process in record.processes)
         signal_node(record, "node1", signal.SIGUSR1, whole=False)
         await until(lambda: "still here" in log.read_text())
-        assert runs(record.node("node1").process)
+        assert is_running(record.node("node1").process)
     finally:
         await stop_lab(record, timeout_s=1.0)
-    assert not any(runs(process) for process in record.processes)
+    assert not any(is_running(process) for process in record.processes)
 
 
 async def test_a_stale_lab_is_recognised_and_its_name_is_free_again(
@@ -327,12 +327,12 @@ async def test_a_stale_lab_is_recognised_and_its_name_is_free_again(
 ) -> None:
     for node in lab.nodes:
         signal_node(lab, node.name, signal.SIGKILL, whole=False)
-    orphans = family(*lab.processes)
+    orphans = descendants(*lab.processes)
     await kill_coordinator(lab)
     await until(lambda: not lab.is_running())
     assert len(orphans) == 4
 
     again = await start(home, "node1")
 
-    assert not any(runs(process) for process in orphans)
+    assert not any(is_running(process) for process in orphans)
     assert home.running() == (again,)

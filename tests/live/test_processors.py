@@ -9,13 +9,13 @@ from urllib.request import urlopen
 
 import pytest
 
-from agent.network.tcp_state import WEB_PORT
-from cli.errors import Declined
-from lab.cluster import running
+from agent.network.tcp_state import HTTP_PORT
+from cli.errors import RequestRefused
+from lab.cluster import running_cluster
 from lab.home import Home
 from lab.relay.plan import client_port
 from lab.topology.topology import parse_topology
-from protocol.processors import USUAL
+from protocol.processors import DEFAULT_PROCESSOR
 
 MIXED = """
 name: {name}
@@ -31,7 +31,7 @@ nodes:
 
 def told_by(address: str) -> dict[str, Any]:
     """What the guest says that it was given."""
-    with urlopen(f"http://{address}:{client_port(WEB_PORT)}/processor", timeout=10) as answer:
+    with urlopen(f"http://{address}:{client_port(HTTP_PORT)}/processor", timeout=10) as answer:
         told: dict[str, Any] = json.load(answer)
     return told
 
@@ -40,18 +40,18 @@ async def test_a_guest_keeps_what_it_was_given_and_goes_only_where_all_of_it_is(
     home: Home, story: list[Path]
 ) -> None:
     topology = parse_topology(MIXED.format(name=f"lab-{secrets.token_hex(4)}"))
-    async with running(topology, home) as cluster:
+    async with running_cluster(topology, home) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         wanted = {"memory": "16MiB", "node": "node1", "workload": "service", "switch": "external"}
         await cluster.api.post("/vms", {"name": "web", **wanted})
-        address = (await cluster.online("web"))["address"]
+        address = (await cluster.wait_online("web"))["address"]
 
-        with pytest.raises(Declined, match="sse4_2, which the processor of node node2 lacks"):
+        with pytest.raises(RequestRefused, match="sse4_2, which the processor of node node2 lacks"):
             await cluster.migrate("web", "node2")
-        record = await cluster.ended(await cluster.migrate("web", "node3"))
+        record = await cluster.wait_ended(await cluster.migrate("web", "node3"))
 
         assert record["outcome"] == "completed"
         assert await asyncio.to_thread(told_by, address) == {
-            "name": USUAL.name,
-            "features": list(USUAL.features),
+            "name": DEFAULT_PROCESSOR.name,
+            "features": list(DEFAULT_PROCESSOR.features),
         }

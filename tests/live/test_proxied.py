@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from agent.network.tcp_state import ECHO_PORT
-from lab.clients.clients import close, connected, keep_asking
-from lab.cluster import running
-from lab.commands.clients import ask
+from lab.clients.clients import close, open_tcp_clients, run_load
+from lab.cluster import running_cluster
+from lab.commands.clients import run_clients
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.home import Home
@@ -37,28 +37,28 @@ async def test_clients_stay_through_migrations_and_aborts_and_are_reset_by_a_fai
 ) -> None:
     """The first target lacks the page of the clients, which `verify` finds out in the blackout."""
     topology = parse_topology(SWITCHED.format(name=f"lab-{secrets.token_hex(4)}"))
-    async with running(topology, home, STUMBLING) as cluster:
+    async with running_cluster(topology, home, STUMBLING) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         wanted = {"memory": "16MiB", "node": "node1", "workload": "service", "switch": "external"}
         await cluster.api.post("/vms", {"name": "web", **wanted})
-        await cluster.online("web")
-        asking = asyncio.create_task(ask(cluster.lab, cluster.lab.api, "web", 20, 8.0))
+        await cluster.wait_online("web")
+        asking = asyncio.create_task(run_clients(cluster.lab, cluster.lab.api, "web", 20, 8.0))
         outcomes = []
         full = {"verify": "full"}
         for node, how in (("node2", full), ("node2", full), ("node3", {"policy": "post-copy"})):
-            await cluster.online("web", (await cluster.vm("web"))["steps"] + 50)
+            await cluster.wait_online("web", (await cluster.vm("web"))["steps"] + 50)
             begun = await cluster.api.post("/vms/web/migrate", {"to": node, **how})
-            outcomes.append((await cluster.ended(begun["attempt"]))["outcome"])
+            outcomes.append((await cluster.wait_ended(begun["attempt"]))["outcome"])
         seen = await asking
         assert outcomes == ["failed", "completed", "completed"]
         assert seen["troubles"] == []
         assert seen["proxied"]
         assert seen["answers"] > 20
 
-        clients = connected(seen["address"], 3, client_port(ECHO_PORT))
-        assert keep_asking(clients, 0.1).answers >= 3  # whom nobody has heard may stay
-        losing = asyncio.create_task(asyncio.to_thread(keep_asking, clients, 60.0))
+        clients = open_tcp_clients(seen["address"], 3, client_port(ECHO_PORT))
+        assert run_load(clients, 0.1).answers >= 3  # whom nobody has heard may stay
+        losing = asyncio.create_task(asyncio.to_thread(run_load, clients, 60.0))
         await kill_node(cluster.lab, "node3")
-        assert [*(await losing).troubles] == ["it was cut off: Connection reset by peer"] * 3
+        assert [*(await losing).errors] == ["it was cut off: Connection reset by peer"] * 3
         close(clients)
-        assert (await ask(cluster.lab, cluster.lab.api, "web", 3, 0.2))["troubles"] == []
+        assert (await run_clients(cluster.lab, cluster.lab.api, "web", 3, 0.2))["troubles"] == []

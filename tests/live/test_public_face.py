@@ -11,7 +11,7 @@ import pytest
 from hvlab import Lab, NotSeen, Refused
 from lab.home import Home
 from lab.polling import until
-from lab.process.procfs import everybody
+from lab.process.procfs import all_processes
 
 ROOT = Path(__file__).parent.parent.parent
 WHEEL_OF = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli", "shell")
@@ -54,7 +54,9 @@ async def test_a_lab_is_hurt_and_asked_and_leaves_nothing_behind(
             await lab.expect(lambda now: now.nodes["node2"].state == "Up", within_s=0)
 
     assert home.labs() == ()
-    assert not any(one.process in record.processes for one in everybody() if one.state not in "ZX")
+    assert not any(
+        one.process in record.processes for one in all_processes() if one.state not in "ZX"
+    )
 
 
 def shown(pid: int) -> list[str]:

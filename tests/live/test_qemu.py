@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from agent.memory.io.guest_memory import VmMemory
-from agent.vm.io.fill import filled
-from lab.bench.qemu.driver import migrated
+from agent.vm.io.fill import fill_memory
+from lab.bench.qemu.driver import measure_migration
 from lab.bench.qemu.guests import Qemu
-from lab.bench.qemu.qmp import MULTIFD, PLAIN, QemuLoad, QemuWay
+from lab.bench.qemu.qmp import MULTIFD, PLAIN, QemuConfig, QemuLoad
 from lab.errors import LabError
 from protocol.names import Fill
 
@@ -22,7 +22,7 @@ BUSY = QemuLoad(20_000_000, 4 << 20)
 @pytest.fixture
 def qemu(tmp_path: Path) -> Qemu:
     try:
-        return Qemu.found(tmp_path / "compiled")
+        return Qemu.locate(tmp_path / "compiled")
     except LabError as error:
         pytest.skip(str(error))
 
@@ -34,15 +34,15 @@ def qemu(tmp_path: Path) -> Qemu:
     ids=lambda value: getattr(value, "name", ""),
 )
 async def test_a_guest_that_writes_survives_its_migration(
-    qemu: Qemu, way: QemuWay, memory_bytes: int, tmp_path: Path
+    qemu: Qemu, way: QemuConfig, memory_bytes: int, tmp_path: Path
 ) -> None:
     if way.on_linux and qemu.linux is None:
         pytest.skip("`make setup` brings the kernel on Debian, as root")
     with closing(VmMemory.create("qemu-test", memory_bytes)) as content:
-        for _ in filled(content, Fill.RANDOM, 7):
+        for _ in fill_memory(content, Fill.RANDOM, 7):
             pass
 
-        move = await migrated(qemu, way, BUSY, content, tmp_path / "run")
+        move = await measure_migration(qemu, way, BUSY, content, tmp_path / "run")
 
     assert move.why == ""
     assert move.wire_bytes > memory_bytes * (0.3 if way.on_linux else 0.9)
@@ -56,7 +56,7 @@ async def test_a_yardstick_that_is_not_there_says_what_to_install(
     monkeypatch.setenv("HVLAB_QEMU", "no-such-qemu")
 
     with pytest.raises(LabError, match="install Debian's qemu-system-x86"):
-        Qemu.found(tmp_path)
+        Qemu.locate(tmp_path)
 
 
 async def test_a_way_that_wants_a_linux_says_where_it_comes_from(
@@ -65,4 +65,4 @@ async def test_a_way_that_wants_a_linux_says_where_it_comes_from(
     monkeypatch.setenv("HVLAB_QEMU_LINUX", str(tmp_path / "no-kernel"))
 
     with pytest.raises(LabError, match="`make bench-setup` brings"):
-        Qemu.found(tmp_path).boot(PLAIN_LINUX, BUSY)
+        Qemu.locate(tmp_path).boot(PLAIN_LINUX, BUSY)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from lab.checker.finding import Verdict
-from lab.checker.judge import judged
+from lab.checker.invariants import check_record
 from lab.checker.record import Attempt, Guest, Record, read_record
 from lab.faults import process_ops
 from lab.polling import until
@@ -25,7 +25,7 @@ def read(file: Path) -> Record:
 
 def nodes_of(record: Record) -> set[str]:
     """Where a guest was seen to run."""
-    return {line.node for line in record.of(Guest) if line.does == "runs"}
+    return {line.node for line in record.lines_of(Guest) if line.does == "runs"}
 
 
 async def test_a_migration_and_a_failover_are_seen_from_outside(
@@ -54,17 +54,17 @@ async def test_a_migration_and_a_failover_are_seen_from_outside(
             await until(f"no guest was recorded on {node}", look)
 
         await until_seen_on("node1")
-        moved = await cluster.ended(await cluster.migrate("vm1", "node2", "full"))
+        moved = await cluster.wait_ended(await cluster.migrate("vm1", "node2", "full"))
         assert moved["outcome"] == "completed"
         await until_seen_on("node2")
         await process_ops.kill(cluster.lab, "node2", agent_only=False)
-        await cluster.online("vm1", 0, off="node2", within_s=FAILOVER_S)
+        await cluster.wait_online("vm1", 0, not_on="node2", within_s=FAILOVER_S)
         recorder.send_signal(signal.SIGINT)
         assert await recorder.wait() == 0
 
     record = read(file)
-    findings = judged(record).findings
+    findings = check_record(record).findings
     assert not [one for one in findings if one.verdict is Verdict.BROKEN]
-    assert record.of(Attempt)[-1].verified
+    assert record.lines_of(Attempt)[-1].verified
     kept = {one.invariant.id for one in findings if one.verdict is Verdict.KEPT}
     assert kept >= {"I1", "I2", "I5", "I7", "I8", "I9", "I12", "I13", "I16", "I17", "I18"}

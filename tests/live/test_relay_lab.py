@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE, FAILED, INCONCLUSIVE
-from lab.process.procfs import runs
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
+from lab.process.procfs import is_running
 from tests.live.cli import Cli
 
 pytestmark = pytest.mark.slow
@@ -36,7 +36,7 @@ def cli(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cli]:
     lab = cli.home.lab("slow-wire")
     yield cli
     assert cli.data("down", apart=True) == {"ended": ["slow-wire"]}
-    assert not any(runs(process) for process in lab.processes)
+    assert not any(is_running(process) for process in lab.processes)
     assert not Path(lab.state_dir).exists()
 
 
@@ -81,11 +81,11 @@ def test_each_way_is_measured_beside_what_was_set_and_no_wire_is_better_than_tha
         if way["valid"]:
             assert way["as_set"]["delay"], measured
             assert way["as_set"]["rate"], measured
-    assert code in (DONE, FAILED, INCONCLUSIVE), err
-    assert (code == INCONCLUSIVE) == any(not way["valid"] for way in ways)
+    assert code in (EXIT_OK, EXIT_FAILED, EXIT_INCONCLUSIVE), err
+    assert (code == EXIT_INCONCLUSIVE) == any(not way["valid"] for way in ways)
 
 
 def test_what_goes_past_the_relay_is_not_cut_and_the_refusal_says_how_it_could_be(cli: Cli) -> None:
     code, out, err = cli.call("fault", "cut", "node1", "--network", "csv")
-    assert (code, out) == (FAILED, "")
+    assert (code, out) == (EXIT_FAILED, "")
     assert "hvlab up --relay" in err

@@ -17,7 +17,7 @@ async def test_a_migration_whose_connection_breaks_twice_arrives_and_the_guest_n
 
         words = {"to": "node2", "verify": "full", "rate": "40MB/s", "streams": 2}
         number = int((await cluster.api.post("/vms/sql01/migrate", words))["attempt"])
-        record = await cluster.ended(number)
+        record = await cluster.wait_ended(number)
 
         assert (record["outcome"], record["verified"]) == ("completed", True), record
         rounds = record["rounds"]
@@ -25,5 +25,5 @@ async def test_a_migration_whose_connection_breaks_twice_arrives_and_the_guest_n
         (cut, *_) = (one for one in rounds if one["resumed"])
         assert cut["resumed_over"] == record["network"]
         assert 0 < cut["stood_s"] < 5
-        after = await cluster.online("sql01", before["steps"])
+        after = await cluster.wait_online("sql01", before["steps"])
         assert after["node"] == "node2"

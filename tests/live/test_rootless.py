@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE
-from lab.netns.entering import present
+from cli.errors import EXIT_OK
+from lab.netns.namespaces import list_namespaces
 from lab.netns.naming import Names
-from lab.netns.records import folder, of_lab
+from lab.netns.records import find_by_lab, folder
 from tests.live.cli import Cli
 
 TOPOLOGY = """
@@ -30,18 +30,20 @@ pytestmark = [
 def test_a_lab_without_root_is_reached_hurt_and_ended_by_later_commands(tmp_path: Path) -> None:
     cli = Cli(tmp_path, TOPOLOGY)
     code, _, err = cli.run("up", str(cli.topology), "--rootless")
-    assert code == DONE, err
+    assert code == EXIT_OK, err
     try:
-        made = of_lab(cli.home, "rootless")
+        made = find_by_lab(cli.home, "rootless")
         assert made is not None
-        assert not any(map(Names(made.tag).owns, present()))  # out here nobody sees any of it
-        assert cli.run("status")[0] == DONE
+        assert not any(
+            map(Names(made.tag).owns, list_namespaces())
+        )  # out here nobody sees any of it
+        assert cli.run("status")[0] == EXIT_OK
         code, out, err = cli.run("fault", "cut", "n1", "--peer", "n2", "--way", "out")
-        assert (code, out) == (DONE, "Cut: n1 to n2 on lan.\n"), err
-        assert cli.run("fault", "heal", "n1")[0] == DONE
+        assert (code, out) == (EXIT_OK, "Cut: n1 to n2 on lan.\n"), err
+        assert cli.run("fault", "heal", "n1")[0] == EXIT_OK
     finally:
         code, out, err = cli.run("down", "--all")
-    assert (code, out) == (DONE, "Ended: rootless.\n"), err
+    assert (code, out) == (EXIT_OK, "Ended: rootless.\n"), err
     assert list(folder(cli.home).iterdir()) == []
 
 

@@ -7,7 +7,7 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from lab.cluster import Cluster, again_and_again
+from lab.cluster import Cluster
 from lab.deploy.supervisor import (
     kill_coordinator,
     kill_node,
@@ -16,7 +16,7 @@ from lab.deploy.supervisor import (
     signal_node,
 )
 from lab.home import LabRecord
-from lab.polling import until
+from lab.polling import Poll, until
 from lab.recording.worker_probe import WorkerProbe, running_on, workers
 from protocol.io.clock import boottime
 from tests.live.cluster import FAILOVER_S, LEASE_S, live_cluster
@@ -35,19 +35,20 @@ async def test_guests_run_on_without_a_coordinator_and_the_migration_ends_one_wa
         await cluster.create("sql01", "1GiB", "node1", "wave:rate=60MB/s")
         await cluster.create("web01", "64MiB", "node3", "hotspot:rate=20MB/s")
         number = await cluster.migrate("sql01", "node2", "full")
-        await cluster.copying(number)
+        await cluster.wait_copying(number)
         store = cluster.lab.state_dir / "coordinator" / "coordinator.sqlite"
         with only(cluster.lab, "sql01") as moving, only(cluster.lab, "web01") as other:
             await kill_coordinator(cluster.lab)
             watched = [Watched(moving), Watched(other)]
-            await again_and_again(lambda: look_at(watched), COORDINATOR_GONE_S)
+            async for _ in Poll(COORDINATOR_GONE_S):
+                look_at(watched)
             assert [one.stood_s < STAND_MAX_S for one in watched] == [True, True]
             steps = moving.steps
 
         cluster.lab = await restart_coordinator(cluster.lab)
-        record = await cluster.ended(number)
+        record = await cluster.wait_ended(number)
 
-        after = await cluster.online("sql01", steps)
+        after = await cluster.wait_online("sql01", steps)
         ends = {"completed": ("committed", "node2"), "failed": ("aborted", "node1")}
         assert (record["decision"], after["node"]) == ends[record["outcome"]]
         assert running_on(cluster.lab, "sql01") == [after["node"]]
@@ -65,7 +66,7 @@ async def test_guests_of_a_frozen_agent_stop_by_themselves_before_they_start_els
         with only(cluster.lab, "sql01") as frozen:
             at_s = boottime()
             signal_node(cluster.lab, "node1", signal.SIGSTOP, whole=False)
-            await cluster.online("sql01", off="node1", within_s=FAILOVER_S)
+            await cluster.wait_online("sql01", not_on="node1", within_s=FAILOVER_S)
             stood, steps, paused_s = not frozen.runs, frozen.steps, frozen.changed_s
             with only(cluster.lab, "sql01", "node2", "node3") as started:
                 began_s = started.began_s
@@ -75,7 +76,7 @@ async def test_guests_of_a_frozen_agent_stop_by_themselves_before_they_start_els
 
             signal_node(cluster.lab, "node1", signal.SIGCONT, whole=False)
 
-            await cluster.until_node("node1", "Up")
+            await cluster.wait_for_node("node1", "Up")
             assert frozen.steps == steps
         after = await cluster.node("node1")
         assert after["incarnation"] != was
@@ -92,11 +93,11 @@ async def test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migra
         await cluster.create("sql01", "512MiB", "node1", BUSY)
         with only(cluster.lab, "sql01") as guest:
             number = await cluster.migrate("sql01", "node2")
-            await cluster.copying(number)
+            await cluster.wait_copying(number)
             watched = Watched(guest)
             await kill_node(cluster.lab, "node2")
 
-            record = await cluster.ended(number, FAILOVER_S)
+            record = await cluster.wait_ended(number, FAILOVER_S)
             watched.look()
 
             assert (record["outcome"], record["decision"]) == ("failed", "aborted")
@@ -105,21 +106,21 @@ async def test_a_vm_runs_in_exactly_one_place_whoever_is_killed_during_its_migra
             assert running_on(cluster.lab, "sql01") == ["node1"]
 
         cluster.lab = await restart_node(cluster.lab, "node2")
-        await cluster.until_node("node2", "Up")
+        await cluster.wait_for_node("node2", "Up")
         number = await cluster.migrate("sql01", "node3")
         await until("no second round", lambda: second_round(cluster, number))
         await kill_node(cluster.lab, "node1")
 
-        row = await cluster.online("sql01", off="node1", within_s=FAILOVER_S)
+        row = await cluster.wait_online("sql01", not_on="node1", within_s=FAILOVER_S)
         assert running_on(cluster.lab, "sql01") == [row["node"]]
-        record = await cluster.ended(number, FAILOVER_S)
+        record = await cluster.wait_ended(number, FAILOVER_S)
         assert record["decision"] == "aborted"
         reserved = [row.node for row in closed(workers(cluster.lab, "sql01"))]
         assert reserved == [row["node"]], "what was copied is given back"
 
 
 async def second_round(cluster: Cluster, number: int) -> bool | None:
-    row = await cluster.copying(number)
+    row = await cluster.wait_copying(number)
     return True if row["live"]["step"] == "S6" else None
 
 

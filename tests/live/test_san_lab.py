@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from lab.cluster import Cluster, running
+from lab.cluster import Cluster, running_cluster
 from lab.errors import LabError
 from lab.faults import process_ops, san_admin
 from lab.home import Home, read_record
 from lab.polling import until
-from lab.process.procfs import runs
+from lab.process.procfs import is_running
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.live
@@ -42,10 +42,10 @@ async def until_access(cluster: Cluster, node: str, access: str) -> None:
 async def test_a_lab_has_the_volumes_of_its_file_and_each_path_can_be_cut_and_healed(
     tmp_path: Path,
 ) -> None:
-    async with running(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
+    async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         lab = cluster.lab
         public = lab.public()["san"]
-        assert runs(lab.san.process)
+        assert is_running(lab.san.process)
         assert public["pid"] == lab.san.pid
         assert public["portals"] == list(lab.san.portals)
         (volume,) = await cluster.api.get("/volumes")
@@ -67,11 +67,11 @@ async def test_a_lab_has_the_volumes_of_its_file_and_each_path_can_be_cut_and_he
         lab = cluster.lab = read_record(lab.state_dir) or lab
         await until_access(cluster, other, "direct")
         san = lab.san.process
-    assert not runs(san)
+    assert not is_running(san)
 
 
 async def test_what_cannot_be_cut_is_said(tmp_path: Path) -> None:
-    async with running(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
+    async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         with pytest.raises(LabError, match="no portal on 'management': it has one on storage"):
             await san_admin.cut(cluster.lab, "node1", "management")
         with pytest.raises(LabError, match="has no node 'node9'"):

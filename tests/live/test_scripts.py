@@ -11,10 +11,10 @@ from agent.guests import MAX_STEP_PAGES
 from lab.cluster import ANY_PORT
 from lab.fabric.layout import Fabric
 from lab.home import Home
-from lab.netns.fabric import Netns
-from lab.scenarios.live.runner import AT_END, Look
-from lab.scenarios.playing import on_processes, simulated
-from lab.scenarios.standing import Standing
+from lab.netns.fabric import NetnsFabric
+from lab.scenarios.execution import run_live, run_simulated
+from lab.scenarios.lab_state import LabState
+from lab.scenarios.live.runner import AT_END, Checkpoint
 from tests.live.frozen import Frozen
 from tests.live.wires import needs_rights
 
@@ -57,12 +57,12 @@ async def test_real_processes_come_to_stand_as_the_simulation_does(
 async def test_so_they_do_where_every_node_has_interfaces_of_its_own(
     name: str, tmp_path: Path, story: list[Path]
 ) -> None:
-    check(await play(name, Netns(), tmp_path, story))
+    check(await play(name, NetnsFabric(), tmp_path, story))
 
 
-def check(seen: Standing) -> None:
-    assert {len(nodes) for nodes in seen.runs.values()} == {1}
-    assert seen.runs == seen.copies
+def check(seen: LabState) -> None:
+    assert {len(nodes) for nodes in seen.running_on.values()} == {1}
+    assert seen.running_on == seen.copies
 
 
 async def test_a_guest_whose_agent_sleeps_longer_than_its_lease_is_still_before_and_after(
@@ -70,7 +70,7 @@ async def test_a_guest_whose_agent_sleeps_longer_than_its_lease_is_still_before_
 ) -> None:
     with Frozen("node1", "sql01") as guest:
         name = "a-frozen-agent-loses-its-guests-before-they-start-elsewhere"
-        looks: dict[str, Look] = {"thaw node1": guest.look, AT_END: guest.look_again}
+        looks: dict[str, Checkpoint] = {"thaw node1": guest.look, AT_END: guest.look_again}
         await play(name, ANY_PORT, tmp_path, story, looks)
 
         assert (guest.outlets, guest.files_changed) == ([], [])
@@ -82,7 +82,7 @@ async def test_a_guest_that_slept_longer_than_its_lease_ends_its_batch_and_does_
 ) -> None:
     with Frozen("node1", "sql01") as guest:
         name = "a-frozen-node-wakes-without-a-step"
-        looks: dict[str, Look] = {"thaw node1": guest.wake, AT_END: guest.look_again}
+        looks: dict[str, Checkpoint] = {"thaw node1": guest.wake, AT_END: guest.look_again}
         await play(name, ANY_PORT, tmp_path, story, looks)
 
         assert (guest.outlets, guest.files_changed) == ([], [])
@@ -95,13 +95,13 @@ async def play(
     fabric: Fabric,
     tmp_path: Path,
     logs: list[Path],
-    looks: dict[str, Look] | None = None,
-) -> Standing:
+    looks: dict[str, Checkpoint] | None = None,
+) -> LabState:
     """First in the simulation, which must end well, then on real processes."""
     home = Home(tmp_path / "home")
     logs.append(home.failed_logs(LAB))
-    told = simulated(SCENARIOS / name)
-    return (await on_processes(told, home, fabric, looks=looks, name=LAB)).end
+    told = run_simulated(SCENARIOS / name)
+    return (await run_live(told, home, fabric, checkpoints=looks, name=LAB)).end
 
 
 LAB = "test"

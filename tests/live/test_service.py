@@ -15,14 +15,14 @@ from typing import Any
 
 import pytest
 
-from lab.clients.clients import Client, close, connected, keep_asking
-from lab.cluster import Cluster, running
-from lab.commands.clients import ask
+from lab.clients.clients import Client, close, open_tcp_clients, run_load
+from lab.cluster import Cluster, running_cluster
+from lab.commands.clients import run_clients
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.home import Home
-from lab.netns.entering import inside
-from lab.netns.fabric import Netns
+from lab.netns.fabric import NetnsFabric
+from lab.netns.namespaces import run_in_namespace
 from lab.polling import until
 from lab.topology.topology import Topology, parse_topology
 from tests.live.wires import needs_rights
@@ -50,28 +50,28 @@ def switched() -> Topology:
 async def service(cluster: Cluster, name: str = "web") -> None:
     wanted = {"memory": "16MiB", "node": "node1", "workload": "service", "switch": "external"}
     await cluster.api.post("/vms", {"name": name, **wanted})
-    row = await cluster.online(name)
+    row = await cluster.wait_online(name)
     assert row["address"] == ADDRESS
 
 
 async def clients_of(cluster: Cluster, count: int) -> Sequence[Client]:
     host = cluster.lab.coordinators[0].namespace
-    return await asyncio.to_thread(inside, host, lambda: connected(ADDRESS, count))
+    return await asyncio.to_thread(run_in_namespace, host, lambda: open_tcp_clients(ADDRESS, count))
 
 
 async def test_connections_survive_migrations_and_every_byte_is_heard_once(
     home: Home, story: list[Path]
 ) -> None:
     topology = switched()
-    async with running(topology, home, fabric=Netns()) as cluster:
+    async with running_cluster(topology, home, fabric=NetnsFabric()) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         await service(cluster)
-        work = ask(cluster.lab, cluster.lab.api, "web", 20, 6.0)
+        work = run_clients(cluster.lab, cluster.lab.api, "web", 20, 6.0)
         asking = asyncio.create_task(work)
         for node, more in (("node2", {"verify": "full"}), ("node3", {"policy": "post-copy"})):
-            await cluster.online("web", (await cluster.vm("web"))["steps"] + 50)
+            await cluster.wait_online("web", (await cluster.vm("web"))["steps"] + 50)
             begun = await cluster.api.post("/vms/web/migrate", {"to": node, **more})
-            record = await cluster.ended(begun["attempt"])
+            record = await cluster.wait_ended(begun["attempt"])
             assert record["outcome"] == "completed", record["reason"]
         seen: dict[str, Any] = await asking
         assert seen["troubles"] == []
@@ -144,7 +144,7 @@ async def test_curl_and_redis_cli_keep_their_connections_through_migrations(
     """Each answer to curl tells how many requests came over this connection."""
     get = ("curl", "--silent", "--no-buffer", "--rate", "50/s", "http://{}/?[1-100000]")
     count = ("redis-cli", "-h", "{}", "-r", "-1", "-i", "0.02", "incr", "asked")
-    async with running(switched(), home, fabric=Netns()) as cluster:
+    async with running_cluster(switched(), home, fabric=NetnsFabric()) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         async with (
@@ -153,7 +153,7 @@ async def test_curl_and_redis_cli_keep_their_connections_through_migrations(
         ):
             before = curl.sockets(), redis.sockets()
             for node in ("node2", "node3"):
-                record = await cluster.ended(await cluster.migrate("web", node))
+                record = await cluster.wait_ended(await cluster.migrate("web", node))
                 assert record["outcome"] == "completed", record["reason"]
                 await asyncio.gather(curl.goes_on(), redis.goes_on())
             assert all(before)
@@ -167,18 +167,18 @@ async def test_an_attempt_that_is_aborted_after_the_pause_leaves_the_connections
 ) -> None:
     """The target lacks the page of the connections, which is found out in the blackout."""
     topology = switched()
-    async with running(topology, home, DROPPING, Netns()) as cluster:
+    async with running_cluster(topology, home, DROPPING, NetnsFabric()) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         clients = await clients_of(cluster, 5)
         enough = threading.Event()
-        asking = asyncio.create_task(asyncio.to_thread(keep_asking, clients, 30.0, enough))
-        record = await cluster.ended(await cluster.migrate("web", "node2", "full"))
+        asking = asyncio.create_task(asyncio.to_thread(run_load, clients, 30.0, enough))
+        record = await cluster.wait_ended(await cluster.migrate("web", "node2", "full"))
         enough.set()
         seen = await asking
         close(clients)
         assert record["outcome"] == "failed"
-        assert seen.troubles == ()
+        assert seen.errors == ()
         assert (await cluster.vm("web"))["node"] == "node1"
 
 
@@ -186,18 +186,18 @@ async def test_a_failover_takes_the_address_along_and_resets_who_was_connected(
     home: Home, story: list[Path]
 ) -> None:
     topology = switched()
-    async with running(topology, home, fabric=Netns()) as cluster:
+    async with running_cluster(topology, home, fabric=NetnsFabric()) as cluster:
         story.append(cluster.lab.state_dir / "logs")
         await service(cluster)
         clients = await clients_of(cluster, 3)
-        asking = asyncio.create_task(asyncio.to_thread(keep_asking, clients, 8.0))
-        await cluster.online("web", 20)
+        asking = asyncio.create_task(asyncio.to_thread(run_load, clients, 8.0))
+        await cluster.wait_online("web", 20)
         await kill_node(cluster.lab, "node1")
-        await cluster.online("web", off="node1")
+        await cluster.wait_online("web", not_on="node1")
         seen = await asking
         close(clients)
-        assert len(seen.troubles) == 3
+        assert len(seen.errors) == 3
         newcomers = await clients_of(cluster, 3)
-        again = await asyncio.to_thread(keep_asking, newcomers, 0.5)
+        again = await asyncio.to_thread(run_load, newcomers, 0.5)
         close(newcomers)
-        assert again.troubles == ()
+        assert again.errors == ()

@@ -8,7 +8,7 @@ import pytest
 
 from agent.memory.io.dirty_tracker import MAP
 from agent.vm.io.control_block import WorkerState
-from agent.vm.io.worker import WorkerOrder
+from agent.vm.io.worker import WorkerConfig
 from agent.vm.io.worker_handle import VmWorker
 from protocol.names import Fill, Hold, VmSpec, Workload
 from tests.live.test_worker import (
@@ -39,8 +39,8 @@ async def seconds_for(worker: VmWorker, written_bytes: int) -> float:
 @pytest.mark.parametrize("share", [0.5, 0.8])
 async def test_a_throttled_guest_loses_that_share_of_its_work(node: Node, share: float) -> None:
     spec = VmSpec(MEMORY_BYTES, Workload("uniform", 50_000_000), Fill.ZERO, seed=1)
-    worker = await node.spawn(WorkerOrder(spec, boot=True, tracker=MAP))
-    await soon(worker.resumed())
+    worker = await node.spawn(WorkerConfig(spec, boot=True, tracker=MAP))
+    await soon(worker.wait_resumed())
 
     whole_s = await seconds_for(worker, 10_000_000)
     worker.set_throttle(share)
@@ -61,7 +61,7 @@ async def test_a_throttled_guest_obeys_at_once(node: Node) -> None:
     for holds in [Hold.ATTEMPT, Hold.NONE] * 25:
         asked_s = now_s()
         worker.set_holds(holds)
-        await soon(worker.paused() if holds else worker.resumed())
+        await soon(worker.wait_paused() if holds else worker.wait_resumed())
         waits_s.append(now_s() - asked_s)
 
     assert sorted(waits_s)[len(waits_s) // 2] < 0.005
@@ -70,7 +70,7 @@ async def test_a_throttled_guest_obeys_at_once(node: Node) -> None:
 
 async def test_a_throttled_guest_beats_and_its_state_says_that_it_runs(node: Node) -> None:
     worker = await node.spawn(order_of("wave", MAP))
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
     worker.set_throttle(0.99)
 
     beats: set[int] = set()

@@ -62,7 +62,7 @@ async def test_nodes_are_validated_before_and_after_they_are_a_cluster(
         story.append(lab.state_dir / "logs")
         images = sorted((lab.state_dir).rglob("data*.img"))
         before = [await asyncio.to_thread(image.read_bytes) for image in images]
-        api = Client(await leading_api(lab), patience_s=10.0)
+        api = Client(await leading_api(lab), timeout_s=10.0)
 
         async def both() -> bool | None:
             status = await api.get("/status")

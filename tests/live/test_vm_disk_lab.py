@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from lab.chaos.labs import recorded
-from lab.chaos.live import Judge
-from lab.chaos.storage.disks import entries_on
-from lab.checker.blocks import reads_find_the_last_write
+from lab.chaos.live import OnlineChecker
+from lab.chaos.live_runs import recording
+from lab.chaos.storage.disks import scan_entries
+from lab.checker.blocks import check_linearizability
 from lab.checker.record import Access, Record
-from lab.cluster import Cluster, running
+from lab.cluster import Cluster, running_cluster
 from lab.faults import process_ops, san_admin
 from lab.home import Home
 from lab.polling import until
@@ -65,47 +65,47 @@ async def created(cluster: Cluster, seed: int) -> None:
 def sequences(cluster: Cluster) -> list[int]:
     """Of the entries on the LUN, whatever file they are in."""
     path = cluster.lab.san_dir / "luns" / "data1.img"
-    return sorted({found.sequence for found in entries_on(path, 0, ENTRY_BYTES)})
+    return sorted({found.sequence for found in scan_entries(path, 0, ENTRY_BYTES)})
 
 
 async def test_it_migrates_fails_over_and_is_given_back_with_all_that_was_acknowledged(
     tmp_path: Path,
 ) -> None:
-    judge = Judge()
-    async with running(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
-        async with recorded(cluster, judge):
+    judge = OnlineChecker()
+    async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
+        async with recording(cluster, judge):
             await lived(cluster)
-    accesses = Record(judge.lines).of(Access)
+    accesses = Record(judge.lines).lines_of(Access)
     assert {one.does for one in accesses if one.ended_s is not None} == {"reads", "writes"}
     assert len({one.copy for one in accesses}) > PING_PONGS
-    assert not [*reads_find_the_last_write(Record(judge.lines))]
+    assert not [*check_linearizability(Record(judge.lines))]
 
 
 async def lived(cluster: Cluster) -> None:
     """All that the test promises, on one lab."""
     await created(cluster, LEDGER)
-    await cluster.online("sql01", 10)
+    await cluster.wait_online("sql01", 10)
     assert (await disk(cluster))["owner"] == "node1"
 
     for number in range(PING_PONGS):
         to = "node1" if number % 2 else "node2"
-        record = await cluster.ended(await cluster.migrate("sql01", to))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", to))
         assert record["outcome"] == "completed", record["reason"]
         assert record["blackout"]["storage"] > 0
         row = await disk(cluster)
         assert (row["state"], row["owner"]) == ("Online", to)
     before = (await cluster.vm("sql01"))["steps"]
-    await cluster.online("sql01", before)
+    await cluster.wait_online("sql01", before)
     moved = await cluster.api.post("/groups/sql01/move", {"to": "node2"})
     assert (moved["how"], moved["node"]) == ("saved", "node2")
-    await cluster.online("sql01", before, off="node1")
+    await cluster.wait_online("sql01", before, not_on="node1")
     went_on = await cluster.api.get("/log", group="sql01", id=9036)
     assert [event["node"] for event in went_on] == ["node2"], "it did not start anew"
-    await cluster.ended(await cluster.migrate("sql01", "node1"))
+    await cluster.wait_ended(await cluster.migrate("sql01", "node1"))
 
     counted = (await cluster.vm("sql01"))["steps"]
     await process_ops.kill(cluster.lab, "node1", agent_only=False)
-    vm = await cluster.online("sql01", counted, off="node1")
+    vm = await cluster.wait_online("sql01", counted, not_on="node1")
     assert vm["node"] == (await disk(cluster))["owner"]
 
     await cluster.api.post("/vms/sql01/stop")
@@ -119,15 +119,15 @@ async def lived(cluster: Cluster) -> None:
     assert found[-1] > counted
     await cluster.api.delete("/vms/sql01")
     await created(cluster, LEDGER + 1)
-    await cluster.online("sql01", 10)
+    await cluster.wait_online("sql01", 10)
 
 
 async def test_an_attempt_that_is_cancelled_at_s10_leaves_vm_and_disk_on_the_source(
     tmp_path: Path,
 ) -> None:
-    async with running(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
+    async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
         await created(cluster, LEDGER)
-        await cluster.online("sql01", 10)
+        await cluster.wait_online("sql01", 10)
 
         await san_admin.slow(cluster.lab, 0.2)
         attempt = await cluster.migrate("sql01", "node2")
@@ -139,13 +139,13 @@ async def test_an_attempt_that_is_cancelled_at_s10_leaves_vm_and_disk_on_the_sou
         await until("the disk was not handed over", is_handed_over)
         await cluster.api.post(f"/attempts/{attempt}/cancel")
         await san_admin.slow(cluster.lab, 0.0)
-        record = await cluster.ended(attempt)
+        record = await cluster.wait_ended(attempt)
         assert record["outcome"] == "cancelled"
         assert "Cluster Disk 1 goes back to node node1" in record["reason"]
 
         vm = await cluster.vm("sql01")
-        vm = await cluster.online("sql01", vm["steps"])
+        vm = await cluster.wait_online("sql01", vm["steps"])
         row = await disk(cluster)
         assert (vm["node"], row["owner"], row["state"]) == ("node1", "node1", "Online")
-        record = await cluster.ended(await cluster.migrate("sql01", "node2"))
+        record = await cluster.wait_ended(await cluster.migrate("sql01", "node2"))
         assert record["outcome"] == "completed", record["reason"]

@@ -9,13 +9,13 @@ import numpy as np
 import pytest
 
 from agent.guests import Pages, check_wave
-from agent.guests.distributions import LAWS
+from agent.guests.distributions import DISTRIBUTIONS
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import Runs
 from agent.vm.io.control_block import LeasePage, WorkerState
-from agent.vm.io.fork_server import WarmParent
-from agent.vm.io.worker import WorkerOrder
+from agent.vm.io.fork_server import ForkServer
+from agent.vm.io.worker import WorkerConfig
 from agent.vm.io.worker_handle import VmWorker, WorkerDied
 from lab.process.procfs import stat
 from protocol.io.kernel import pidfd_open
@@ -33,7 +33,7 @@ class Node:
     """What an agent has: a warm parent, a lease, and the deaths that it heard of."""
 
     def __init__(self) -> None:
-        self.warm = WarmParent.fork()
+        self.warm = ForkServer.fork()
         self.lease = LeasePage.create()
         self.lease.end_s = now_s() + 1000
         self.deaths: list[str] = []
@@ -41,7 +41,7 @@ class Node:
         self.workers: list[VmWorker] = []
 
     async def spawn(
-        self, order: WorkerOrder, holds: Hold = Hold.NONE, memory: VmMemory | None = None
+        self, order: WorkerConfig, holds: Hold = Hold.NONE, memory: VmMemory | None = None
     ) -> VmWorker:
         if memory is None:
             memory = VmMemory.create("test", order.spec.memory_bytes)
@@ -56,7 +56,7 @@ class Node:
             died=self.deaths.append,
         )
         self.workers.append(worker)
-        await soon(worker.ready())
+        await soon(worker.wait_ready())
         return worker
 
 
@@ -64,9 +64,9 @@ def now_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def order_of(workload: str, tracker: str = KERNEL, fill: Fill = Fill.ZERO) -> WorkerOrder:
+def order_of(workload: str, tracker: str = KERNEL, fill: Fill = Fill.ZERO) -> WorkerConfig:
     spec = VmSpec(MEMORY_BYTES, Workload(workload), fill, seed=1)
-    return WorkerOrder(spec, boot=True, tracker=tracker)
+    return WorkerConfig(spec, boot=True, tracker=tracker)
 
 
 @contextlib.asynccontextmanager
@@ -75,7 +75,7 @@ async def a_node() -> AsyncIterator[Node]:
     yield one
     one.warm.close()
     for worker in one.workers:
-        await soon(worker.destroyed())
+        await soon(worker.wait_destroyed())
     one.lease.close()
     for memory in one.memories:
         memory.close()
@@ -95,7 +95,7 @@ async def boundaries(worker: VmWorker, count: int = 1) -> None:
     """Its guest comes to so many boundaries: the worker answers each order at one."""
     for _ in range(count):
         worker.set_holds(worker.holds)
-        await soon(worker.paused() if worker.holds else worker.resumed())
+        await soon(worker.wait_paused() if worker.holds else worker.wait_resumed())
 
 
 async def until(worker: VmWorker, happened: Callable[[], bool]) -> None:
@@ -140,11 +140,11 @@ async def test_a_held_guest_stands_still_and_goes_on_when_the_hold_is_gone(
     node: Node, tracker: str
 ) -> None:
     worker = await node.spawn(order_of("wave", tracker))
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
     await until(worker, lambda: worker.steps > 100)
 
     worker.set_holds(Hold.ATTEMPT, Epoch(4))
-    await soon(worker.paused())
+    await soon(worker.wait_paused())
     before, steps = worker.memory.digest(sampled=False), worker.steps
     await boundaries(worker, 20)
     assert worker.memory.digest(sampled=False) == before
@@ -152,7 +152,7 @@ async def test_a_held_guest_stands_still_and_goes_on_when_the_hold_is_gone(
     assert check_wave(worker.memory.array) is None
 
     worker.set_holds(Hold.NONE)
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
     await until(worker, lambda: worker.steps > steps)
     assert worker.state is WorkerState.RUNNING
 
@@ -162,7 +162,7 @@ async def test_a_guest_obeys_the_newest_of_many_orders(node: Node) -> None:
     for _ in range(200):
         worker.set_holds(Hold.NONE)
         worker.set_holds(Hold.OPERATOR)
-        await soon(worker.paused())
+        await soon(worker.wait_paused())
         before = worker.memory.array[0].copy()
         await asyncio.sleep(0)
         assert np.array_equal(worker.memory.array[0], before)
@@ -172,23 +172,23 @@ async def test_a_guest_stops_by_itself_when_the_lease_ends_and_goes_on_with_a_ne
     node: Node,
 ) -> None:
     worker = await node.spawn(order_of("sweep"))
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
 
     end_s = node.lease.end_s = now_s() + 0.05
-    await soon(worker.paused())
+    await soon(worker.wait_paused())
     steps = worker.steps
     assert worker.changed_ns / 1e9 >= end_s
     assert worker.holds is Hold.NONE
 
     node.lease.end_s = now_s() + 1000
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
     await until(worker, lambda: worker.steps > steps)
 
 
 async def test_a_frozen_agent_leaves_no_guest_running_past_the_lease(node: Node) -> None:
     """Nobody tells the worker anything from here on: what it does, it does by itself."""
     worker = await node.spawn(order_of("uniform"))
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
     end_s = node.lease.end_s = now_s() + 0.05
 
     stand_still_until(lambda: worker.state is WorkerState.PAUSED)
@@ -200,14 +200,14 @@ async def test_a_frozen_agent_leaves_no_guest_running_past_the_lease(node: Node)
 
 
 @pytest.mark.parametrize("tracker", TRACKERS)
-@pytest.mark.parametrize("workload", ["uniform", "hotspot", "sweep", "wave", *LAWS])
+@pytest.mark.parametrize("workload", ["uniform", "hotspot", "sweep", "wave", *DISTRIBUTIONS])
 async def test_copying_what_was_written_loses_no_write(
     node: Node, tracker: str, workload: str
 ) -> None:
     worker = await node.spawn(order_of(workload, tracker, Fill.RANDOM))
     source, target = worker.memory.array, np.zeros_like(worker.memory.array)
     found = worker.tracker()
-    await soon(worker.resumed())
+    await soon(worker.wait_resumed())
 
     found.begin()
     np.copyto(target, source)
@@ -216,7 +216,7 @@ async def test_copying_what_was_written_loses_no_write(
         await until(worker, lambda: worker.bytes_written > written)  # noqa: B023 - awaited here
         copy_runs(source, target, found.collect())
     worker.set_holds(Hold.ATTEMPT)
-    await soon(worker.paused())
+    await soon(worker.wait_paused())
     last = found.collect()
     assert last.pages < worker.memory.pages // 2
     copy_runs(source, target, last)
@@ -235,35 +235,35 @@ async def test_a_guest_goes_on_in_another_worker_exactly_where_it_was(node: Node
     here = await node.spawn(order_of("wave"))
     await until(here, lambda: here.steps > 100)
     here.set_holds(Hold.ATTEMPT)
-    await soon(here.paused())
+    await soon(here.wait_paused())
     steps = here.steps
     memory = VmMemory.create("there", MEMORY_BYTES)
     node.memories.append(memory)
     there = await node.spawn(
-        WorkerOrder(here.order.spec, boot=False, tracker=KERNEL), Hold.ATTEMPT, memory
+        WorkerConfig(here.config.spec, boot=False, tracker=KERNEL), Hold.ATTEMPT, memory
     )
 
     memory.array[:] = here.memory.array
     there.set_holds(Hold.NONE, Epoch(4))
-    await soon(there.resumed())
+    await soon(there.wait_resumed())
     await until(there, lambda: there.steps > steps + 100)
     there.set_holds(Hold.ATTEMPT)
-    await soon(there.paused())
+    await soon(there.wait_paused())
 
     assert check_wave(memory.array) is None
     assert here.steps == steps
 
 
 async def test_a_guest_whose_registers_never_came_ends_and_says_why(node: Node) -> None:
-    order = WorkerOrder(order_of("wave").spec, boot=False, tracker=KERNEL)
+    order = WorkerConfig(order_of("wave").spec, boot=False, tracker=KERNEL)
     worker = await node.spawn(order, Hold.ATTEMPT)
 
     worker.set_holds(Hold.NONE)
-    await soon(worker.destroyed())
+    await soon(worker.wait_destroyed())
 
     assert "exited with status 1: Page 0 does not contain the registers of a wave" in node.deaths[0]
     with pytest.raises(WorkerDied):
-        await soon(worker.resumed())
+        await soon(worker.wait_resumed())
 
 
 async def test_an_idle_guest_leaves_no_process_behind_once_its_memory_is_filled(node: Node) -> None:
@@ -274,7 +274,7 @@ async def test_an_idle_guest_leaves_no_process_behind_once_its_memory_is_filled(
     assert worker.memory.array.any(axis=1).all()
     states = [worker.state]
     worker.set_holds(Hold.OPERATOR)
-    await soon(worker.paused())
+    await soon(worker.wait_paused())
     states.append(worker.state)
     assert states == [WorkerState.RUNNING, WorkerState.PAUSED]
     assert len(worker.tracker().collect()) == 0
@@ -286,7 +286,7 @@ async def test_a_worker_that_is_killed_is_reported_with_the_signal(node: Node) -
     assert worker.pid is not None
 
     os.kill(worker.pid, signal.SIGKILL)
-    await soon(worker.destroyed())
+    await soon(worker.wait_destroyed())
 
     assert node.deaths == [f"The VM's worker {worker.pid} was killed by SIGKILL."]
 
@@ -299,7 +299,7 @@ async def test_a_worker_that_is_ended_on_purpose_is_gone_and_nobody_hears_of_a_d
 
     worker.destroy()
 
-    await soon(worker.destroyed())
+    await soon(worker.wait_destroyed())
     await until_gone(worker.pid)
     assert node.deaths == []
 
@@ -320,7 +320,7 @@ async def test_a_worker_that_ends_while_it_fills_the_memory_never_becomes_ready(
     os.kill(worker.pid, signal.SIGKILL)
 
     with pytest.raises(WorkerDied, match="was killed by SIGKILL"):
-        await soon(worker.ready())
+        await soon(worker.wait_ready())
     assert worker.state is WorkerState.ENDED
 
 
@@ -330,7 +330,7 @@ async def test_workers_end_with_their_warm_parent(node: Node) -> None:
     os.kill(node.warm.pid, signal.SIGKILL)
 
     for worker in workers:
-        await soon(worker.destroyed())
+        await soon(worker.wait_destroyed())
     await until_gone(*(worker.pid for worker in workers if worker.pid))
     assert len(node.deaths) == 2
     assert "the fork server exited" in node.deaths[0]
@@ -343,7 +343,7 @@ async def test_a_worker_can_be_ended_before_the_loss_of_the_warm_parent_is_seen(
     stand_still_until(lambda: not is_alive(node.warm.pid))
     worker.destroy()
 
-    await soon(worker.destroyed())
+    await soon(worker.wait_destroyed())
     assert node.deaths == [], "it was told to end"
 
 
@@ -386,6 +386,6 @@ async def test_workers_of_a_closed_warm_parent_are_gone(node: Node) -> None:
 
     node.warm.close()
 
-    await soon(worker.destroyed())
+    await soon(worker.wait_destroyed())
     await until_gone(worker.pid)
     assert "the fork server exited" in node.deaths[0]

@@ -11,12 +11,13 @@ import pytest
 
 from lab.fabric.layout import Layout
 from lab.home import Home
-from lab.netns.entering import inside, missing_rights
-from lab.netns.fabric import Netns
+from lab.netns.fabric import NetnsFabric
+from lab.netns.namespaces import missing_capabilities, run_in_namespace
 from lab.topology.topology import Topology, parse_topology
 
 needs_rights = pytest.mark.skipif(
-    bool(missing_rights()), reason=f"network namespaces need {' and '.join(missing_rights())}"
+    bool(missing_capabilities()),
+    reason=f"network namespaces need {' and '.join(missing_capabilities())}",
 )
 PATIENCE_S = 5.0
 WIRES = """
@@ -34,16 +35,16 @@ def wires(words: str = "") -> Topology:
 
 @contextlib.contextmanager
 def made(topology: Topology, home: Home) -> Iterator[Layout]:
-    layout = Netns().take(topology, home)
+    layout = NetnsFabric().allocate(topology, home)
     try:
         yield layout
     finally:
-        Netns().give_back(home, topology.name)
+        NetnsFabric().release(home, topology.name)
 
 
 def socket_in(layout: Layout, node: str, port: int, kind: socket.SocketKind) -> socket.socket:
     """A socket of that node's namespace, bound to its address; it works from any thread."""
-    sock = inside(layout.namespaces[node], lambda: socket.socket(socket.AF_INET, kind))
+    sock = run_in_namespace(layout.namespaces[node], lambda: socket.socket(socket.AF_INET, kind))
     sock.settimeout(PATIENCE_S)
     sock.bind((layout.nodes[node]["wire"], port))
     return sock

@@ -349,7 +349,7 @@ def test_a_datagram_larger_than_a_frame_is_refused() -> None:
 @pytest.mark.parametrize("hint", [dict[str, int], list[int], int | str, object, Any])
 def test_a_type_that_cannot_travel_is_found_at_the_start(hint: Any) -> None:
     with pytest.raises(TypeError):
-        schema.Shapes(1).of(hint)
+        schema.Schema(1).serializer(hint)
 
 
 @settings(max_examples=500, deadline=None)

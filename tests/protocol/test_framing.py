@@ -65,7 +65,7 @@ def test_an_end_between_frames_is_no_fault() -> None:
 
     reader.end()
 
-    assert reader.fault is None
+    assert reader.error is None
 
 
 @pytest.mark.parametrize("length", [1, 4, len(FRAME) - 1])

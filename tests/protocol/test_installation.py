@@ -1,25 +1,33 @@
 import pytest
 
-from protocol.installation import READY, Edition, Installation, Management, ways_named
+from protocol.installation import (
+    DEFAULT_INSTALLATION,
+    Edition,
+    Installation,
+    Management,
+    parse_management,
+)
 
 
 def test_a_change_leaves_what_it_does_not_name() -> None:
     bare = Installation(Edition.ENTERPRISE, clustering=False, managed_by=())
 
-    now = bare.changed(None, {Management.SERVER_MANAGER: True, Management.MMC: True})
+    now = bare.with_changes(None, {Management.SERVER_MANAGER: True, Management.MMC: True})
 
     assert now == Installation(
         Edition.ENTERPRISE, False, (Management.MMC, Management.SERVER_MANAGER)
     )
-    assert now.changed(True, {Management.MMC: False}).managed_by == (Management.SERVER_MANAGER,)
-    assert now.changed(True, {}).clustering
+    assert now.with_changes(True, {Management.MMC: False}).managed_by == (
+        Management.SERVER_MANAGER,
+    )
+    assert now.with_changes(True, {}).clustering
 
 
 def test_ways_are_read_in_any_order_and_strange_ones_are_refused() -> None:
-    assert ways_named("Server Manager, MMC") == (Management.MMC, Management.SERVER_MANAGER)
-    assert ways_named("") == ()
+    assert parse_management("Server Manager, MMC") == (Management.MMC, Management.SERVER_MANAGER)
+    assert parse_management("") == ()
     with pytest.raises(ValueError, match="Telnet"):
-        ways_named("MMC,Telnet")
+        parse_management("MMC,Telnet")
 
 
 def test_every_edition_knows_its_kind() -> None:
@@ -31,5 +39,5 @@ def test_every_edition_knows_its_kind() -> None:
         *(Edition.ENTERPRISE_CORE, Edition.DATACENTER_CORE),
     }
     assert lame == {Edition.STANDARD, Edition.STANDARD_CORE}
-    assert READY.edition.full_name == "Hyper-V Server 2008 R2"
+    assert DEFAULT_INSTALLATION.edition.full_name == "Hyper-V Server 2008 R2"
     assert Edition.DATACENTER_CORE.full_name == "Windows Server 2008 R2 Datacenter (Server Core)"

@@ -1,6 +1,6 @@
 from itertools import pairwise
 
-from protocol.processors import PROCESSORS, USUAL, Maker
+from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS, Maker
 
 
 def test_every_processor_has_what_a_hypervisor_of_2008_r2_asks_for() -> None:
@@ -19,5 +19,5 @@ def test_a_newer_generation_has_more_but_for_what_its_maker_gave_up() -> None:
     }
 
     assert lost == {("Opteron 6200", "3dnow"), ("Opteron 6200", "3dnowext")}
-    assert "sse4_2" in USUAL.features
-    assert "avx" not in USUAL.features
+    assert "sse4_2" in DEFAULT_PROCESSOR.features
+    assert "avx" not in DEFAULT_PROCESSOR.features

@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.suggestions import nearest, unknown
+from protocol.suggestions import closest_match, unknown_name_message
 
 NODES = ("node1", "node2", "Node10")
 
@@ -15,11 +15,14 @@ NODES = ("node1", "node2", "Node10")
     ],
 )
 def test_the_nearest_name_is_meant_unless_several_are(typed: str, meant: str | None) -> None:
-    assert nearest(typed, NODES) == meant
+    assert closest_match(typed, NODES) == meant
 
 
 def test_where_no_name_is_near_there_is_other_advice() -> None:
-    assert unknown("node", "nodee1", NODES, "list them") == (
+    assert unknown_name_message("node", "nodee1", NODES, "list them") == (
         "There is no node 'nodee1': did you mean 'node1'?"
     )
-    assert unknown("node", "backup", NODES, "list them") == "There is no node 'backup': list them."
+    assert (
+        unknown_name_message("node", "backup", NODES, "list them")
+        == "There is no node 'backup': list them."
+    )

@@ -2,18 +2,18 @@
 
 from dataclasses import dataclass, field
 
-from protocol.iscsi.negotiation import Negotiation, Wishes
+from protocol.iscsi.negotiation import Negotiation, Preferences
 from protocol.iscsi.pdus import Pdu
 from protocol.iscsi.requests import LoginRequest, ScsiCommand
 from protocol.iscsi.responses import LoginResponse
 from protocol.iscsi.text import read_text, write_text
 from protocol.scsi.cdbs import cdb
 from protocol.scsi.commands import Command, Read, TestUnitReady, Write, data_out_bytes
-from san.actions import Action, Begin, CarryOut, Close, Send, SendData
+from san.actions import Action, BeginFullFeature, Close, RunOperation, Send, SendData
 from san.config import TargetConfig
-from san.core import Core
-from san.events import ConnectionOpened, DeedDone, Event, PduArrived
-from san.logical_unit import LogicalUnit, UnitFacts
+from san.core import TargetCore
+from san.events import ConnectionOpened, Event, OperationDone, PduArrived
+from san.logical_unit import LogicalUnit, UnitProperties
 from san.medium import ReadMedium, WriteMedium
 from san.units import Units
 
@@ -32,12 +32,12 @@ class Drill:
 
     def __init__(self, config: TargetConfig | None = None) -> None:
         self.config = config or TargetConfig()
-        unit = LogicalUnit(UnitFacts("3000000000000001", BLOCKS))
-        self.core = Core(self.config, Units({0: unit}), (PORTAL,))
+        unit = LogicalUnit(UnitProperties("3000000000000001", BLOCKS))
+        self.core = TargetCore(self.config, Units({0: unit}), (PORTAL,))
         self.now = 0.0
-        self.works: list[CarryOut] = []
+        self.works: list[RunOperation] = []
         self.sent: dict[int, list[Pdu]] = {}
-        self.begun: dict[int, Begin] = {}
+        self.begun: dict[int, BeginFullFeature] = {}
         self.closed: dict[int, str] = {}
         self.blocks = bytearray(BLOCK * BLOCKS)
 
@@ -51,9 +51,9 @@ class Drill:
                     self.sent.setdefault(number, []).extend(pdus)
                 case Close(number, reason):
                     self.closed[number] = reason
-                case Begin(number):
+                case BeginFullFeature(number):
                     self.begun[number] = action
-                case CarryOut():
+                case RunOperation():
                     self.works.append(action)
         return actions
 
@@ -76,7 +76,7 @@ class Drill:
                 content = b"".join(buffers)
                 assert len(content) == blocks * BLOCK
                 self.blocks[lba * BLOCK : (lba + blocks) * BLOCK] = content
-        self.feed(DeedDone(one.work, data))
+        self.feed(OperationDone(one.work, data))
 
     def work_all(self) -> None:
         while self.works:
@@ -100,7 +100,7 @@ class Initiator:
     number: int
     isid: bytes
     name: str = "iqn.2001-04.com.example:node1"
-    wishes: Wishes = field(default_factory=lambda: Wishes(receive_bytes_max=8192))
+    wishes: Preferences = field(default_factory=lambda: Preferences(receive_bytes_max=8192))
     cmd_sn: int = 1
     tag: int = 0
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from protocol.iscsi.errors import BadPdu, DigestMismatch
 from protocol.iscsi.names import lun_field
-from protocol.iscsi.negotiation import Wishes
+from protocol.iscsi.negotiation import Preferences
 from protocol.iscsi.pdus import Pdu
 from protocol.iscsi.requests import (
     NO_TAG,
@@ -26,12 +26,12 @@ from protocol.iscsi.responses import (
 from protocol.scsi.commands import Read, TestUnitReady, Write, WriteSame
 from protocol.scsi.status import Status
 from san.config import TargetConfig
-from san.events import BytesBroke, ConnectionLost, PduArrived
-from san.logical_unit import LogicalUnit, UnitFacts
+from san.events import ConnectionLost, ParseFailed, PduArrived
+from san.logical_unit import LogicalUnit, UnitProperties
 from tests.protocol.iscsi.building import PDUS
 from tests.san.drill import BLOCK, Drill, Initiator
 
-SMALL = Wishes(receive_bytes_max=2048, burst_bytes_max=4096, first_burst_bytes_max=1024)
+SMALL = Preferences(receive_bytes_max=2048, burst_bytes_max=4096, first_burst_bytes_max=1024)
 
 
 def statuses(pdus: list[Pdu]) -> list[tuple[int, int]]:
@@ -123,7 +123,7 @@ def test_a_write_comes_unasked_then_as_asked_for() -> None:
 
 def test_data_are_asked_for_in_the_name_of_their_unit() -> None:
     drill = Drill()
-    drill.core.units.units[300] = LogicalUnit(UnitFacts("3000000000000002", 100))
+    drill.core.units.units[300] = LogicalUnit(UnitProperties("3000000000000002", 100))
     node = drill.initiator(1, wishes=SMALL)
     node.say(TestUnitReady(), lun=lun_field(300))
     drill.take(1)
@@ -202,7 +202,7 @@ def test_data_that_break_the_rules_end_the_session(piece: DataOut) -> None:
 
 def test_writes_that_would_take_too_much_memory_wait_for_others() -> None:
     drill = Drill(TargetConfig(collected_bytes_max=4096))
-    node = drill.initiator(1, wishes=Wishes(immediate_data=False, initial_r2t=True))
+    node = drill.initiator(1, wishes=Preferences(immediate_data=False, initial_r2t=True))
     asked = [node.say(Write(8 * number, 8)) for number in range(3)]
     assert [len(pdus) for pdus in asked] == [1, 0, 0]
     (first,) = asked[0]
@@ -314,7 +314,7 @@ def test_damaged_data_are_rejected_and_end_the_session() -> None:
     drill = Drill()
     drill.initiator(1)
 
-    drill.feed(BytesBroke(1, DigestMismatch("bad", bytes(48))))
+    drill.feed(ParseFailed(1, DigestMismatch("bad", bytes(48))))
 
     (answer,) = drill.take(1)
     assert isinstance(answer, Reject)
@@ -340,5 +340,5 @@ def test_any_pdus_in_any_order_end_in_answers_or_a_close(
 def test_bytes_of_a_connection_that_is_gone_change_nothing() -> None:
     drill = Drill()
 
-    assert drill.feed(BytesBroke(7, BadPdu("late"))) == []
+    assert drill.feed(ParseFailed(7, BadPdu("late"))) == []
     assert drill.feed(ConnectionLost(7)) == []

@@ -32,8 +32,7 @@ from protocol.scsi.persistent import InAction, Keys, Kind, OutAction, OutParamet
 from protocol.scsi.sense import read_sense
 from protocol.scsi.status import Status
 from protocol.scsi.unmapping import write_ranges
-from san.answers import Answer, Work
-from san.logical_unit import LogicalUnit, UnitFacts, is_ordered
+from san.logical_unit import LogicalUnit, UnitProperties, is_ordered
 from san.medium import (
     AbortTasks,
     AwaitAborted,
@@ -47,6 +46,7 @@ from san.medium import (
     WriteMedium,
 )
 from san.nexus import Nexus
+from san.results import CommandResult, Work
 
 NAA = "3abcdef012345678"
 BLOCKS = 1000
@@ -56,7 +56,7 @@ A, B = (Nexus(f"iqn.2026-11.lab:n{i}", "00000000000" + str(i)) for i in (1, 2))
 
 @pytest.fixture
 def unit() -> LogicalUnit:
-    return LogicalUnit(UnitFacts(NAA, BLOCKS))
+    return LogicalUnit(UnitProperties(NAA, BLOCKS))
 
 
 def reserve(
@@ -66,7 +66,7 @@ def reserve(
     key: int = 0,
     action_key: int = 0,
     kind: int = Kind.WRITE_REGISTRANTS,
-) -> Answer | Work:
+) -> CommandResult | Work:
     data = OutParameters(key, action_key).write()
     return unit.execute(nexus, PersistentReserveOut(action, kind), (data,))
 
@@ -75,19 +75,19 @@ def register(unit: LogicalUnit, nexus: Nexus, key: int) -> None:
     assert isinstance(reserve(unit, nexus, OutAction.REGISTER, 0, key), Work)
 
 
-def refused_with(outcome: Answer | Work | None) -> int:
-    assert isinstance(outcome, Answer)
+def refused_with(outcome: CommandResult | Work | None) -> int:
+    assert isinstance(outcome, CommandResult)
     assert outcome.sense is not None
     return outcome.sense.code
 
 
-def said(outcome: Answer | Work) -> bytes:
+def said(outcome: CommandResult | Work) -> bytes:
     answer = outcome.answer if isinstance(outcome, Work) else outcome
     assert answer.status is Status.GOOD
     return bytes(answer.data)
 
 
-def deeds(outcome: Answer | Work) -> tuple[object, ...]:
+def deeds(outcome: CommandResult | Work) -> tuple[object, ...]:
     assert isinstance(outcome, Work)
     assert outcome.answer.status is Status.GOOD
     return outcome.deeds
@@ -139,7 +139,7 @@ def test_blocks_are_filled_or_given_back(unit: LogicalUnit) -> None:
     "command", [Read(5, 0), Write(5, 0), Verify(5, 0), WriteVerified(5, 0), Unmap(0)]
 )
 def test_no_blocks_are_no_work(unit: LogicalUnit, command: Command) -> None:
-    assert unit.execute(A, command) == Answer(Status.GOOD)
+    assert unit.execute(A, command) == CommandResult(Status.GOOD)
 
 
 @pytest.mark.parametrize(
@@ -168,7 +168,7 @@ def test_a_range_beyond_the_end_unmaps_nothing(unit: LogicalUnit) -> None:
 
 
 def test_too_much_at_once_is_refused() -> None:
-    unit = LogicalUnit(UnitFacts(NAA, 1 << 32))
+    unit = LogicalUnit(UnitProperties(NAA, 1 << 32))
     most = BlockLimits.read(said(unit.execute(A, Inquiry(255, 0xB0)))).transfer_max
 
     assert unit.admit(A, Read(0, most)) is None
@@ -180,7 +180,7 @@ def test_a_write_with_missing_data_is_refused(unit: LogicalUnit) -> None:
 
 
 def test_a_read_only_unit_is_not_written() -> None:
-    unit = LogicalUnit(UnitFacts(NAA, BLOCKS, read_only=True))
+    unit = LogicalUnit(UnitProperties(NAA, BLOCKS, read_only=True))
 
     assert refused_with(unit.admit(A, Write(0, 1))) == 0x2700
     assert unit.admit(A, Read(0, 1)) is None
@@ -202,19 +202,19 @@ def test_a_read_only_unit_is_not_written() -> None:
 def test_a_failure_is_told_and_the_unit_goes_on(
     unit: LogicalUnit, failure: Failure, code: int
 ) -> None:
-    assert refused_with(unit.failed(ReadMedium(5, 1), failure, 5)) == code
+    assert refused_with(unit.on_failure(ReadMedium(5, 1), failure, 5)) == code
     assert unit.admit(A, Write(0, 1)) is None
 
 
 def test_a_removed_file_is_a_unit_that_is_not_there(unit: LogicalUnit) -> None:
-    assert refused_with(unit.failed(FlushMedium(), Failure.GONE)) == 0x2500
+    assert refused_with(unit.on_failure(FlushMedium(), Failure.GONE)) == 0x2500
 
     assert refused_with(unit.execute(A, Read(0, 1))) == 0x2500
     assert said(unit.execute(A, Inquiry()))[0] == 0x7F
 
 
 def test_after_a_lost_flush_nothing_is_written_and_reads_go_on(unit: LogicalUnit) -> None:
-    unit.failed(FlushMedium(), Failure.UNSYNCED)
+    unit.on_failure(FlushMedium(), Failure.UNSYNCED)
 
     assert refused_with(unit.admit(A, Write(0, 1))) == 0x0C00
     assert refused_with(unit.execute(A, SynchronizeCache())) == 0x0C00
@@ -228,7 +228,7 @@ def test_a_stranger_reads_and_does_not_write(unit: LogicalUnit) -> None:
     register(unit, A, 1)
     reserve(unit, A, OutAction.RESERVE, 1)
 
-    assert unit.admit(B, Write(0, 1)) == Answer(Status.RESERVATION_CONFLICT)
+    assert unit.admit(B, Write(0, 1)) == CommandResult(Status.RESERVATION_CONFLICT)
     assert unit.admit(B, Read(0, 1)) is None
     assert unit.admit(A, Write(0, 1)) is None
 
@@ -242,7 +242,7 @@ def test_what_was_admitted_is_refused_if_the_key_went_meanwhile(unit: LogicalUni
     reserve(unit, A, OutAction.PREEMPT_AND_ABORT, 1, 2)
 
     assert refused_with(unit.execute(B, Write(0, 1), (BLOCK,))) == 0x2A05
-    assert unit.execute(B, Write(0, 1), (BLOCK,)) == Answer(Status.RESERVATION_CONFLICT)
+    assert unit.execute(B, Write(0, 1), (BLOCK,)) == CommandResult(Status.RESERVATION_CONFLICT)
 
 
 def test_a_fence_is_answered_after_the_tasks_have_ended_and_the_record_is_safe(
@@ -285,7 +285,7 @@ def test_a_fence_of_a_key_that_is_gone_waits_for_its_tasks_too(unit: LogicalUnit
 
     outcome = reserve(unit, A, OutAction.PREEMPT_AND_ABORT, 1, 2)
 
-    assert outcome == Work((AwaitAborted(),), Answer(Status.RESERVATION_CONFLICT))
+    assert outcome == Work((AwaitAborted(),), CommandResult(Status.RESERVATION_CONFLICT))
 
 
 def test_reservations_outlive_the_program(unit: LogicalUnit) -> None:
@@ -293,9 +293,9 @@ def test_reservations_outlive_the_program(unit: LogicalUnit) -> None:
     save = deeds(reserve(unit, A, OutAction.RESERVE, 1))[-1]
     assert isinstance(save, SaveReservations)
 
-    again = LogicalUnit(UnitFacts(NAA, BLOCKS), save.record)
+    again = LogicalUnit(UnitProperties(NAA, BLOCKS), save.record)
 
-    assert again.admit(B, Write(0, 1)) == Answer(Status.RESERVATION_CONFLICT)
+    assert again.admit(B, Write(0, 1)) == CommandResult(Status.RESERVATION_CONFLICT)
     assert again.admit(A, Write(0, 1)) is None
 
 
@@ -315,7 +315,7 @@ def test_parameters_of_the_wrong_length_are_refused(unit: LogicalUnit) -> None:
 
 
 def test_an_attention_is_told_once_before_anything_else(unit: LogicalUnit) -> None:
-    unit.attentions.arrived(A)
+    unit.attentions.on_login(A)
 
     assert said(unit.execute(A, Inquiry()))
     assert refused_with(unit.execute(A, Read(0, 1))) == 0x2900
@@ -323,7 +323,7 @@ def test_an_attention_is_told_once_before_anything_else(unit: LogicalUnit) -> No
 
 
 def test_request_sense_takes_the_attention_as_data(unit: LogicalUnit) -> None:
-    unit.attentions.arrived(A)
+    unit.attentions.on_login(A)
 
     assert read_sense(said(unit.execute(A, RequestSense()))) == sense.POWER_ON
     assert read_sense(said(unit.execute(A, RequestSense(descriptor=True)))) == sense.NO_SENSE
@@ -358,7 +358,7 @@ def test_an_unknown_page_is_refused(unit: LogicalUnit) -> None:
 
 @given(st.binary(min_size=6, max_size=16), st.binary(max_size=64))
 def test_whatever_comes_it_is_answered_or_made_work(block: bytes, data: bytes) -> None:
-    unit = LogicalUnit(UnitFacts(NAA, BLOCKS))
+    unit = LogicalUnit(UnitProperties(NAA, BLOCKS))
     try:
         command = read_command(block)
     except IllegalRequest:
@@ -369,8 +369,8 @@ def test_whatever_comes_it_is_answered_or_made_work(block: bytes, data: bytes) -
     wanted = min(data_out_bytes(command, 512), 1 << 20)
     outcome = unit.execute(A, command, (data.ljust(wanted, b"\0")[:wanted],))
 
-    assert isinstance(outcome, Answer | Work)
+    assert isinstance(outcome, CommandResult | Work)
 
 
 def test_a_unit_that_is_ready_says_so(unit: LogicalUnit) -> None:
-    assert unit.execute(A, TestUnitReady()) == Answer(Status.GOOD)
+    assert unit.execute(A, TestUnitReady()) == CommandResult(Status.GOOD)

@@ -8,15 +8,15 @@ from protocol.iscsi.chap import Challenge as ChapChallenge
 from protocol.iscsi.chap import Credentials, check, prove, read_challenge
 from protocol.iscsi.requests import LoginRequest
 from protocol.iscsi.responses import LoginResponse, LoginStatus
-from protocol.iscsi.text import read_once, read_text, write_text
-from san.config import Chap, TargetConfig
+from protocol.iscsi.text import read_text, unique_pairs, write_text
+from san.config import ChapConfig, TargetConfig
 from san.login import Login, LoginStep
 from tests.protocol.iscsi.building import LOGINS
 
 NODE = Credentials("node1", b"a secret of node1")
 SAN = Credentials("san", b"a secret of the san")
 OPEN = TargetConfig()
-GUARDED = TargetConfig(chap=Chap((NODE,), SAN))
+GUARDED = TargetConfig(chap=ChapConfig((NODE,), SAN))
 WHO = [("InitiatorName", "iqn.2001-04.com.example:node1"), ("TargetName", OPEN.name)]
 Pairs = list[tuple[str, str]]
 
@@ -40,7 +40,7 @@ def login(config: TargetConfig) -> Login:
 
 
 def said(step: LoginStep) -> dict[str, str]:
-    return read_once(read_text(step.response.data))
+    return unique_pairs(read_text(step.response.data))
 
 
 def challenged(machine: Login) -> dict[str, str]:

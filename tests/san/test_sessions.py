@@ -3,7 +3,7 @@
 from protocol.iscsi.requests import NO_TAG, LogoutRequest, NopOut, TextRequest
 from protocol.iscsi.responses import LoginResponse, LogoutResponse, NopIn, TextResponse
 from protocol.iscsi.text import read_text, write_text
-from san.events import ConnectionLost, TimePassed
+from san.events import ConnectionLost, Tick
 from tests.san.drill import BLOCK, PORTAL, Drill, Initiator
 
 
@@ -63,17 +63,17 @@ def test_an_idle_initiator_is_pinged_and_a_dead_one_is_let_go() -> None:
     drill = Drill()
     drill.initiator(1)
     drill.now += 11
-    drill.feed(TimePassed())
+    drill.feed(Tick())
     (ping,) = drill.take(1)
     assert isinstance(ping, NopIn)
     drill.tell(1, NopOut(NO_TAG, ping.transfer_tag, 0, 0, immediate=True))
     drill.now += 9
-    drill.feed(TimePassed())
+    drill.feed(Tick())
     assert drill.take(1) == []
 
     for _ in range(3):
         drill.now += 11
-        drill.feed(TimePassed())
+        drill.feed(Tick())
 
     assert drill.closed[1] == "the initiator did not answer a ping"
 
@@ -101,6 +101,6 @@ def test_a_login_that_never_ends_is_cut() -> None:
     drill.open(1)
     drill.now += 16
 
-    drill.feed(TimePassed())
+    drill.feed(Tick())
 
     assert drill.closed[1] == "the login timed out"

@@ -18,7 +18,7 @@ from protocol.io import clock as machine_clock
 from protocol.messages import Echo, EchoAnswer, Heartbeat, HeartbeatAnswer, HeartbeatMessage
 from protocol.names import NetworkName
 
-Received = Callable[[NetworkName, HeartbeatMessage], None]
+HeartbeatCallback = Callable[[NetworkName, HeartbeatMessage], None]
 
 _EXPEDITED = 0xB8
 """DSCP EF as a TOS byte. Prioritises heartbeats over migration traffic where networks honour it."""
@@ -28,17 +28,17 @@ _LOG_BUFFER_BYTES = 1 << 16
 """The heartbeat log is buffered heavily, so that writing it does not distort the timings."""
 
 
-class _Ear(asyncio.DatagramProtocol):
+class _HeartbeatProtocol(asyncio.DatagramProtocol):
     def __init__(
         self,
         network: NetworkName,
-        received: Received,
-        echoed: Callable[[int], None],
+        on_heartbeat: HeartbeatCallback,
+        on_echo: Callable[[int], None],
         log: IO[str] | None,
     ) -> None:
         self._network = network
-        self._received = received
-        self._echoed = echoed
+        self._on_heartbeat = on_heartbeat
+        self._on_echo = on_echo
         self._log = log
         self._transport: asyncio.DatagramTransport | None = None
 
@@ -54,24 +54,24 @@ class _Ear(asyncio.DatagramProtocol):
             now_s = machine_clock.boottime()
             self._log.write(f"{now_s:.6f} {self._network} {message.sender}\n")
         if isinstance(message, Heartbeat | HeartbeatAnswer):
-            self._received(self._network, message)
+            self._on_heartbeat(self._network, message)
         elif isinstance(message, Echo) and self._transport is not None:
             self._transport.sendto(encode(EchoAnswer(message.number)), addr)
         elif isinstance(message, EchoAnswer):
-            self._echoed(message.number)
+            self._on_echo(message.number)
 
     def error_received(self, _exc: Exception) -> None:
         """Ignore ICMP errors. An unreachable peer is detected by missed heartbeats."""
 
 
-class Beats:
+class HeartbeatSockets:
     """Sends and receives heartbeats. All networks use the port that was bound first.
 
     With `log`, each received heartbeat is logged as a line with time, network and sender.
     """
 
-    def __init__(self, received: Received, log: Path | None = None) -> None:
-        self._received = received
+    def __init__(self, on_heartbeat: HeartbeatCallback, log: Path | None = None) -> None:
+        self._on_heartbeat = on_heartbeat
         self._log = None if log is None else log.open("a", _LOG_BUFFER_BYTES)
         self._transports: dict[NetworkName, asyncio.DatagramTransport] = {}
         self._echoes: dict[int, asyncio.Future[None]] = {}
@@ -95,8 +95,8 @@ class Beats:
                 ) from error
             self.port = sock.getsockname()[1]
             self._transports[network], _ = await loop.create_datagram_endpoint(
-                lambda network=network: _Ear(  # type: ignore[misc]
-                    network, self._received, self._echoed, self._log
+                lambda network=network: _HeartbeatProtocol(  # type: ignore[misc]
+                    network, self._on_heartbeat, self._on_echo, self._log
                 ),
                 sock=sock,
             )
@@ -113,7 +113,7 @@ class Beats:
             transport.sendto(encode(message), (address, port))
 
     async def echo(
-        self, network: NetworkName, address: str, port: int, within_s: float
+        self, network: NetworkName, address: str, port: int, timeout_s: float
     ) -> float | None:
         """Return the round-trip time of a datagram in seconds, or None on timeout or error."""
         transport = self._transports.get(network)
@@ -121,18 +121,18 @@ class Beats:
             return None
         number, answer = next(self._numbers), asyncio.get_running_loop().create_future()
         self._echoes[number] = answer
-        begun_s = time.perf_counter()  # the loop's clock has only 1 ms resolution
+        start_s = time.perf_counter()  # the loop's clock has only 1 ms resolution
         try:
             transport.sendto(encode(Echo(number)), (address, port))
-            async with asyncio.timeout(within_s):
+            async with asyncio.timeout(timeout_s):
                 await answer
-            return time.perf_counter() - begun_s
+            return time.perf_counter() - start_s
         except (TimeoutError, OSError, ValueError, OverflowError):
             return None
         finally:
             del self._echoes[number]
 
-    def _echoed(self, number: int) -> None:
+    def _on_echo(self, number: int) -> None:
         answer = self._echoes.get(number)
         if answer is not None and not answer.done():
             answer.set_result(None)

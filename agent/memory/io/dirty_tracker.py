@@ -11,7 +11,7 @@ from typing import Protocol
 
 import numpy as np
 
-from agent.guests import Marks
+from agent.guests import DirtyFlags
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
 from agent.memory.page_runs import Runs, no_runs, runs_from_map, runs_from_numbers, spans
@@ -36,7 +36,7 @@ class DirtyTracker(Protocol):
     """
 
     name: str
-    marks_first: bool
+    marks_before_write: bool
     """A page's dirty bit is set before the written data becomes visible."""
 
     def begin(self) -> None: ...
@@ -44,7 +44,7 @@ class DirtyTracker(Protocol):
     def collect(self) -> Runs:
         """Return the dirty pages and clear their dirty bits."""
 
-    def look(self) -> Runs:
+    def scan(self) -> Runs:
         """Return the dirty pages without clearing their dirty bits."""
 
     def peek(self, among: Runs) -> Runs:
@@ -60,31 +60,31 @@ class KernelTracker:
     """Tracks writes in the worker's page table, using userfaultfd and PAGEMAP_SCAN."""
 
     name = KERNEL
-    marks_first = True
+    marks_before_write = True
 
     def __init__(self, pid: int, address: int, pages: int) -> None:
         self._scan = PagemapScan(pid, address, pages)
 
     def begin(self) -> None:
-        self._scan.written(protect=True)
+        self._scan.scan(protect=True)
 
     def collect(self) -> Runs:
-        return self._scan.written(protect=True)
+        return self._scan.scan(protect=True)
 
-    def look(self) -> Runs:
-        return self._scan.written(protect=False)
+    def scan(self) -> Runs:
+        return self._scan.scan(protect=False)
 
     def peek(self, among: Runs) -> Runs:
-        return self._scan.written(protect=False, spans=spans(among, _GAP_PAGES))
+        return self._scan.scan(protect=False, spans=spans(among, _GAP_PAGES))
 
     def take(self, among: Runs) -> Runs:
-        return self._scan.written(protect=True, spans=spans(among, _GAP_PAGES))
+        return self._scan.scan(protect=True, spans=spans(among, _GAP_PAGES))
 
     def close(self) -> None:
         self._scan.close()
 
 
-class MarkMap:
+class DirtyMap:
     """A shared dirty map in a memfd. The guest sets a page's byte after writing the page.
 
     It uses bytes instead of bits, because two processes that update bits of one word would lose
@@ -94,10 +94,10 @@ class MarkMap:
     def __init__(self, fd: int, pages: int) -> None:
         self.fd = fd
         self._map = mmap.mmap(fd, max(pages, PAGE_BYTES), mmap.MAP_SHARED)
-        self.marks: Marks = np.frombuffer(self._map, np.uint8, pages)
+        self.marks: DirtyFlags = np.frombuffer(self._map, np.uint8, pages)
 
     @classmethod
-    def create(cls, name: str, pages: int) -> "MarkMap":
+    def create(cls, name: str, pages: int) -> "DirtyMap":
         fd = memfd_create(f"marks-{name}"[:200])
         os.ftruncate(fd, max(pages, PAGE_BYTES))
         return cls(fd, pages)
@@ -115,32 +115,32 @@ class MapTracker:
     """
 
     name = MAP
-    marks_first = False
+    marks_before_write = False
 
-    def __init__(self, marked: MarkMap) -> None:
-        self._marked = marked
+    def __init__(self, dirty_map: DirtyMap) -> None:
+        self._dirty_map = dirty_map
 
     def begin(self) -> None:
         self.collect()
 
     def collect(self) -> Runs:
-        marks = self._marked.marks
+        marks = self._dirty_map.marks
         seen = marks.astype(np.bool_)  # copy, since the guest keeps writing
         # Clear only the marks in the copy. One set after the copy stays for the next scan, and one
         # set again belongs to a page that has yet to be read.
         marks[seen] = 0
         return runs_from_map(seen)
 
-    def look(self) -> Runs:
-        return runs_from_map(self._marked.marks.astype(np.bool_))
+    def scan(self) -> Runs:
+        return runs_from_map(self._dirty_map.marks.astype(np.bool_))
 
     def peek(self, among: Runs) -> Runs:
         numbers = among.numbers()
-        return runs_from_numbers(numbers[self._marked.marks[numbers] != 0])
+        return runs_from_numbers(numbers[self._dirty_map.marks[numbers] != 0])
 
     def take(self, among: Runs) -> Runs:
         found = self.peek(among)
-        self._marked.marks[found.numbers()] = 0
+        self._dirty_map.marks[found.numbers()] = 0
         return found
 
     def close(self) -> None:
@@ -151,7 +151,7 @@ class IdleTracker:
     """The tracker for a VM without a worker, whose pages never change."""
 
     name = "idle"
-    marks_first = True
+    marks_before_write = True
 
     def begin(self) -> None:
         pass
@@ -159,7 +159,7 @@ class IdleTracker:
     def collect(self) -> Runs:
         return no_runs()
 
-    def look(self) -> Runs:
+    def scan(self) -> Runs:
         return no_runs()
 
     def peek(self, among: Runs) -> Runs:
@@ -172,7 +172,7 @@ class IdleTracker:
         pass
 
 
-def why_untracked(error: OSError) -> str:
+def describe_tracking_error(error: OSError) -> str:
     """Describe a failed scan, which happens when the worker and its page table are gone."""
     return f"dirty page tracking failed: {error.strerror}."
 
@@ -184,15 +184,15 @@ def choose_tracker(
     assert preference in PREFERENCES, f"{preference!r} is not one of {PREFERENCES}"
     if preference == MAP:
         return MAP, "Guests mark the pages they write, as configured."
-    wrong = (probe or probe_kernel)()
-    if wrong is None:
+    failure = (probe or probe_kernel)()
+    if failure is None:
         return (
             KERNEL,
             "The kernel tracks writes (userfaultfd and PAGEMAP_SCAN); the self-test passed.",
         )
     return (
         MAP,
-        f"Guests mark the pages they write, because kernel tracking is unavailable: {wrong}.",
+        f"Guests mark the pages they write, because kernel tracking is unavailable: {failure}.",
     )
 
 
@@ -203,35 +203,35 @@ def probe_kernel() -> str | None:
     for the child, so call it before the event loop starts or from a thread.
     """
     memory = VmMemory.create("probe", _PROBE_PAGES * PAGE_BYTES)
-    here, there = os.pipe(), os.pipe()
+    request_pipe, reply_pipe = os.pipe(), os.pipe()
     pid = os.fork()
     if pid == 0:
-        os.close(here[1])  # otherwise the child would never see EOF
-        os.close(there[0])
-        _write_one_page_when_told(memory, here[0], there[1])
+        os.close(request_pipe[1])  # otherwise the child would never see EOF
+        os.close(reply_pipe[0])
+        _run_probe_child(memory, request_pipe[0], reply_pipe[1])
     try:
-        os.close(here[0])
-        os.close(there[1])
-        return _wrong_of(pid, here[1], there[0])
+        os.close(request_pipe[0])
+        os.close(reply_pipe[1])
+        return _run_probe_parent(pid, request_pipe[1], reply_pipe[0])
     except OSError as error:
         return f"{error.strerror or error}"
     finally:
-        os.close(here[1])
-        os.close(there[0])
+        os.close(request_pipe[1])
+        os.close(reply_pipe[0])
         os.waitpid(pid, 0)
         memory.close()
 
 
-def _wrong_of(pid: int, to_child: int, from_child: int) -> str | None:
+def _run_probe_parent(pid: int, to_child: int, from_child: int) -> str | None:
     answer = os.read(from_child, 400).decode()
     if not answer.isdecimal():
         return answer or "the probe exited without a result"
     scan = PagemapScan(pid, int(answer), _PROBE_PAGES)
     try:
-        scan.written(protect=True)
+        scan.scan(protect=True)
         os.write(to_child, b"w")
         os.read(from_child, 1)
-        found = scan.written(protect=True).numbers().tolist()
+        found = scan.scan(protect=True).numbers().tolist()
     finally:
         scan.close()
     return (
@@ -241,18 +241,18 @@ def _wrong_of(pid: int, to_child: int, from_child: int) -> str | None:
     )
 
 
-def _write_one_page_when_told(memory: VmMemory, told: int, answers: int) -> None:
+def _run_probe_child(memory: VmMemory, request_fd: int, reply_fd: int) -> None:
     """Run the probe's child: write one page on request. Never returns."""
     try:
-        mine = VmMemory(os.dup(memory.fd), memory.memory_bytes)
-        mine.populate()
-        track_writes(mine.address, mine.memory_bytes)
-        os.write(answers, str(mine.address).encode())
-        if os.read(told, 1):
-            mine.array[_PROBE_PAGE, 3] = 1
-        os.write(answers, b"w")
-        os.read(told, 1)  # stay alive until the parent has read the page table
+        mapping = VmMemory(os.dup(memory.fd), memory.memory_bytes)
+        mapping.populate()
+        track_writes(mapping.address, mapping.memory_bytes)
+        os.write(reply_fd, str(mapping.address).encode())
+        if os.read(request_fd, 1):
+            mapping.array[_PROBE_PAGE, 3] = 1
+        os.write(reply_fd, b"w")
+        os.read(request_fd, 1)  # stay alive until the parent has read the page table
     except BaseException as error:
-        os.write(answers, str(getattr(error, "strerror", None) or error).encode()[:400])
+        os.write(reply_fd, str(getattr(error, "strerror", None) or error).encode()[:400])
     finally:
         os._exit(0)

@@ -11,7 +11,7 @@ import numpy as np
 import xxhash
 
 from agent.guests import Pages
-from agent.memory.io.mapping import HUGE_BYTES, mapped
+from agent.memory.io.mapping import HUGE_BYTES, map_file
 from agent.memory.page_runs import PageMap, all_pages, runs_from_map
 from protocol.errors import NoMemory, Refused
 from protocol.io.kernel import memfd_create
@@ -21,10 +21,10 @@ CHUNK_BYTES = 64 << 20
 SAMPLE_EVERY_PAGES = 64
 """A sampled digest covers one page in this many, including page 0, which holds the registers."""
 
-POPULATED_AT_ONCE = 2
+POPULATE_THREADS = 2
 """Chunks populated in parallel. The time goes into the kernel zeroing pages."""
 
-_HASHED_AT_ONCE_PAGES = 1024
+_HASH_CHUNK_PAGES = 1024
 _MADV_COLD, _MADV_POPULATE_WRITE, _MADV_COLLAPSE = 20, 23, 25
 _EINVAL = 22
 
@@ -42,7 +42,7 @@ def available_bytes() -> int:
     return os.sysconf("SC_AVPHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
 
 
-def refuse_size(memory_bytes: int, available: int) -> None:
+def check_memory_size(memory_bytes: int, available: int) -> None:
     """Raise `Refused` for an invalid memory size, or `NoMemory` if it exceeds `available`."""
     if memory_bytes <= 0:
         raise Refused(
@@ -50,10 +50,10 @@ def refuse_size(memory_bytes: int, available: int) -> None:
             "bytes."
         )
     if memory_bytes % PAGE_BYTES:
-        near = memory_bytes + PAGE_BYTES - memory_bytes % PAGE_BYTES
+        rounded = memory_bytes + PAGE_BYTES - memory_bytes % PAGE_BYTES
         raise Refused(
             f"Invalid VM memory size {memory_bytes}: expected a multiple of {PAGE_BYTES} bytes, "
-            f"such as {near}."
+            f"such as {rounded}."
         )
     if memory_bytes > available:
         raise NoMemory(
@@ -74,7 +74,7 @@ class VmMemory:
         self.fd = fd
         self.memory_bytes = memory_bytes
         self.pages = memory_bytes // PAGE_BYTES
-        self.view = mapped(fd, memory_bytes, by_page=by_page)
+        self.view = map_file(fd, memory_bytes, by_page=by_page)
         self.array: Pages = np.frombuffer(self.view, np.uint64).reshape(self.pages, -1)
         self.address = self.array.ctypes.data
         self._closed = False
@@ -82,7 +82,7 @@ class VmMemory:
     @classmethod
     def create(cls, name: str, memory_bytes: int) -> "VmMemory":
         """Create zeroed memory with no pages populated yet."""
-        refuse_size(memory_bytes, available_bytes())
+        check_memory_size(memory_bytes, available_bytes())
         fd = memfd_create(f"vm-{name}"[:200])
         try:
             os.ftruncate(fd, memory_bytes)
@@ -103,7 +103,7 @@ class VmMemory:
         `progress` is called after each chunk with the bytes done. If it returns False, this stops
         and returns False. Page contents are preserved.
         """
-        with concurrent.futures.ThreadPoolExecutor(POPULATED_AT_ONCE, "populate") as pool:
+        with concurrent.futures.ThreadPoolExecutor(POPULATE_THREADS, "populate") as pool:
             chunks = [
                 (end, pool.submit(self._populate_chunk, start, end))
                 for start, end in self._chunks()
@@ -166,10 +166,10 @@ class VmMemory:
         runs = all_pages(self.pages) if missing is None else runs_from_map(~missing)
         hashed = xxhash.xxh3_128(np.array([runs.starts, runs.ends], "<i8").tobytes())
         stride = SAMPLE_EVERY_PAGES if sampled else 1
-        at_once = _HASHED_AT_ONCE_PAGES * stride
-        for first, behind in zip(runs.starts, runs.ends, strict=True):
-            for start in range(first + -first % stride, behind, at_once):
-                pages = self.array[start : min(start + at_once, behind) : stride]
+        chunk_pages = _HASH_CHUNK_PAGES * stride
+        for first, end in zip(runs.starts, runs.ends, strict=True):
+            for start in range(first + -first % stride, end, chunk_pages):
+                pages = self.array[start : min(start + chunk_pages, end) : stride]
                 hashed.update(np.ascontiguousarray(pages).data)
         return hashed.digest()
 

@@ -8,15 +8,15 @@ from agent.memory.io.dirty_tracker import KERNEL, DirtyTracker
 from agent.memory.page_runs import Runs, union
 
 
-def sparing(tracker: DirtyTracker, pages: int) -> DirtyTracker:
+def with_hot_page_tracking(tracker: DirtyTracker, pages: int) -> DirtyTracker:
     """Wrap a kernel tracker for a migration.
 
     Other trackers cause no faults and are returned as is.
     """
-    return SparingTracker(tracker, pages) if tracker.name == KERNEL else tracker
+    return HotPageTracker(tracker, pages) if tracker.name == KERNEL else tracker
 
 
-class SparingTracker:
+class HotPageTracker:
     """Wraps `tracker` and leaves hot regions unprotected.
 
     `tracker` reports those as dirty until they are protected again, so a page may be reported for a
@@ -26,7 +26,7 @@ class SparingTracker:
     def __init__(
         self, tracker: DirtyTracker, pages: int, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        self.name, self.marks_first = tracker.name, tracker.marks_first
+        self.name, self.marks_before_write = tracker.name, tracker.marks_before_write
         self._tracker = tracker
         self._pages = pages
         self._clock = clock
@@ -38,17 +38,17 @@ class SparingTracker:
 
     def collect(self) -> Runs:
         now_s = self._clock()
-        warm = self._hot.warm(now_s)
-        spared, watched = self._hot.spared(self._tracker.peek(warm))
-        if len(spared):
-            written = union(spared, self._tracker.take(watched))
+        candidates = self._hot.candidates(now_s)
+        unprotected, protected = self._hot.partition(self._tracker.peek(candidates))
+        if len(unprotected):
+            written = union(unprotected, self._tracker.take(protected))
         else:
             written = self._tracker.collect()
-        self._hot.looked(written, now_s)
+        self._hot.record_scan(written, now_s)
         return written
 
-    def look(self) -> Runs:
-        return self._tracker.look()
+    def scan(self) -> Runs:
+        return self._tracker.scan()
 
     def peek(self, among: Runs) -> Runs:
         return self._tracker.peek(among)

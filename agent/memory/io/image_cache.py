@@ -6,19 +6,14 @@ from collections.abc import Callable
 
 import numpy as np
 
-from agent.memory.image_cache import (
-    Hashes,
-    ImagesKept,
-    KeptBudget,
-    hashes_of,
-)
+from agent.memory.image_cache import Hashes, ImageCacheBudget, ImageCacheChanged, hash_pages
 from agent.memory.io.guest_memory import VmMemory, available_bytes
 from protocol.names import VmName
 
-HASHED_AT_ONCE_PAGES = 256
+HASH_CHUNK_PAGES = 256
 
 
-class KeptImages:
+class ImageCache:
     """Holds up to `budget_bytes` of images (default: none), and evicts them when VMs need the
     memory.
 
@@ -29,48 +24,48 @@ class KeptImages:
         self,
         budget_bytes: int = 0,
         node_bytes: int = 0,
-        told: Callable[[ImagesKept], None] = lambda _: None,
+        on_change: Callable[[ImageCacheChanged], None] = lambda _: None,
     ) -> None:
-        self._budget = KeptBudget(budget_bytes, node_bytes)
+        self._budget = ImageCacheBudget(budget_bytes, node_bytes)
         self._images: dict[VmName, VmMemory] = {}
-        self._told = told
+        self._on_change = on_change
 
     @property
     def kept_bytes(self) -> int:
         return self._budget.kept_bytes
 
-    def tell(self) -> None:
-        self._told(ImagesKept(self._budget.images))
+    def report(self) -> None:
+        self._on_change(ImageCacheChanged(self._budget.images))
 
-    async def keep(self, vm: VmName, memory: VmMemory, used_bytes: int) -> None:
+    async def put(self, vm: VmName, memory: VmMemory, used_bytes: int) -> None:
         """Take ownership of `memory`.
 
         Cache it if it fits beside the VMs' `used_bytes`, or free it.
         """
-        stays, gone = self._budget.keep(vm, memory.memory_bytes, used_bytes)
-        freed = [self._images.pop(name) for name in gone]
-        if stays:
+        admitted, evicted = self._budget.admit(vm, memory.memory_bytes, used_bytes)
+        freed = [self._images.pop(name) for name in evicted]
+        if admitted:
             self._images[vm] = memory
         else:
             freed.append(memory)
-        self.tell()
-        for one in freed:
-            await self._close(one)
+        self.report()
+        for image in freed:
+            await self._close(image)
 
     def take(self, vm: VmName, memory_bytes: int) -> VmMemory | None:
         """Remove and return the VM's image if its size still matches. The caller then owns it."""
         memory = self._images.get(vm)
         if memory is None or memory.memory_bytes != memory_bytes:
             return None
-        self._budget.let_go(vm)
-        self.tell()
+        self._budget.remove(vm)
+        self.report()
         return self._images.pop(vm)
 
     async def drop(self, vm: VmName) -> None:
         """Free the VM's image, for example because the VM is booting afresh."""
-        self._budget.let_go(vm)
+        self._budget.remove(vm)
         if (memory := self._images.pop(vm, None)) is not None:
-            self.tell()
+            self.report()
             await self._close(memory)
 
     async def make_room(self, memory_bytes: int, used_bytes: int) -> None:
@@ -78,8 +73,7 @@ class KeptImages:
         left.
         """
         while (oldest := self._budget.oldest()) is not None and (
-            self._budget.is_in_the_way(used_bytes + memory_bytes)
-            or available_bytes() < memory_bytes
+            self._budget.must_evict(used_bytes + memory_bytes) or available_bytes() < memory_bytes
         ):
             await self.drop(oldest)
 
@@ -94,7 +88,7 @@ class KeptImages:
 def hash_image(memory: VmMemory) -> Hashes:
     """Hash every page. Blocks, so call it in a thread, and keep the memory open meanwhile."""
     parts = []
-    for start in range(0, memory.pages, HASHED_AT_ONCE_PAGES):
-        parts.append(hashes_of(memory.array[start : start + HASHED_AT_ONCE_PAGES]))
+    for start in range(0, memory.pages, HASH_CHUNK_PAGES):
+        parts.append(hash_pages(memory.array[start : start + HASH_CHUNK_PAGES]))
         time.sleep(0)  # yield the GIL
     return np.concatenate(parts)

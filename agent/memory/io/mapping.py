@@ -22,20 +22,20 @@ _libc.mmap.argtypes = (ctypes.c_void_p, ctypes.c_size_t, *[ctypes.c_int] * 3, ct
 _libc.mmap.restype = ctypes.c_void_p
 
 
-def mapped(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
+def map_file(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
     """Map the start of the file shared. The mapping lasts until its last view is released.
 
     `by_page`: force one page table entry per page. Raises `OSError` if the mapping fails.
     """
     # Python's mmap cannot choose an address, so reserve a larger range and map the file over it.
-    room = mmap.mmap(-1, length_bytes + HUGE_BYTES, mmap.MAP_PRIVATE)
-    address = ctypes.addressof(ctypes.c_char.from_buffer(room))
+    reserved = mmap.mmap(-1, length_bytes + HUGE_BYTES, mmap.MAP_PRIVATE)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(reserved))
     skipped = (PAGE_BYTES * by_page - address) % HUGE_BYTES
-    place, flags = address + skipped, mmap.MAP_SHARED | _MAP_FIXED
-    if _libc.mmap(place, length_bytes, _READ_WRITE, flags, fd, 0) != place:
+    start, flags = address + skipped, mmap.MAP_SHARED | _MAP_FIXED
+    if _libc.mmap(start, length_bytes, _READ_WRITE, flags, fd, 0) != start:
         error = ctypes.get_errno()
         raise OSError(error, os.strerror(error))
-    return memoryview(room)[skipped : skipped + length_bytes]
+    return memoryview(reserved)[skipped : skipped + length_bytes]
 
 
 def is_hole(fd: int, offset: int, length_bytes: int) -> bool:

@@ -25,10 +25,10 @@ _UFFDIO_WAKE = 0x8010AA02
 _UFFDIO_COPY = 0xC028AA03
 _PAGEFAULT = 0x12
 _MESSAGE = struct.Struct("<B7xQQI4x")
-_MESSAGES_AT_ONCE = 64
+_MESSAGES_PER_READ = 64
 _KEEP_SIZE_AND_PUNCH_HOLE = 3
 
-PUNCHED_WITHIN_S, PUNCH_AGAIN_S = 1.0, 0.001
+PUNCH_TIMEOUT_S, PUNCH_RETRY_S = 1.0, 0.001
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_long)
@@ -36,13 +36,13 @@ _libc.fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_long, ctypes.c_
 Content = npt.NDArray[np.uint64]
 
 
-def hand_over(sock_fd: int, fd: int) -> None:
+def send_uffd(sock_fd: int, fd: int) -> None:
     """In the worker: pass a duplicate of the userfaultfd to the agent."""
     with socket.socket(fileno=sock_fd) as sock:
         socket.send_fds(sock, [b"f"], [fd])
 
 
-def handed_over(sock: socket.socket) -> int | None:
+def receive_uffd(sock: socket.socket) -> int | None:
     """In the agent: return the descriptor from the worker, or None if it has not sent one."""
     sock.setblocking(False)
     try:
@@ -52,29 +52,29 @@ def handed_over(sock: socket.socket) -> int | None:
     return fds[0] if fds else None
 
 
-def punch(memory_fd: int, runs: Runs, within_s: float = PUNCHED_WITHIN_S) -> None:
+def punch_holes(memory_fd: int, runs: Runs, timeout_s: float = PUNCH_TIMEOUT_S) -> None:
     """Punch holes for these pages, in every process that maps the memory. Raises `OSError`.
 
     If a huge page is pinned, the kernel only zeroes the range and still reports success. The guest
     would read zeros there, so each hole is verified and retried for up to `timeout_s`.
     """
     for start, count in zip(runs.starts.tolist(), runs.counts.tolist(), strict=True):
-        give_up_s = time.monotonic() + within_s
-        while not _punched(memory_fd, start * PAGE_BYTES, count * PAGE_BYTES):
-            if time.monotonic() >= give_up_s:
-                held = f"cannot discard page {start}: its huge page is pinned"
-                raise OSError(errno.EBUSY, held)
-            time.sleep(PUNCH_AGAIN_S)
+        deadline_s = time.monotonic() + timeout_s
+        while not _try_punch(memory_fd, start * PAGE_BYTES, count * PAGE_BYTES):
+            if time.monotonic() >= deadline_s:
+                message = f"cannot discard page {start}: its huge page is pinned"
+                raise OSError(errno.EBUSY, message)
+            time.sleep(PUNCH_RETRY_S)
 
 
-def _punched(memory_fd: int, offset: int, length: int) -> bool:
+def _try_punch(memory_fd: int, offset: int, length: int) -> bool:
     if _libc.fallocate(memory_fd, _KEEP_SIZE_AND_PUNCH_HOLE, offset, length) != 0:
         error = ctypes.get_errno()
         raise OSError(error, f"cannot discard pages: {os.strerror(error)}")
     return is_hole(memory_fd, offset, length)
 
 
-class Faults:
+class FaultHandler:
     """The agent's side of a userfaultfd.
 
     One thread waits for faults; any thread may install pages.
@@ -89,7 +89,7 @@ class Faults:
         self._poll.register(fd, select.POLLIN)
         self._poll.register(self._stop_fd, select.POLLIN)
 
-    def wanted(self) -> list[int] | None:
+    def wait_for_faults(self) -> list[int] | None:
         """Wait for faults and return their page numbers. Return None after `stop`."""
         while True:
             ready = dict(self._poll.poll())
@@ -98,51 +98,53 @@ class Faults:
             if ready.get(self._fd, 0) & ~select.POLLIN:
                 return None  # the worker's mapping is gone
             try:
-                data = os.read(self._fd, _MESSAGE.size * _MESSAGES_AT_ONCE)
+                data = os.read(self._fd, _MESSAGE.size * _MESSAGES_PER_READ)
             except BlockingIOError:
                 continue  # the page was installed before the fault was read
-            touched = [
+            faulted = [
                 (address - self._address) // PAGE_BYTES
                 for event, _, address, _ in _MESSAGE.iter_unpack(data)
                 if event == _PAGEFAULT
             ]
-            if touched:
-                return touched
+            if faulted:
+                return faulted
 
-    def bring_all(self, runs: Runs, content: Content) -> None:
+    def install_runs(self, runs: Runs, content: Content) -> None:
         """Like `install`, for a page set whose pages are consecutive in `content`."""
-        orders = np.empty((len(runs), 5), np.uint64)
+        requests = np.empty((len(runs), 5), np.uint64)
         before = np.cumsum(runs.counts) - runs.counts
-        orders[:, 0] = self._address + runs.starts * PAGE_BYTES
-        orders[:, 1] = content.ctypes.data + before * PAGE_BYTES
-        orders[:, 2] = runs.counts * PAGE_BYTES
-        orders[:, 3:] = 0
-        words, each = orders.view(np.uint8).reshape(-1).data, orders.shape[1] * 8
+        requests[:, 0] = self._address + runs.starts * PAGE_BYTES
+        requests[:, 1] = content.ctypes.data + before * PAGE_BYTES
+        requests[:, 2] = runs.counts * PAGE_BYTES
+        requests[:, 3:] = 0
+        raw, request_bytes = requests.view(np.uint8).reshape(-1).data, requests.shape[1] * 8
         for at in range(len(runs)):
             try:
-                fcntl.ioctl(self._fd, _UFFDIO_COPY, words[at * each : (at + 1) * each])
+                fcntl.ioctl(
+                    self._fd, _UFFDIO_COPY, raw[at * request_bytes : (at + 1) * request_bytes]
+                )
             except OSError:  # some pages already exist, or EAGAIN
                 first, count, start = int(runs.starts[at]), int(runs.counts[at]), int(before[at])
-                self.bring(first, content[start : start + count])
+                self.install(first, content[start : start + count])
 
-    def bring(self, first: int, content: Content) -> int:
+    def install(self, first: int, content: Content) -> int:
         """Install pages starting at `first`, wake the waiting guest and return how many were
         missing.
 
         The kernel installs each page atomically. A page that already exists is left alone, since
         the guest may have written it.
         """
-        brought = done = 0
+        installed = done = 0
         while done < len(content):
-            came, skipped = self._copy(first + done, content[done:])
-            brought += came
-            done += came + skipped
-        return brought
+            copied, skipped = self._copy(first + done, content[done:])
+            installed += copied
+            done += copied + skipped
+        return installed
 
     def _copy(self, first: int, content: Content) -> tuple[int, int]:
-        there = self._address + first * PAGE_BYTES
+        destination = self._address + first * PAGE_BYTES
         size = len(content) * PAGE_BYTES
-        argument = bytearray(struct.pack("<QQQQq", there, content.ctypes.data, size, 0, 0))
+        argument = bytearray(struct.pack("<QQQQq", destination, content.ctypes.data, size, 0, 0))
         try:
             fcntl.ioctl(self._fd, _UFFDIO_COPY, argument)
         except OSError as error:
@@ -153,7 +155,9 @@ class Faults:
                 return 0, 0
             if error.errno != errno.EEXIST:
                 raise
-            fcntl.ioctl(self._fd, _UFFDIO_WAKE, bytearray(struct.pack("<QQ", there, PAGE_BYTES)))
+            fcntl.ioctl(
+                self._fd, _UFFDIO_WAKE, bytearray(struct.pack("<QQ", destination, PAGE_BYTES))
+            )
             return 0, 1
         return len(content), 0
 

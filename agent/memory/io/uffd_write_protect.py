@@ -44,11 +44,11 @@ def open_userfaultfd() -> int:
         fd = int(_libc.syscall(number, flags | _USER_MODE_ONLY))
     if fd >= 0:
         return fd
-    refused = ctypes.get_errno()
+    error_number = ctypes.get_errno()
     try:  # a container that blocks the system call may provide the device
         device = os.open("/dev/userfaultfd", os.O_RDWR | os.O_CLOEXEC)
     except OSError:
-        raise OSError(refused, f"userfaultfd: {os.strerror(refused)}") from None
+        raise OSError(error_number, f"userfaultfd: {os.strerror(error_number)}") from None
     try:
         return fcntl.ioctl(device, _NEW_FROM_DEVICE, flags)
     finally:
@@ -60,24 +60,24 @@ def track_writes(address: int, length_bytes: int) -> int:
 
     The first scan reports every page, since none has been protected yet.
     """
-    return _registered(address, length_bytes, _WRITE_TRACKING, _MODE_WRITE_PROTECT)
+    return _register(address, length_bytes, _WRITE_TRACKING, _MODE_WRITE_PROTECT)
 
 
-def watch_missing(address: int, length_bytes: int) -> int:
+def track_writes_and_missing(address: int, length_bytes: int) -> int:
     """Like `track_writes`, and also block this process on missing pages.
 
     The descriptor must stay open until the process exits.
     """
     features = _WRITE_TRACKING | _MISSING_SHMEM
-    return _registered(address, length_bytes, features, _MODE_MISSING | _MODE_WRITE_PROTECT)
+    return _register(address, length_bytes, features, _MODE_MISSING | _MODE_WRITE_PROTECT)
 
 
-def _registered(address: int, length_bytes: int, features: int, mode: int) -> int:
+def _register(address: int, length_bytes: int, features: int, mode: int) -> int:
     fd = open_userfaultfd()
     try:
         fcntl.ioctl(fd, _UFFDIO_API, bytearray(struct.pack("<QQQ", 0xAA, features, 0)))
-        wanted = struct.pack("<QQQQ", address, length_bytes, mode, 0)
-        fcntl.ioctl(fd, _UFFDIO_REGISTER, bytearray(wanted))
+        request = struct.pack("<QQQQ", address, length_bytes, mode, 0)
+        fcntl.ioctl(fd, _UFFDIO_REGISTER, bytearray(request))
     except OSError:
         os.close(fd)
         raise
@@ -95,7 +95,7 @@ class PagemapScan:
         self._address = address
         self._pages = pages
 
-    def written(self, *, protect: bool, spans: Sequence[tuple[int, int]] | None = None) -> Runs:
+    def scan(self, *, protect: bool, spans: Sequence[tuple[int, int]] | None = None) -> Runs:
         """Return the pages written since they were last protected, and protect them if `protect` is
         set.
 
@@ -103,13 +103,13 @@ class PagemapScan:
         """
         flags = _CHECK_ASYNC | (_WP_MATCHING if protect else 0)
         found: list[npt.NDArray[np.uint64]] = []
-        for first, behind in [(0, self._pages)] if spans is None else spans:
-            start, end = self._address + first * PAGE_BYTES, self._address + behind * PAGE_BYTES
-            room = np.empty((min(_REGIONS, (behind - first + 1) // 2), 3), np.uint64)
+        for first, end_page in [(0, self._pages)] if spans is None else spans:
+            start, end = self._address + first * PAGE_BYTES, self._address + end_page * PAGE_BYTES
+            regions = np.empty((min(_REGIONS, (end_page - first + 1) // 2), 3), np.uint64)
             while start < end:  # a call may stop early even if the buffer is not full
-                count, start = self._scan_once(start, end, flags, room)
+                count, start = self._scan_once(start, end, flags, regions)
                 if count:
-                    found.append(room[:count, :2].copy())
+                    found.append(regions[:count, :2].copy())
         if not found:
             return no_runs()
         edges = np.concatenate(found).astype(np.int64)
@@ -121,7 +121,7 @@ class PagemapScan:
         return runs if is_in_order else union(runs, no_runs())
 
     def _scan_once(
-        self, start: int, end: int, flags: int, room: npt.NDArray[np.uint64]
+        self, start: int, end: int, flags: int, regions: npt.NDArray[np.uint64]
     ) -> tuple[int, int]:
         argument = bytearray(
             struct.pack(
@@ -131,8 +131,8 @@ class PagemapScan:
                 start,
                 end,
                 0,
-                room.ctypes.data,
-                len(room),
+                regions.ctypes.data,
+                len(regions),
                 0,
                 0,
                 _IS_WRITTEN,

@@ -4,7 +4,7 @@ import numpy as np
 
 from agent.memory.io.dirty_tracker import DirtyTracker
 from agent.memory.page_runs import PageMap, Runs, all_pages, minus, no_runs, runs_from_map, union
-from agent.migration.stream.io.round import Ready, Written
+from agent.migration.stream.io.round import BatchFilter, WriteCheck
 from protocol.migration_options import Marking
 
 
@@ -19,16 +19,16 @@ class DirtyPages:
     """
 
     def __init__(self, tracker: DirtyTracker, marking: Marking, pages: int) -> None:
-        self.left = no_runs()
+        self.remaining = no_runs()
         """Pages whose current contents the last round did not send."""
         self.number = -1
         """The number of the most recently started round."""
-        self.rest = no_runs()
+        self.to_send = no_runs()
         """The pages of that round to send: all of them, or the remainder after a reconnect."""
         self._tracker = tracker
         self._marking = marking
         self._pages = pages
-        self._found: PageMap | None = None
+        self._cleared: PageMap | None = None
         """Pages whose dirty bit was cleared along with a neighbouring batch.
 
         Shared by all streams.
@@ -42,30 +42,34 @@ class DirtyPages:
         scanned.
         """
         if number == self.number:
-            return self.rest
-        self.rest, self.left, self.number = self._found_for(number, is_last), no_runs(), number
-        return self.rest
+            return self.to_send
+        self.to_send, self.remaining, self.number = (
+            self._scan_for_round(number, is_last),
+            no_runs(),
+            number,
+        )
+        return self.to_send
 
-    def _found_for(self, number: int, is_last: bool) -> Runs:
-        at_sending = self._marking is Marking.SENT and not is_last
-        if at_sending:
-            self._found = np.zeros(self._pages, np.bool_)
+    def _scan_for_round(self, number: int, is_last: bool) -> Runs:
+        clears_on_send = self._marking is Marking.SENT and not is_last
+        if clears_on_send:
+            self._cleared = np.zeros(self._pages, np.bool_)
         if number == 0:
-            if not at_sending:
+            if not clears_on_send:
                 self._tracker.begin()
             return all_pages(self._pages)
         # A paused guest needs no write protection, and skipping it saves most of the last scan's
         # time.
-        found = self._tracker.look() if at_sending or is_last else self._tracker.collect()
-        return union(self.left, found)
+        found = self._tracker.scan() if clears_on_send or is_last else self._tracker.collect()
+        return union(self.remaining, found)
 
-    def ready(self, *, is_last: bool) -> Ready | None:
+    def batch_filter(self, *, is_last: bool) -> BatchFilter | None:
         """Return the filter that the sender applies before each batch, or None if it needs none."""
         if is_last or self._marking is Marking.ROUND:
             return None
-        return self._take if self._marking is Marking.SENT else self._unwritten
+        return self._clear_batch if self._marking is Marking.SENT else self._skip_redirtied
 
-    def written(self) -> Written | None:
+    def write_check(self) -> WriteCheck | None:
         """Return a function that finds pages written while in flight, or None if that is
         impossible.
 
@@ -73,35 +77,35 @@ class DirtyPages:
         the round ends. `peek` has skipped the pages that were dirty earlier, so any bit set now is
         new.
         """
-        if self._marking is not Marking.PEEK or not self._tracker.marks_first:
+        if self._marking is not Marking.PEEK or not self._tracker.marks_before_write:
             return None
         return self._tracker.peek
 
     def end(self, *, is_last: bool) -> Runs:
         """Finish the round and return the pages known so far to need the next one."""
         if is_last:
-            return self.left
+            return self.remaining
         if self._marking is Marking.SENT:
-            assert self._found is not None, "end() called before begin()"
-            self.left = union(runs_from_map(self._found), self._tracker.look())
+            assert self._cleared is not None, "end() called before begin()"
+            self.remaining = union(runs_from_map(self._cleared), self._tracker.scan())
         else:
-            self.left = union(self.left, self._tracker.collect())
-        return self.left
+            self.remaining = union(self.remaining, self._tracker.collect())
+        return self.remaining
 
-    def _unwritten(self, batch: Runs) -> Runs:
+    def _skip_redirtied(self, batch: Runs) -> Runs:
         """Drop pages that were dirtied again. They stay dirty and go in the next round."""
         return minus(batch, self._tracker.peek(batch))
 
-    def _take(self, batch: Runs) -> Runs:
+    def _clear_batch(self, batch: Runs) -> Runs:
         """Clear the dirty bits of a batch that is about to be read, and record neighbours cleared
         too.
 
         All cleared pages are recorded first and the batch's own are removed afterwards. However the
         streams interleave, a page stays recorded unless it is read after its bit was cleared.
         """
-        assert self._found is not None, "no round is in progress"
-        taken = self._tracker.take(batch)
-        if len(taken):
-            self._found[taken.numbers()] = True
-        self._found[batch.numbers()] = False
+        assert self._cleared is not None, "no round is in progress"
+        cleared = self._tracker.take(batch)
+        if len(cleared):
+            self._cleared[cleared.numbers()] = True
+        self._cleared[batch.numbers()] = False
         return batch

@@ -11,57 +11,64 @@ import ssl
 from collections.abc import Callable
 from typing import TypeVar
 
-from agent.migration.stream.io.tls_asyncio import encrypted, exactly, send_all, streams_of
+from agent.migration.stream.io.tls_asyncio import (
+    open_asyncio_streams,
+    read_exactly,
+    send_all,
+    start_tls,
+)
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, decode, encode_frame
 from protocol.errors import BadFrame, FrameTooBig, PeerUnreachable
-from protocol.io.link import SILENCE_S, Link, link_to
-from protocol.messages import Abandoned, Greeted, Message
+from protocol.io.link import TCP_USER_TIMEOUT_S, Link, translate_link_errors
+from protocol.messages import Abandoned, Message, StreamAccepted
 
 GREETING_BYTES_MAX = min(16 * 1024, FRAME_BYTES_MAX)
 CAPABILITIES = ("zero-pages",)
 
-Wanted = TypeVar("Wanted")
-Knocked = tuple[socket.socket, Greeted]
+Expected = TypeVar("Expected")
+HandshakeResult = tuple[socket.socket, StreamAccepted]
 
 
-class TurnedAway(PeerUnreachable):
+class ConnectionRejected(PeerUnreachable):
     """The peer is reachable but refused the connection."""
 
 
-async def say(sock: socket.socket, message: Message) -> None:
+async def send_message(sock: socket.socket, message: Message) -> None:
     await send_all(sock, encode_frame(message))
 
 
-async def hear(sock: socket.socket, begun: bytes = b"") -> Message:
+async def receive_message(sock: socket.socket, prefix: bytes = b"") -> Message:
     """Read exactly one frame, whose length prefix may be given as `prefix`.
 
     Raises `ProtocolError` for an invalid frame.
     """
-    (size,) = LENGTH.unpack(begun or await exactly(sock, LENGTH.size))
+    (size,) = LENGTH.unpack(prefix or await read_exactly(sock, LENGTH.size))
     if size > GREETING_BYTES_MAX:
         raise FrameTooBig(
             f"handshake frame of {size} bytes exceeds the limit of {GREETING_BYTES_MAX}"
         )
-    return decode(await exactly(sock, size))
+    return decode(await read_exactly(sock, size))
 
 
-async def hear_one(sock: socket.socket, wanted: type[Wanted], begun: bytes = b"") -> Wanted:
-    message = await hear(sock, begun)
-    if not isinstance(message, wanted):
+async def receive_expected(
+    sock: socket.socket, expected: type[Expected], prefix: bytes = b""
+) -> Expected:
+    message = await receive_message(sock, prefix)
+    if not isinstance(message, expected):
         raise BadFrame(
-            f"expected {wanted.__name__} as the first message, got {type(message).__name__}"
+            f"expected {expected.__name__} as the first message, got {type(message).__name__}"
         )
     return message
 
 
-async def knock(
-    here: str,
+async def connect(
+    local: str,
     node: str,
-    there: tuple[str, int],
-    words: Message,
+    remote: tuple[str, int],
+    greeting: Message,
     tune: Callable[[socket.socket], None] = lambda _: None,
-    trust: ssl.SSLContext | None = None,
-) -> Knocked:
+    tls: ssl.SSLContext | None = None,
+) -> HandshakeResult:
     """Connect from the address `local` to `node`, send `greeting` and return the socket and the
     reply.
 
@@ -72,37 +79,37 @@ async def knock(
     with contextlib.ExitStack() as opened:
         sock = opened.enter_context(socket.socket(socket.AF_INET, socket.SOCK_STREAM))
         sock.setblocking(False)
-        with link_to(node):
-            sock.bind((here, 0))
+        with translate_link_errors(node):
+            sock.bind((local, 0))
             tune(sock)
-            await asyncio.get_running_loop().sock_connect(sock, there)
-            if trust is not None:
-                sock = opened.enter_context(await encrypted(sock, trust, is_server=False))
-            await say(sock, words)
-            answer = await hear_one(sock, Greeted | Abandoned)  # type: ignore[arg-type]
+            await asyncio.get_running_loop().sock_connect(sock, remote)
+            if tls is not None:
+                sock = opened.enter_context(await start_tls(sock, tls, is_server=False))
+            await send_message(sock, greeting)
+            answer = await receive_expected(sock, StreamAccepted | Abandoned)  # type: ignore[arg-type]
         if isinstance(answer, Abandoned):
-            raise TurnedAway(f"{node} refused: {answer.reason}")
+            raise ConnectionRejected(f"{node} refused: {answer.reason}")
         opened.pop_all()
         return sock, answer
 
 
-async def conversation(sock: socket.socket, peer: str) -> Link:
+async def open_link(sock: socket.socket, peer: str) -> Link:
     """Wrap the socket in a message link."""
-    reader, writer = await streams_of(sock)
+    reader, writer = await open_asyncio_streams(sock)
     return Link(reader, writer, peer)
 
 
-def watch(sock: socket.socket) -> None:
+def enable_keepalive(sock: socket.socket) -> None:
     """Enable TCP keepalive, so that a dead peer is detected on a mostly idle connection."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for option, value in (
         (socket.TCP_KEEPIDLE, 2),
         (socket.TCP_KEEPINTVL, 2),
         (socket.TCP_KEEPCNT, 4),
-        (socket.TCP_USER_TIMEOUT, int(SILENCE_S * 1000)),
+        (socket.TCP_USER_TIMEOUT, int(TCP_USER_TIMEOUT_S * 1000)),
     ):
         sock.setsockopt(socket.IPPROTO_TCP, option, value)
 
 
-def common(capabilities: tuple[str, ...]) -> tuple[str, ...]:
+def common_capabilities(capabilities: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(name for name in CAPABILITIES if name in capabilities)

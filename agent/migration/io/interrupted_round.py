@@ -4,14 +4,14 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from agent.memory.page_runs import Runs
-from agent.migration.io.dialer import Landed
-from agent.migration.stream.io.sender import PageSender, RoundSent
+from agent.migration.io.dialer import StreamPosition
+from agent.migration.stream.io.sender import PageSender, RoundStats
 from protocol.errors import ProtocolError
 from protocol.messages import RoundRecord
 from protocol.units import plural
 
 ALL_BATCHES = 2**62
-_COUNTS = (
+_COUNTERS = (
     "pages",
     "zero_pages",
     "wire_bytes",
@@ -25,38 +25,40 @@ _COUNTS = (
 
 
 @dataclass(frozen=True, slots=True)
-class BrokenOff:
+class InterruptedRound:
     """The closed sender of `generation`, and how long it had been sending its last round."""
 
-    turn: int
+    generation: int
     sender: PageSender
     seconds: float
 
-    def judged(self, landed: Sequence[Landed]) -> tuple[RoundSent, Runs]:
+    def split(self, positions: Sequence[StreamPosition]) -> tuple[RoundStats, Runs]:
         """Return the statistics of the partial round and the pages that still have to be sent.
 
         `positions` is what the target received on each stream. Positions from another generation
         count as nothing received.
         """
-        return self.sender.broken_off([self._batches(stream) for stream in landed], self.seconds)
+        return self.sender.split_interrupted(
+            [self._received_batches(stream) for stream in positions], self.seconds
+        )
 
-    def _batches(self, landed: Landed) -> int:
+    def _received_batches(self, positions: StreamPosition) -> int:
         number = self.sender.round_no
-        if landed.turn != self.turn:
+        if positions.generation != self.generation:
             return 0
-        if landed.rounds == number:
-            return landed.batches
-        if landed.rounds == number + 1:
+        if positions.rounds == number:
+            return positions.batches
+        if positions.rounds == number + 1:
             return ALL_BATCHES
         raise ProtocolError(
-            f"the target reports {plural(landed.rounds, 'complete round')} on a stream that was "
+            f"the target reports {plural(positions.rounds, 'complete round')} on a stream that was "
             f"interrupted in round {number}"
         )
 
 
-def with_parts(record: RoundRecord, parts: Iterable[RoundSent]) -> RoundRecord:
+def with_parts(record: RoundRecord, parts: Iterable[RoundStats]) -> RoundRecord:
     """Add the counters of a round's interrupted parts to its record."""
     for part in parts:
-        sums = {name: getattr(record, name) + getattr(part, name) for name in _COUNTS}
+        sums = {name: getattr(record, name) + getattr(part, name) for name in _COUNTERS}
         record = replace(record, **sums)
     return record

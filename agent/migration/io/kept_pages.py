@@ -3,32 +3,28 @@
 import asyncio
 import socket
 
-from agent.memory.image_cache import (
-    Hashes,
-    table_bytes,
-    table_from,
-)
+from agent.memory.image_cache import Hashes, parse_hash_table, table_bytes
 from agent.migration.stream.io.tls_asyncio import receive_into, send_all
 from protocol.errors import PeerUnreachable
 
 KEPT_PAGES = "kept-pages"
 """Capability name. The source requests it, and a target with an image confirms it on stream 1."""
 
-TABLE_WITHIN_S = 30.0
+TABLE_TIMEOUT_S = 30.0
 
 
-async def tell(sock: socket.socket, table: Hashes) -> None:
+async def send_hashes(sock: socket.socket, table: Hashes) -> None:
     """Target: send the hash table once, before the first batch."""
-    async with asyncio.timeout(TABLE_WITHIN_S):
+    async with asyncio.timeout(TABLE_TIMEOUT_S):
         await send_all(sock, table.data.cast("B"))
 
 
-async def hear(sock: socket.socket, vm_pages: int) -> Hashes:
+async def receive_hashes(sock: socket.socket, vm_pages: int) -> Hashes:
     """Source: read exactly one hash for each page of the VM."""
     data = bytearray(table_bytes(vm_pages))
     view, got = memoryview(data), 0
     try:
-        async with asyncio.timeout(TABLE_WITHIN_S):
+        async with asyncio.timeout(TABLE_TIMEOUT_S):
             while got < len(data):
                 count = await receive_into(sock, view[got:])
                 if not count:
@@ -37,8 +33,8 @@ async def hear(sock: socket.socket, vm_pages: int) -> Hashes:
                     )
                 got += count
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"timed out after {TABLE_WITHIN_S:g} s"
+        reason = str(error) or f"timed out after {TABLE_TIMEOUT_S:g} s"
         raise PeerUnreachable(
             f"could not read the target's cached page hashes: {reason}"
         ) from error
-    return table_from(data)
+    return parse_hash_table(data)

@@ -13,11 +13,11 @@ _SENT_BYTES = 8
 """Index of the transmitted bytes in a line of /proc/net/dev, after the interface name."""
 
 
-class Meter:
+class NicMeter:
     """Counts the bytes sent since its creation on the NICs that have these local addresses."""
 
     def __init__(self, addresses: Collection[str]) -> None:
-        self._nics = _names_of(addresses)
+        self._nics = _find_nics(addresses)
         self._before = _sent_bytes(self._nics)
 
     def sent_bytes(self) -> int | None:
@@ -27,7 +27,7 @@ class Meter:
         return _sent_bytes(self._nics) - self._before if self._nics else None
 
 
-def _names_of(addresses: Collection[str]) -> frozenset[str]:
+def _find_nics(addresses: Collection[str]) -> frozenset[str]:
     if any(address.startswith("127.") for address in addresses):
         return frozenset()
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:

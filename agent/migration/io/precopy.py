@@ -9,7 +9,7 @@ from protocol.messages import RoundRecord
 
 
 @dataclass(frozen=True, slots=True)
-class Pass:
+class RoundRequest:
     """The parameters of a round. The guest is paused during the last one."""
 
     number: int
@@ -17,29 +17,29 @@ class Pass:
     rate_bytes_per_s: int = 0
 
 
-def send_pass(
-    asked: Pass, dirty: DirtyPages, sender: PageSender, stop: threading.Event
+def run_round(
+    request: RoundRequest, dirty: DirtyPages, sender: PageSender, stop: threading.Event
 ) -> RoundRecord:
     """Send one round and return its record. Blocks, so call it in a thread."""
-    runs = dirty.begin(asked.number, is_last=asked.is_last)
+    runs = dirty.begin(request.number, is_last=request.is_last)
     sent = sender.send_round(
-        asked.number,
+        request.number,
         runs,
         zero_check=True,
         stop=stop,
-        rate_bytes_per_s=asked.rate_bytes_per_s,
-        is_still=asked.is_last,
-        ready=dirty.ready(is_last=asked.is_last),
-        written=dirty.written(),
+        rate_bytes_per_s=request.rate_bytes_per_s,
+        is_paused=request.is_last,
+        ready=dirty.batch_filter(is_last=request.is_last),
+        written=dirty.write_check(),
     )
-    left = dirty.end(is_last=asked.is_last)
+    remaining = dirty.end(is_last=request.is_last)
     return RoundRecord(
-        asked.number,
+        request.number,
         sent.pages,
         sent.zero_pages,
         sent.wire_bytes,
         sent.seconds,
-        left.pages,
+        remaining.pages,
         packed_pages=sent.packed_pages,
         delta_pages=sent.delta_pages,
         kept_pages=sent.kept_pages,

@@ -14,45 +14,50 @@ from agent.events import (
     PeerLost,
     ReserveDone,
     ReserveFailed,
-    RoundLanded,
+    RoundArrived,
     SourceConnected,
-    StorageDone,
     StorageFailed,
+    StorageReady,
 )
 from agent.io.clock import boottime
-from agent.io.log import Log
+from agent.io.log import Logger
 from agent.migration.io import handshake, kept_pages
 from agent.migration.io.acceptor import (
     STREAMS_MAX,
-    Arrivals,
-    Incoming,
-    greeted,
-    tells_kept,
-    why_not,
-    why_unknown,
-    why_unproven,
+    AcceptedStreams,
+    IncomingMigration,
+    build_greeting_reply,
+    check_certificate,
+    check_greeting,
+    check_identity,
+    offers_cached_pages,
 )
-from agent.migration.io.control_stream import Talk
-from agent.migration.io.listeners import listeners
-from agent.migration.postcopy.events import PunchPages
-from agent.migration.postcopy.io.target import Pulling
-from agent.migration.reconnect_events import CopyBroke, SourceReturned
-from agent.migration.stream.io.codecs import decoder_for
-from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived, StreamFailed
-from agent.migration.stream.io.tls_asyncio import HANDSHAKE, NotTrusted, encrypted, exactly
+from agent.migration.io.control_stream import ControlStream
+from agent.migration.io.listeners import open_listeners
+from agent.migration.postcopy.events import DiscardPages
+from agent.migration.postcopy.io.target import PostcopyTarget
+from agent.migration.reconnect_events import ConnectionBroken, SourceReconnected
+from agent.migration.stream.io.codecs import create_decoder
+from agent.migration.stream.io.receiver import (
+    PageReceiver,
+    RoundReceived,
+    StreamEvent,
+    StreamFailed,
+)
+from agent.migration.stream.io.tls_asyncio import TLS_PREFIX, NotTrusted, read_exactly, start_tls
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
-from agent.vm.io.files import Storage
-from agent.vm.io.instance import Vm
-from agent.vm.io.registry import Vms
+from agent.vm.io.files import VmStorage
+from agent.vm.io.instance import VmInstance
+from agent.vm.io.registry import VmManager
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
-from protocol.messages import Abandoned, Greeting, MigrationMessage, PullGreeting
+from protocol.messages import Abandoned, MigrationMessage, PostcopyHello, StreamHello
 from protocol.names import AttemptId, Hold, NetworkName, VmName
 
-GREETED_WITHIN_S = 5.0
-ACCEPT_AGAIN_S = 0.1
-STRANGERS_MAX = 64
+HANDSHAKE_TIMEOUT_S = 5.0
+ACCEPT_RETRY_S = 0.1
+PENDING_HANDSHAKES_MAX = 64
 """Limit on connections that have not completed the handshake. Further ones are closed unread."""
 
 
@@ -61,8 +66,8 @@ class Target:
 
     def __init__(
         self,
-        vms: Vms,
-        storage: Storage,
+        vms: VmManager,
+        storage: VmStorage,
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
         credentials: Credentials | None = None,
@@ -72,25 +77,25 @@ class Target:
         self._storage = storage
         self._feed = feed
         self._spawn = spawn
-        self._log = Log(part="target")
-        self._attempts: dict[AttemptId, Incoming] = {}
+        self._log = Logger(part="target")
+        self._attempts: dict[AttemptId, IncomingMigration] = {}
         self._listeners: list[socket.socket] = []
-        self._strangers = 0
+        self._pending_handshakes = 0
         self.port = 0
 
     def has(self, attempt: AttemptId) -> bool:
         return attempt in self._attempts
 
-    def say(self, attempt: AttemptId, message: MigrationMessage) -> None:
-        talk = self._attempts[attempt].now.talk
+    def send(self, attempt: AttemptId, message: MigrationMessage) -> None:
+        talk = self._attempts[attempt].current.control
         if talk is not None:
-            talk.say(message)
+            talk.send(message)
 
     # ---- Accepting connections
 
     def listen(self, addresses: Mapping[NetworkName, str], port: int) -> None:
         """Listen on `port` on all networks; with port 0, on one that is free on all of them."""
-        self._listeners = listeners(list(addresses.values()), port, STREAMS_MAX)
+        self._listeners = open_listeners(list(addresses.values()), port, STREAMS_MAX)
         self.port = self._listeners[0].getsockname()[1] if self._listeners else port
 
     async def accept(self) -> None:
@@ -111,113 +116,134 @@ class Target:
                 sock, peer = await loop.sock_accept(listener)
             except OSError as error:  # out of descriptors, or the peer left the backlog
                 self._log.warning("not-accepted", reason=error.strerror)
-                await asyncio.sleep(ACCEPT_AGAIN_S)
+                await asyncio.sleep(ACCEPT_RETRY_S)
                 continue
-            if self._strangers >= STRANGERS_MAX:
+            if self._pending_handshakes >= PENDING_HANDSHAKES_MAX:
                 sock.close()
                 continue
-            self._strangers += 1
-            group.create_task(self._greet(sock, f"{peer[0]}:{peer[1]}"))
+            self._pending_handshakes += 1
+            group.create_task(self._handle_connection(sock, f"{peer[0]}:{peer[1]}"))
 
-    async def _greet(self, sock: socket.socket, peer: str) -> None:
+    async def _handle_connection(self, sock: socket.socket, peer: str) -> None:
         """Run the handshake, then hand the connection to its attempt or close it."""
-        is_taken = False
+        is_attached = False
         try:
             sock.setblocking(False)
-            async with asyncio.timeout(GREETED_WITHIN_S):
-                begun = await exactly(sock, LENGTH.size)
-                if begun.startswith(HANDSHAKE):
-                    sock, begun = await self._encrypted(sock, begun), b""
-                said = await handshake.hear_one(sock, Greeting | PullGreeting, begun)  # type: ignore[arg-type]
-                incoming = self._attempts.get(said.attempt)
+            async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
+                prefix = await read_exactly(sock, LENGTH.size)
+                if prefix.startswith(TLS_PREFIX):
+                    sock, prefix = await self._start_tls(sock, prefix), b""
+                greeting = await handshake.receive_expected(
+                    sock,
+                    StreamHello | PostcopyHello,  # type: ignore[arg-type]
+                    prefix,
+                )
+                incoming = self._attempts.get(greeting.attempt)
                 refusal = "unknown attempt" if incoming is None else None
                 if incoming is not None:
-                    await self._take_turn(said, incoming)
-                    refusal = why_unproven(sock, incoming) or why_not(said, incoming)
+                    await self._advance_generation(greeting, incoming)
+                    refusal = check_certificate(sock, incoming) or check_greeting(
+                        greeting, incoming
+                    )
                 if incoming is None or refusal is not None:
                     self._log.warning("stream-refused", peer=peer, reason=refusal)
-                    await handshake.say(sock, Abandoned(said.attempt, refusal or ""))
+                    await handshake.send_message(sock, Abandoned(greeting.attempt, refusal or ""))
                     return
-                await handshake.say(sock, greeted(said, incoming))
+                await handshake.send_message(sock, build_greeting_reply(greeting, incoming))
             # Meanwhile another connection may have replaced this one, or the attempt may have
             # ended.
-            if self._attempts.get(said.attempt) is incoming and not why_not(said, incoming):
-                await self._take(sock, said, incoming)
-                is_taken = True
+            if self._attempts.get(greeting.attempt) is incoming and not check_greeting(
+                greeting, incoming
+            ):
+                await self._attach_stream(sock, greeting, incoming)
+                is_attached = True
         except (ClusterError, OSError) as error:
             self._log.info("stranger-left", peer=peer, reason=str(error) or type(error).__name__)
         finally:
-            self._strangers -= 1
-            if not is_taken:
+            self._pending_handshakes -= 1
+            if not is_attached:
                 sock.close()
 
-    async def _encrypted(self, sock: socket.socket, begun: bytes) -> EncryptedSocket:
+    async def _start_tls(self, sock: socket.socket, prefix: bytes) -> EncryptedSocket:
         """Run the TLS handshake, trusting only the sources of the current encrypted attempts."""
-        known = {incoming.order.certificate for incoming in self._attempts.values()} - {b""}
-        if not known:
+        certificates = {incoming.order.certificate for incoming in self._attempts.values()} - {b""}
+        if not certificates:
             raise NotTrusted("it requested TLS, but no encrypted migration is expected")
-        trust = self._credentials.context(known, is_server=True)
-        return await encrypted(sock, trust, is_server=True, begun=begun)
+        tls = self._credentials.context(certificates, is_server=True)
+        return await start_tls(sock, tls, is_server=True, prefix=prefix)
 
-    async def _take_turn(self, said: Greeting | PullGreeting, incoming: Incoming) -> None:
-        """Replace the old streams when the source reconnects, if the attempt can be resumed."""
-        if isinstance(said, PullGreeting) or said.turn <= incoming.now.turn:
-            return
-        if why_unknown(said, incoming) is not None:
-            return
-        if incoming.clearing is None and incoming.now.stands:
-            # This side has not noticed the break yet, so handle it like any other.
-            self._feed(CopyBroke(said.attempt, "the source reconnected"))
-        if incoming.clearing is not None:
-            await asyncio.shield(incoming.clearing)
-            if said.turn > incoming.now.turn:
-                incoming.turns(said)
-
-    async def _take(
-        self, sock: socket.socket, said: Greeting | PullGreeting, incoming: Incoming
+    async def _advance_generation(
+        self, greeting: StreamHello | PostcopyHello, incoming: IncomingMigration
     ) -> None:
-        attempt = said.attempt
-        if isinstance(said, PullGreeting):
-            self._pulling(attempt).join(sock)
+        """Replace the old streams when the source reconnects, if the attempt can be resumed."""
+        if isinstance(greeting, PostcopyHello) or greeting.turn <= incoming.current.generation:
             return
-        now = incoming.now
-        now.streams = said.streams
-        if said.stream == 0:
-            handshake.watch(sock)
-            link = await handshake.conversation(sock, "the source")
-            if self._attempts.get(attempt) is not incoming or now.is_over:
+        if check_identity(greeting, incoming) is not None:
+            return
+        if incoming.teardown is None and incoming.current.is_established:
+            # This side has not noticed the break yet, so handle it like any other.
+            self._feed(ConnectionBroken(greeting.attempt, "the source reconnected"))
+        if incoming.teardown is not None:
+            await asyncio.shield(incoming.teardown)
+            if greeting.turn > incoming.current.generation:
+                incoming.start_generation(greeting)
+
+    async def _attach_stream(
+        self,
+        sock: socket.socket,
+        greeting: StreamHello | PostcopyHello,
+        incoming: IncomingMigration,
+    ) -> None:
+        attempt = greeting.attempt
+        if isinstance(greeting, PostcopyHello):
+            self._get_postcopy(attempt).attach(sock)
+            return
+        current = incoming.current
+        current.streams = greeting.streams
+        if greeting.stream == 0:
+            handshake.enable_keepalive(sock)
+            link = await handshake.open_link(sock, "the source")
+            if self._attempts.get(attempt) is not incoming or current.is_closed:
                 await link.close()
                 return
-            now.talk = Talk(attempt, link, partial(self._heard, now))
-            self._spawn(now.talk.run())
+            current.control = ControlStream(attempt, link, partial(self._on_control_event, current))
+            self._spawn(current.control.run())
         else:
             memory = incoming.vm.memory
             assert memory is not None, "a source is accepted only after memory is reserved"
             assert incoming.fresh is not None
-            if tells_kept(said, incoming.vm):
-                await self._tell_kept(sock, said, incoming)
-            now.receivers[said.stream] = PageReceiver(
+            if offers_cached_pages(greeting, incoming.vm):
+                await self._send_cached_hashes(sock, greeting, incoming)
+            current.receivers[greeting.stream] = PageReceiver(
                 sock,
                 memory,
                 attempt,
-                on_arrival=self._from_thread(attempt, now),
+                on_arrival=self._threadsafe_callback(attempt, current),
                 fresh=incoming.fresh,
-                stream_no=said.stream,
-                first_round=now.round,
-                decoder=decoder_for(memory.array if incoming.vm.has_old_pages else None),
+                stream_no=greeting.stream,
+                first_round=current.round,
+                decoder=create_decoder(memory.array if incoming.vm.has_cached_image else None),
             )
-        if now.is_whole:
-            now.stands, incoming.clearing = True, None
-            self._feed(SourceReturned(attempt, now.round) if now.turn else SourceConnected(attempt))
-            for receiver in now.receivers.values():
+        if current.is_complete:
+            current.is_established, incoming.teardown = True, None
+            self._feed(
+                SourceReconnected(attempt, current.round)
+                if current.generation
+                else SourceConnected(attempt)
+            )
+            for receiver in current.receivers.values():
                 receiver.start()
 
-    async def _tell_kept(self, sock: socket.socket, said: Greeting, incoming: Incoming) -> None:
+    async def _send_cached_hashes(
+        self, sock: socket.socket, greeting: StreamHello, incoming: IncomingMigration
+    ) -> None:
         """Send the cached image's hashes. This happens once: the first batch makes them stale."""
         image, incoming.vm.image = incoming.vm.image, None
         assert image is not None, "the image was offered in the handshake"
-        await kept_pages.tell(sock, image)
-        if self._attempts.get(said.attempt) is not incoming or why_not(said, incoming):
+        await kept_pages.send_hashes(sock, image)
+        if self._attempts.get(greeting.attempt) is not incoming or check_greeting(
+            greeting, incoming
+        ):
             raise ConnectionAbortedError("the attempt has ended or already has this stream")
 
     def await_source(self, attempt: AttemptId) -> None:
@@ -226,41 +252,45 @@ class Target:
         Completes with `SourceReconnected` if the source returns.
         """
         incoming = self._attempts[attempt]
-        incoming.now.leave()
-        incoming.clearing = self._spawn(incoming.clear(incoming.now))
+        incoming.current.close_control()
+        incoming.teardown = self._spawn(incoming.tear_down(incoming.current))
 
-    def _heard(self, now: Arrivals, event: Event) -> None:
+    def _on_control_event(self, current: AcceptedStreams, event: Event) -> None:
         """Forward a control stream event.
 
         A source that disconnects before all streams are established may retry on another network,
         so that is not reported.
         """
-        if now.is_over:
+        if current.is_closed:
             return
-        if now.stands or not isinstance(event, PeerLost | CopyBroke):
+        if current.is_established or not isinstance(event, PeerLost | ConnectionBroken):
             self._feed(event)
         else:
-            now.forget()
+            current.reset()
 
-    def _from_thread(self, attempt: AttemptId, now: Arrivals) -> Callable[[Arrival], None]:
+    def _threadsafe_callback(
+        self, attempt: AttemptId, current: AcceptedStreams
+    ) -> Callable[[StreamEvent], None]:
         loop = asyncio.get_running_loop()
 
-        def arrived(news: Arrival) -> None:
-            loop.call_soon_threadsafe(self._arrived, attempt, now, news)
+        def post(stream_event: StreamEvent) -> None:
+            loop.call_soon_threadsafe(self._on_stream_event, attempt, current, stream_event)
 
-        return arrived
+        return post
 
-    def _arrived(self, attempt: AttemptId, now: Arrivals, news: Arrival) -> None:
-        if now.is_over or attempt not in self._attempts:
+    def _on_stream_event(
+        self, attempt: AttemptId, current: AcceptedStreams, stream_event: StreamEvent
+    ) -> None:
+        if current.is_closed or attempt not in self._attempts:
             return
-        match news:
+        match stream_event:
             case RoundReceived(round_no=number, pages=pages):
-                streams = now.landed.setdefault(number, [])
+                streams = current.round_pages.setdefault(number, [])
                 streams.append(pages)
-                if len(streams) == now.streams:
-                    self._feed(RoundLanded(attempt, number, sum(now.landed.pop(number))))
+                if len(streams) == current.streams:
+                    self._feed(RoundArrived(attempt, number, sum(current.round_pages.pop(number))))
             case StreamFailed(error=PeerUnreachable() as error):
-                self._feed(CopyBroke(attempt, str(error)))
+                self._feed(ConnectionBroken(attempt, str(error)))
             case StreamFailed(error=error):
                 self._feed(PeerLost(attempt, str(error)))
 
@@ -269,22 +299,22 @@ class Target:
     def reserve(self, order: Reserve) -> None:
         """Reserve memory and a worker. Completes with `ReserveDone` or `ReserveFailed`."""
         vm = self._vms.reserve(order.vm, order.spec, Hold.ATTEMPT)
-        incoming = self._attempts[order.attempt] = Incoming(order, vm)
-        vm.making = incoming.job = self._spawn(self._reserve(order, incoming))
+        incoming = self._attempts[order.attempt] = IncomingMigration(order, vm)
+        vm.create_task = incoming.job = self._spawn(self._reserve(order, incoming))
 
-    async def _reserve(self, order: Reserve, incoming: Incoming) -> None:
+    async def _reserve(self, order: Reserve, incoming: IncomingMigration) -> None:
         vm = incoming.vm
         try:
-            await self._vms.make(order.vm, vm, order.epoch, boot=False)
+            await self._vms.provision(order.vm, vm, order.epoch, boot=False)
             self._register(order)
         except (ClusterError, OSError) as error:
             self._attempts.pop(order.attempt, None)
-            vm.making = None
+            vm.create_task = None
             await self._vms.discard(order.vm, vm)
             self._feed(ReserveFailed(order.attempt, str(error)))
             return
-        vm.making = None
-        incoming.fresh = np.full(order.spec.pages, not vm.has_old_pages)
+        vm.create_task = None
+        incoming.fresh = np.full(order.spec.pages, not vm.has_cached_image)
         self._feed(ReserveDone(order.attempt))
 
     def _register(self, order: Reserve) -> None:
@@ -296,47 +326,47 @@ class Target:
 
     # ---- Post-copy (S8, S9, S14), verification (S9) and storage (S10)
 
-    def punch(self, order: PunchPages) -> None:
-        self._pulling(order.attempt).punch(order.first, order.bitmap)
+    def discard(self, order: DiscardPages) -> None:
+        self._get_postcopy(order.attempt).discard(order.first, order.bitmap)
 
-    def count_missing(self, attempt: AttemptId) -> None:
+    def finish_discard(self, attempt: AttemptId) -> None:
         """Finish discarding. Completes with `PagesDiscarded`."""
-        self._pulling(attempt).count()
+        self._get_postcopy(attempt).finish_discard()
 
-    def pull(self, attempt: AttemptId) -> None:
+    def fetch_pages(self, attempt: AttemptId) -> None:
         """Fetch the missing pages. Completes with `PostcopyDone` if the source survives."""
-        self._pulling(attempt).begin()
+        self._get_postcopy(attempt).begin()
 
-    def _pulling(self, attempt: AttemptId) -> Pulling:
+    def _get_postcopy(self, attempt: AttemptId) -> PostcopyTarget:
         incoming = self._attempts[attempt]
-        if incoming.pulling is None:
-            incoming.pulling = Pulling(attempt, incoming.vm, self._feed, self._spawn)
-        return incoming.pulling
+        if incoming.postcopy is None:
+            incoming.postcopy = PostcopyTarget(attempt, incoming.vm, self._feed, self._spawn)
+        return incoming.postcopy
 
     def digest(self, order: DigestMemory) -> None:
         """Compute the memory digest. Completes with `MemoryDigested`."""
         self._spawn(self._digest(order, self._attempts[order.attempt]))
 
-    async def _digest(self, order: DigestMemory, incoming: Incoming) -> None:
-        vm, pulling = incoming.vm, incoming.pulling
+    async def _digest(self, order: DigestMemory, incoming: IncomingMigration) -> None:
+        vm, postcopy = incoming.vm, incoming.postcopy
         if vm.is_ending:
             return  # VmFailed is reported instead
         began_s = boottime()
-        digest = await vm.digest(order.verify, None if pulling is None else pulling.missing())
+        digest = await vm.digest(order.verify, None if postcopy is None else postcopy.missing())
         self._feed(MemoryDigested(order.attempt, digest, boottime() - began_s))
 
     def open_storage(self, order: OpenStorage) -> None:
         """Open the VM's disks. Completes with `StorageReady` or `StorageFailed`."""
         self._spawn(self._open_storage(order, self._attempts[order.attempt].vm))
 
-    async def _open_storage(self, order: OpenStorage, vm: Vm) -> None:
+    async def _open_storage(self, order: OpenStorage, vm: VmInstance) -> None:
         try:
             await self._vms.open_disk(order.vm, vm, order.epoch)
         except (ClusterError, OSError) as error:
             self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
         else:
             if not vm.is_ending:  # otherwise VmFailed follows once the memory is freed
-                self._feed(StorageDone(order.attempt))
+                self._feed(StorageReady(order.attempt))
 
     def close_storage(self, vm: VmName) -> None:
         self._storage.unregister(vm)
@@ -348,19 +378,19 @@ class Target:
         incoming = self._attempts.pop(attempt, None)
         return None if incoming is None else self._spawn(self._close(incoming))
 
-    async def _close(self, incoming: Incoming) -> None:
-        incoming.now.leave()
-        if incoming.pulling is not None:
-            await incoming.pulling.close()
-            incoming.pulling = None
+    async def _close(self, incoming: IncomingMigration) -> None:
+        incoming.current.close_control()
+        if incoming.postcopy is not None:
+            await incoming.postcopy.close()
+            incoming.postcopy = None
         if incoming.vm.worker is not None:
-            incoming.vm.worker.leave_watch()
-        if incoming.clearing is not None:
-            await asyncio.gather(incoming.clearing, return_exceptions=True)
-        await incoming.now.end()
+            incoming.vm.worker.close_uffd_sockets()
+        if incoming.teardown is not None:
+            await asyncio.gather(incoming.teardown, return_exceptions=True)
+        await incoming.current.stop()
         # These reference the VM's mapping, and the cycle collector may not run for a long time.
-        incoming.now.receivers.clear()
-        incoming.now.talk = None
+        incoming.current.receivers.clear()
+        incoming.current.control = None
 
     async def close_all(self) -> None:
         closing = [self.close(attempt) for attempt in sorted(self._attempts)]

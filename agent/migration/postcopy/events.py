@@ -9,7 +9,7 @@ from protocol.names import AttemptId, Epoch, NetworkName, VmName
 
 
 @dataclass(frozen=True, slots=True)
-class OpenPull:
+class OpenPostcopy:
     """Open the post-copy connection (S7), and keep reconnecting until the attempt is closed.
 
     Pages that are dirty now are not sent before the switchover, so the target may discard them at
@@ -22,7 +22,7 @@ class OpenPull:
 
 
 @dataclass(frozen=True, slots=True)
-class NameAgain:
+class RescanDirty:
     """Find the pages dirtied while the target was discarding the first set (S7).
 
     Completes with `DiscardBitmapReady` for the new pages only, or with `PeerLost`.
@@ -32,7 +32,7 @@ class NameAgain:
 
 
 @dataclass(frozen=True, slots=True)
-class SendLate:
+class SendLatePages:
     """Send the pages dirtied since the discard bitmap (S9), with the guest paused.
 
     They go first on the post-copy connection, and again after each reconnect. If there are more
@@ -55,7 +55,7 @@ class ServePages:
 
 
 @dataclass(frozen=True, slots=True)
-class EndGuest:
+class StopWorker:
     """Stop the worker and close the disks of a VM that has moved away, but keep its memory."""
 
     vm: VmName
@@ -65,7 +65,7 @@ class EndGuest:
 
 
 @dataclass(frozen=True, slots=True)
-class PunchPages:
+class DiscardPages:
     """Discard these pages from memory. They will be fetched after the switchover."""
 
     attempt: AttemptId
@@ -74,7 +74,7 @@ class PunchPages:
 
 
 @dataclass(frozen=True, slots=True)
-class CountMissing:
+class FinishDiscard:
     """Wait until all requested pages are discarded. Completes with `PagesDiscarded`.
 
     Late pages are accepted from then on, and end with `LatePagesArrived`.
@@ -84,7 +84,7 @@ class CountMissing:
 
 
 @dataclass(frozen=True, slots=True)
-class PullPages:
+class FetchPages:
     """Fetch all missing pages (S14), starting with those that the guest is blocked on.
 
     Reports `PostcopyConnected` and `PostcopyDisconnected`, and completes with `PostcopyDone`.
@@ -102,15 +102,15 @@ class LoseVm:
     reason: str
 
 
-SourcePull = OpenPull | NameAgain | SendLate | ServePages | EndGuest
-TargetPull = PunchPages | CountMissing | PullPages
-PullAction = SourcePull | TargetPull
+PostcopySourceAction = OpenPostcopy | RescanDirty | SendLatePages | ServePages | StopWorker
+PostcopyTargetAction = DiscardPages | FinishDiscard | FetchPages
+PostcopyAction = PostcopySourceAction | PostcopyTargetAction
 
 # ---- Events
 
 
 @dataclass(frozen=True, slots=True)
-class MapDrawn:
+class DiscardBitmapReady:
     """The pages known before the pause to be left for post-copy."""
 
     attempt: AttemptId
@@ -118,7 +118,7 @@ class MapDrawn:
 
 
 @dataclass(frozen=True, slots=True)
-class MissingCounted:
+class PagesDiscarded:
     """The target has discarded `pages` pages. A `reason` means that discarding failed.
 
     `is_intact`: nothing was discarded, because this machine cannot block a guest on a missing page.
@@ -131,7 +131,7 @@ class MissingCounted:
 
 
 @dataclass(frozen=True, slots=True)
-class LateLanded:
+class LatePagesArrived:
     """The late pages have arrived (S9). `pages` are missing; all others match the paused guest."""
 
     attempt: AttemptId
@@ -139,14 +139,14 @@ class LateLanded:
 
 
 @dataclass(frozen=True, slots=True)
-class PullJoined:
+class PostcopyConnected:
     """The post-copy connection was established or re-established."""
 
     attempt: AttemptId
 
 
 @dataclass(frozen=True, slots=True)
-class PullBroke:
+class PostcopyDisconnected:
     """The post-copy connection is down.
 
     `is_final`: the peer has aborted. `left_pages`: how many pages the target is still missing.
@@ -154,12 +154,12 @@ class PullBroke:
 
     attempt: AttemptId
     reason: str
-    is_over: bool = False
+    is_final: bool = False
     left_pages: int = 0
 
 
 @dataclass(frozen=True, slots=True)
-class PullServed:
+class PostcopyServed:
     """Source: the target has all pages. `record` describes what was sent."""
 
     attempt: AttemptId
@@ -167,7 +167,7 @@ class PullServed:
 
 
 @dataclass(frozen=True, slots=True)
-class PullDone:
+class PostcopyDone:
     """Target: all pages have arrived."""
 
     attempt: AttemptId
@@ -185,9 +185,32 @@ class Superseded:
     """The VM is being started under a newer epoch than the attempt's."""
 
 
-AfterCommit = PullJoined | PullBroke | PullServed | PullDone | PeerLeft | Superseded
-SourcePullEvent = MapDrawn | PullJoined | PullBroke | PullServed | PeerLeft | Superseded
-TargetPullEvent = (
-    MissingCounted | LateLanded | PullJoined | PullBroke | PullDone | PeerLeft | Superseded
+AfterCommit = (
+    PostcopyConnected | PostcopyDisconnected | PostcopyServed | PostcopyDone | PeerLeft | Superseded
 )
-PullEvent = MapDrawn | MissingCounted | LateLanded | PullJoined | PullBroke | PullServed | PullDone
+PostcopySourceEvent = (
+    DiscardBitmapReady
+    | PostcopyConnected
+    | PostcopyDisconnected
+    | PostcopyServed
+    | PeerLeft
+    | Superseded
+)
+PostcopyTargetEvent = (
+    PagesDiscarded
+    | LatePagesArrived
+    | PostcopyConnected
+    | PostcopyDisconnected
+    | PostcopyDone
+    | PeerLeft
+    | Superseded
+)
+PostcopyEvent = (
+    DiscardBitmapReady
+    | PagesDiscarded
+    | LatePagesArrived
+    | PostcopyConnected
+    | PostcopyDisconnected
+    | PostcopyServed
+    | PostcopyDone
+)

@@ -16,66 +16,66 @@ WINDOW_PAGES = 4096
 """How many pages of the bitmap are scanned at once."""
 
 
-class PullOrder:
+class PageScheduler:
     """The send queue for one VM of `vm_pages` pages. It is reused across reconnects."""
 
     def __init__(self, vm_pages: int, push_pages: int) -> None:
-        self.left = 0
+        self.remaining = 0
         """Pages still to send; 0 until the target's whole bitmap has arrived."""
 
         self.push_pages = push_pages
         """The maximum size of a background batch. A faulted page may have to wait behind one."""
 
         self._pages = vm_pages
-        self._lacking = np.zeros(vm_pages, np.bool_)
+        self._missing = np.zeros(vm_pages, np.bool_)
         self._demanded: list[int] = []
         self._cursor = 0
 
     @property
-    def is_waited_for(self) -> bool:
+    def has_faults(self) -> bool:
         """Whether the guest is blocked on a page."""
-        return bool(self.left and self._demanded)
+        return bool(self.remaining and self._demanded)
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Reset for a new connection, on which the target sends its bitmap again."""
-        self.left, self._demanded = 0, []
-        self._lacking[:] = False
+        self.remaining, self._demanded = 0, []
+        self._missing[:] = False
 
-    def told(self, first: int, bitmap: bytes, is_last: bool) -> None:
+    def add_bitmap(self, first: int, bitmap: bytes, is_last: bool) -> None:
         """Add part of the target's bitmap. Raises `BadBatch` for pages outside the VM."""
-        wire.mark(self._lacking, first, bitmap)
+        wire.apply_bitmap(self._missing, first, bitmap)
         if is_last:
-            self.left = int(self._lacking.sum())
+            self.remaining = int(self._missing.sum())
 
-    def wanted(self, pages: Iterable[int]) -> None:
+    def add_faults(self, pages: Iterable[int]) -> None:
         """Queue pages that the guest faulted on. Raises `BadBatch` for pages outside the VM."""
-        self._demanded += wire.within(pages, self._pages)
+        self._demanded += wire.check_page_numbers(pages, self._pages)
 
     def take(self) -> Pages:
         """Return the next pages in ascending order and mark them as sent.
 
         The result is empty if the requested pages have already been sent.
         """
-        if not self.left:
+        if not self.remaining:
             return NO_PAGES
-        numbers = self._asked_for() if self._demanded else self._behind_cursor()
+        numbers = self._next_faulted() if self._demanded else self._next_background()
         if len(numbers):
             self._cursor = int(numbers[-1]) + 1
-        self._lacking[numbers] = False
-        self.left -= len(numbers)
+        self._missing[numbers] = False
+        self.remaining -= len(numbers)
         return numbers
 
-    def _asked_for(self) -> Pages:
+    def _next_faulted(self) -> Pages:
         asked = distinct(np.array(self._demanded[: wire.PAGES_MAX], np.int64))
         del self._demanded[: wire.PAGES_MAX]
-        wanted: Pages = asked[self._lacking[asked]]  # pages sent earlier are already in flight
+        wanted: Pages = asked[self._missing[asked]]  # pages sent earlier are already in flight
         return wanted
 
-    def _behind_cursor(self) -> Pages:
+    def _next_background(self) -> Pages:
         while True:
             if self._cursor >= self._pages:
                 self._cursor = 0
-            window = self._lacking[self._cursor : self._cursor + WINDOW_PAGES]
+            window = self._missing[self._cursor : self._cursor + WINDOW_PAGES]
             found = np.flatnonzero(window)[: self.push_pages] + self._cursor
             if len(found):
                 return found

@@ -7,50 +7,52 @@ keeps the memory until the target has all pages or will never request more.
 from dataclasses import replace
 
 from agent.actions import CloseAttempt, DestroyVm, SendToCoordinator, SendToPeer
-from agent.events import PeerSaid, VmDestroyed
+from agent.events import PeerMessageReceived, VmDestroyed
 from agent.migration.context import DeadlinePassed, NodeContext, VmLost
 from agent.migration.postcopy.events import (
-    EndGuest,
-    MapDrawn,
-    NameAgain,
+    DiscardBitmapReady,
     PeerLeft,
-    PullBroke,
-    PullJoined,
-    PullServed,
-    SendLate,
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyServed,
+    RescanDirty,
+    SendLatePages,
     ServePages,
+    StopWorker,
     Superseded,
 )
 from agent.migration.source_states import (
+    CleaningUp,
     Done,
     Event,
-    Leaving,
-    Listing,
-    Next,
     PrecopyProgress,
-    Serving,
+    PreparingPostcopy,
+    ServingPages,
+    StepResult,
     Switchover,
-    progress,
+    progress_report,
 )
 from protocol.messages import (
+    DiscardReply,
+    DiscardRequest,
     Ended,
     Migrate,
     MigrationMessage,
-    MissingNamed,
-    MissingTaken,
     OpenStorage,
     RoundRecord,
     StorageOpened,
 )
 from protocol.names import Step, Verify
 
-LATE_S = 0.001
+LATE_PAGES_BUDGET_S = 0.001
 """Time budget for sending late pages: about the cost of discarding them, at microseconds per run
 for hundreds of runs.
 """
 
 
-def listing(state: Listing, event: Event, order: Migrate, context: NodeContext) -> Next | None:
+def step_preparing(
+    state: PreparingPostcopy, event: Event, order: Migrate, context: NodeContext
+) -> StepResult | None:
     """Have the target discard the dirty pages while the guest still runs (S7).
 
     Storage (S10) is also opened early if no other node has to release a disk and nothing is
@@ -59,74 +61,80 @@ def listing(state: Listing, event: Event, order: Migrate, context: NodeContext) 
     The caller pauses the guest once the state is `ready` and a leader is connected.
     """
     match event:
-        case MapDrawn(_, parts):
-            named: tuple[MigrationMessage, ...] = (*parts, MissingNamed(order.attempt))
-            return state, tuple(SendToPeer(order.attempt, message) for message in named)
-        case PeerSaid(_, MissingTaken(_, pages, reason)) if not state.opening:
+        case DiscardBitmapReady(_, parts):
+            messages: tuple[MigrationMessage, ...] = (*parts, DiscardRequest(order.attempt))
+            return state, tuple(SendToPeer(order.attempt, message) for message in messages)
+        case PeerMessageReceived(_, DiscardReply(_, pages, reason)) if not state.opening:
             if reason:
-                return replace(state, precopy=_without(state.precopy, reason), ready=True), ()
-            if pages and not state.again:  # the guest kept writing during the discard
-                return replace(state, again=True), (NameAgain(order.attempt),)
+                return replace(
+                    state, precopy=_fall_back_to_precopy(state.precopy, reason), ready=True
+                ), ()
+            if pages and not state.second_bitmap:  # the guest kept writing during the discard
+                return replace(state, second_bitmap=True), (RescanDirty(order.attempt),)
             if context.has_files or order.verify is not Verify.OFF:
                 return replace(state, ready=True), ()
-            opens = SendToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
-            return replace(state, opening=True), (opens,)
-        case PeerSaid(_, StorageOpened()) if state.opening:
-            precopy = replace(state.precopy, opened=True)
+            open_storage = SendToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
+            return replace(state, opening=True), (open_storage,)
+        case PeerMessageReceived(_, StorageOpened()) if state.opening:
+            precopy = replace(state.precopy, storage_opened=True)
             return replace(state, precopy=precopy, opening=False, ready=True), ()
     return None
 
 
-def _without(precopy: PrecopyProgress, reason: str) -> PrecopyProgress:
+def _fall_back_to_precopy(precopy: PrecopyProgress, reason: str) -> PrecopyProgress:
     """Fall back to a pre-copy switchover and add the cause to the stop reason."""
     note = f"Fell back to pre-copy because the target reported: {reason}"
     return replace(precopy, post_copy=False, stop_reason=f"{precopy.stop_reason} {note}")
 
 
-def late(precopy: PrecopyProgress, order: Migrate) -> SendLate:
+def build_late_pages_action(precopy: PrecopyProgress, order: Migrate) -> SendLatePages:
     """Build the action for the late pages (S9), limited to what is faster to send than to
     discard.
     """
     seconds = sum(record.seconds for record in precopy.rounds)
     pages = sum(record.pages for record in precopy.rounds)
-    most = int(pages / seconds * LATE_S) if seconds > 0 else 0
-    return SendLate(order.attempt, len(precopy.rounds), most)
+    pages_max = int(pages / seconds * LATE_PAGES_BUDGET_S) if seconds > 0 else 0
+    return SendLatePages(order.attempt, len(precopy.rounds), pages_max)
 
 
-def committed(
+def on_committed(
     switchover: Switchover,
     ended: Ended,
     served: RoundRecord | None,
     order: Migrate,
     context: NodeContext,
-) -> Next:
+) -> StepResult:
     """Start serving pages after the commit (S11), unless the target already has them all."""
-    state = Serving(ended, switchover.precopy)
+    state = ServingPages(ended, switchover.precopy)
     if served is not None:
-        return _served(state, served, order, context)
+        return _on_served(state, served, order, context)
     precopy = switchover.precopy
-    told = progress(order, context, Step.PULL, precopy, precopy.rounds[-1], parts=ended.parts)
-    return state, (EndGuest(order.vm), ServePages(order.attempt), told)
+    report = progress_report(
+        order, context, Step.PULL, precopy, precopy.rounds[-1], parts=ended.parts
+    )
+    return state, (StopWorker(order.vm), ServePages(order.attempt), report)
 
 
-def serve(state: Serving, event: Event, order: Migrate, context: NodeContext, now: float) -> Next:
+def step_serving(
+    state: ServingPages, event: Event, order: Migrate, context: NodeContext, now: float
+) -> StepResult:
     """Serve pages until the target has them all or is known to need no more."""
     match event:
-        case PullServed(_, record):
-            return _served(state, record, order, context)
-        case PullJoined():
+        case PostcopyServed(_, record):
+            return _on_served(state, record, order, context)
+        case PostcopyConnected():
             return replace(state, broken_s=None), ()
-        case PullBroke(is_over=True) | Superseded() | DeadlinePassed():
-            return _leave(state, order)
-        case PullBroke():
+        case PostcopyDisconnected(is_final=True) | Superseded() | DeadlinePassed():
+            return _clean_up(state, order)
+        case PostcopyDisconnected():
             if state.has_left:
-                return _leave(state, order)
+                return _clean_up(state, order)
             return (state if state.broken_s is not None else replace(state, broken_s=now)), ()
         case PeerLeft():
             # The target may only be cut off from the coordinator, so keep serving while it is
             # connected.
             gone = replace(state, has_left=True)
-            return (gone, ()) if state.broken_s is None else _leave(gone, order)
+            return (gone, ()) if state.broken_s is None else _clean_up(gone, order)
         case VmLost():
             ended = replace(state.ended, term=context.term)
             return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
@@ -135,15 +143,17 @@ def serve(state: Serving, event: Event, order: Migrate, context: NodeContext, no
     return state, ()
 
 
-def _served(state: Serving, record: RoundRecord, order: Migrate, context: NodeContext) -> Next:
+def _on_served(
+    state: ServingPages, record: RoundRecord, order: Migrate, context: NodeContext
+) -> StepResult:
     precopy = replace(state.precopy, rounds=(*state.precopy.rounds, record))
     # Pages that the digest did not cover were sent afterwards, always with a checksum.
-    proven = order.verify is not Verify.OFF
-    ended = replace(state.ended, verified=proven or None, rounds=precopy.rounds)
+    verified = order.verify is not Verify.OFF
+    ended = replace(state.ended, verified=verified or None, rounds=precopy.rounds)
     state = replace(state, precopy=precopy, ended=ended)
-    after, actions = _leave(state, order)
-    return after, (progress(order, context, Step.PULL, precopy, record), *actions)
+    after, actions = _clean_up(state, order)
+    return after, (progress_report(order, context, Step.PULL, precopy, record), *actions)
 
 
-def _leave(state: Serving, order: Migrate) -> Next:
-    return Leaving(state.ended), (CloseAttempt(order.attempt), DestroyVm(order.vm, moved=True))
+def _clean_up(state: ServingPages, order: Migrate) -> StepResult:
+    return CleaningUp(state.ended), (CloseAttempt(order.attempt), DestroyVm(order.vm, moved=True))

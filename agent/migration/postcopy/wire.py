@@ -17,10 +17,10 @@ import numpy as np
 import numpy.typing as npt
 import xxhash
 
-from agent.guests.disk_queue import OWN_PAGE
-from agent.memory.page_runs import PageMap, Pages, Runs, joined, minus, no_runs, union
+from agent.guests.disk_queue import FIRST_PRIVATE_PAGE
+from agent.memory.page_runs import PageMap, Pages, Runs, fill_gaps, minus, no_runs, union
 from protocol.errors import BadBatch
-from protocol.messages import MissingPages, PagesLacking
+from protocol.messages import MissingPages, OutstandingPages
 from protocol.names import PAGE_BYTES, AttemptId, VmSpec
 from protocol.schema import BYTES_MAX
 from protocol.units import plural
@@ -56,7 +56,7 @@ class Kind(enum.IntEnum):
     """No more LATE or ABSENT batches follow. This batch has no pages."""
 
 
-WITH_BYTES = (Kind.PAGES, Kind.LATE)
+PAYLOAD_KINDS = (Kind.PAGES, Kind.LATE)
 
 _HEADER = struct.Struct("<4sHHQIIQ")
 _NUMBER = np.dtype("<u4")
@@ -64,7 +64,7 @@ HEADER_BYTES = _HEADER.size
 NUMBER_BYTES = _NUMBER.itemsize
 
 Content = npt.NDArray[np.uint64]
-NOTHING: Content = np.empty((0, PAGE_BYTES // 8), np.uint64)
+NO_PAYLOAD: Content = np.empty((0, PAGE_BYTES // 8), np.uint64)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,19 +82,19 @@ class Header:
         return self.pages * NUMBER_BYTES
 
 
-def encode(attempt: AttemptId, kind: Kind, numbers: Pages, payload: Content = NOTHING) -> bytes:
+def encode(attempt: AttemptId, kind: Kind, numbers: Pages, payload: Content = NO_PAYLOAD) -> bytes:
     """Encode a batch's header and page numbers. The caller sends `payload` after them."""
     assert len(numbers) <= PAGES_MAX, "the batch has too many pages"
     assert bool(len(numbers)) == (kind is not Kind.LATE_ENDED)
-    assert len(payload) == (len(numbers) if kind in WITH_BYTES else 0)
-    named = numbers.astype(_NUMBER).tobytes()
-    checksum = checksum_of(named, payload)
+    assert len(payload) == (len(numbers) if kind in PAYLOAD_KINDS else 0)
+    listed = numbers.astype(_NUMBER).tobytes()
+    checksum = batch_checksum(listed, payload)
     payload_bytes = len(payload) * PAGE_BYTES
     head = _HEADER.pack(MAGIC, VERSION, kind, attempt, len(numbers), payload_bytes, checksum)
-    return head + named
+    return head + listed
 
 
-def checksum_of(numbers: bytes | memoryview, content: Content) -> int:
+def batch_checksum(numbers: bytes | memoryview, content: Content) -> int:
     hashed = xxhash.xxh3_64(numbers)
     hashed.update(np.ascontiguousarray(content).data)
     return hashed.intdigest()
@@ -115,7 +115,7 @@ def decode_header(data: bytes | bytearray | memoryview) -> Header:
     kind = Kind(number)
     if pages > PAGES_MAX or bool(pages) != (kind is not Kind.LATE_ENDED):
         raise BadBatch(f"invalid page count {pages} in a post-copy batch of kind {kind.name}")
-    if payload_bytes != (pages * PAGE_BYTES if kind in WITH_BYTES else 0):
+    if payload_bytes != (pages * PAGE_BYTES if kind in PAYLOAD_KINDS else 0):
         raise BadBatch(f"payload size {payload_bytes} does not match {plural(pages, 'page')}")
     return Header(kind, AttemptId(attempt), pages, payload_bytes, checksum)
 
@@ -135,52 +135,52 @@ def decode_numbers(header: Header, data: bytes | bytearray | memoryview, vm_page
 # ---- Choosing the missing pages
 
 
-def missing_of(dirty: Runs, spec: VmSpec) -> Runs:
+def pages_to_discard(dirty: Runs, spec: VmSpec) -> Runs:
     """Return the dirty pages that the target discards.
 
     This excludes the pages that a worker reads before the guest runs: the registers and the disk
     queue.
     """
-    return _from_page(joined(dirty, GAP_PAGES), _at_once_pages(spec))
+    return _from_page(fill_gaps(dirty, GAP_PAGES), _essential_page_count(spec))
 
 
-def travelling_of(dirty: Runs, spec: VmSpec) -> Runs:
+def essential_pages(dirty: Runs, spec: VmSpec) -> Runs:
     """Return the dirty pages that the target needs before the guest can resume."""
-    return _before_page(dirty, _at_once_pages(spec))
+    return _before_page(dirty, _essential_page_count(spec))
 
 
-def missing_besides(named: Runs, late: Runs, spec: VmSpec) -> Runs:
+def new_pages_to_discard(listed: Runs, late: Runs, spec: VmSpec) -> Runs:
     """Return the discardable pages of `late` that are not yet `listed` for discarding."""
-    late = _from_page(late, _at_once_pages(spec))
-    if len(named) == 0:
+    late = _from_page(late, _essential_page_count(spec))
+    if len(listed) == 0:
         return late
-    nearest = np.searchsorted(named.starts, late.starts, side="right") - 1
-    is_new = (nearest < 0) | (late.ends > named.ends[nearest])
-    return minus(Runs(late.starts[is_new], late.counts[is_new]), named)
+    nearest = np.searchsorted(listed.starts, late.starts, side="right") - 1
+    is_new = (nearest < 0) | (late.ends > listed.ends[nearest])
+    return minus(Runs(late.starts[is_new], late.counts[is_new]), listed)
 
 
 @dataclass(frozen=True, slots=True)
 class LatePages:
     """The late pages: `to_send` go before the guest resumes, and `absent` are discarded."""
 
-    travel: Runs
+    to_send: Runs
     absent: Runs
 
 
-def late_of(unsent: Runs, named: Runs, spec: VmSpec, most_pages: int) -> LatePages:
+def split_late_pages(unsent: Runs, listed: Runs, spec: VmSpec, pages_max: int) -> LatePages:
     """Split the unsent pages that are not yet `listed` for discarding.
 
     Essential pages are always sent. The others are sent too, unless there are more than
     `pages_max`.
     """
-    always, more = travelling_of(unsent, spec), missing_besides(named, unsent, spec)
-    if more.pages > most_pages:
-        return LatePages(always, more)
-    return LatePages(union(always, more), no_runs())
+    essential, more = essential_pages(unsent, spec), new_pages_to_discard(listed, unsent, spec)
+    if more.pages > pages_max:
+        return LatePages(essential, more)
+    return LatePages(union(essential, more), no_runs())
 
 
-def _at_once_pages(spec: VmSpec) -> int:
-    return min(spec.pages, OWN_PAGE if disk_bytes(spec) else 1)
+def _essential_page_count(spec: VmSpec) -> int:
+    return min(spec.pages, FIRST_PRIVATE_PAGE if disk_bytes(spec) else 1)
 
 
 def _before_page(runs: Runs, page: int) -> Runs:
@@ -198,30 +198,30 @@ def _from_page(runs: Runs, page: int) -> Runs:
 # ---- Bitmaps
 
 
-def bitmaps(missing: PageMap) -> Iterator[tuple[int, bytes]]:
+def split_bitmap(missing: PageMap) -> Iterator[tuple[int, bytes]]:
     """Yield the bitmap in parts as (first page, bits), omitting empty parts."""
     packed = np.packbits(missing)
     for start in range(0, len(packed), PART_BYTES):
-        named = np.flatnonzero(packed[start : start + PART_BYTES])
-        if len(named):
-            low, high = start + int(named[0]), start + int(named[-1])
+        listed = np.flatnonzero(packed[start : start + PART_BYTES])
+        if len(listed):
+            low, high = start + int(listed[0]), start + int(listed[-1])
             yield low * 8, packed[low : high + 1].tobytes()
 
 
-def missing_parts(attempt: AttemptId, missing: PageMap) -> tuple[MissingPages, ...]:
-    return tuple(MissingPages(attempt, first, bits) for first, bits in bitmaps(missing))
+def discard_messages(attempt: AttemptId, missing: PageMap) -> tuple[MissingPages, ...]:
+    return tuple(MissingPages(attempt, first, bits) for first, bits in split_bitmap(missing))
 
 
-def lacking_parts(attempt: AttemptId, missing: PageMap) -> list[PagesLacking]:
-    parts = list(bitmaps(missing)) or [(0, b"")]
+def request_messages(attempt: AttemptId, missing: PageMap) -> list[OutstandingPages]:
+    parts = list(split_bitmap(missing)) or [(0, b"")]
     last = len(parts) - 1
     return [
-        PagesLacking(attempt, first, bits, index == last)
+        OutstandingPages(attempt, first, bits, index == last)
         for index, (first, bits) in enumerate(parts)
     ]
 
 
-def mark(missing: PageMap, first: int, bitmap: bytes) -> Pages:
+def apply_bitmap(missing: PageMap, first: int, bitmap: bytes) -> Pages:
     """Set the pages of one bitmap part in `missing` and return those that were not set before.
 
     Raises `BadBatch` for pages outside the VM.
@@ -231,17 +231,17 @@ def mark(missing: PageMap, first: int, bitmap: bytes) -> Pages:
             f"invalid bitmap of {plural(len(bitmap), 'byte')} at page {first} for a VM of "
             f"{plural(len(missing), 'page')}"
         )
-    named = np.flatnonzero(np.unpackbits(np.frombuffer(bitmap, np.uint8))) + first
-    if len(named) and named[-1] >= len(missing):
+    listed = np.flatnonzero(np.unpackbits(np.frombuffer(bitmap, np.uint8))) + first
+    if len(listed) and listed[-1] >= len(missing):
         raise BadBatch(f"the bitmap has pages beyond the VM's last page, {len(missing) - 1}")
-    new: Pages = named[~missing[named]]
+    new: Pages = listed[~missing[listed]]
     missing[new] = True
     return new
 
 
-def within(wanted: Iterable[int], vm_pages: int) -> Sequence[int]:
+def check_page_numbers(requested: Iterable[int], vm_pages: int) -> Sequence[int]:
     """Return the requested pages as a list. Raises `BadBatch` for pages outside the VM."""
-    asked = list(wanted)
+    asked = list(requested)
     if any(not 0 <= page < vm_pages for page in asked):
         raise BadBatch(f"a requested page is outside the VM's {plural(vm_pages, 'page')}")
     return asked

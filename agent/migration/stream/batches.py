@@ -38,7 +38,7 @@ STAGED_BYTES_MAX = STAGED_PAGES_MAX * PAGE_BYTES
 PIECE_PAGES = 256
 """Pages per checksum in a SUMMED or LIVE batch. This is also the unit of retransmission."""
 
-UNANSWERED_MAX = 1
+UNACKED_MAX = 1
 """How many LIVE batches may follow one whose reply is still unprocessed, to keep the stream
 busy.
 """
@@ -46,11 +46,11 @@ busy.
 _HEADER = struct.Struct("<4sHHQIIIQ")
 _NUMBER = np.dtype("<u4")
 _SUM = np.dtype("<u8")
-_ANSWER = struct.Struct("<Q")
+_REPLY = struct.Struct("<Q")
 
 HEADER_BYTES = _HEADER.size
 RUN_BYTES = 2 * _NUMBER.itemsize
-ANSWER_BYTES = _ANSWER.size
+REPLY_BYTES = _REPLY.size
 
 
 class Kind(enum.IntEnum):
@@ -87,7 +87,7 @@ class Kind(enum.IntEnum):
     """The contents follow as one lz4 block."""
 
 
-_MOST_BYTES = {
+_PAYLOAD_LIMITS = {
     Kind.PAGES: PAYLOAD_BYTES_MAX,
     Kind.SUMMED: PAYLOAD_BYTES_MAX,
     Kind.LIVE: PAYLOAD_BYTES_MAX,
@@ -97,12 +97,12 @@ _MOST_BYTES = {
 }
 """The kinds that have a payload, with its maximum size. The payload must not be empty."""
 
-BARE = frozenset({Kind.PAGES, Kind.SUMMED, Kind.LIVE})
+RAW_KINDS = frozenset({Kind.PAGES, Kind.SUMMED, Kind.LIVE})
 """Kinds whose payload is the raw page contents."""
 
-SUMS_BEHIND = frozenset({Kind.SUMMED, Kind.LIVE})
+TRAILER_KINDS = frozenset({Kind.SUMMED, Kind.LIVE})
 
-DECODED = frozenset({Kind.ZSTD, Kind.LZ4, Kind.DELTA, Kind.KEPT})
+ENCODED_KINDS = frozenset({Kind.ZSTD, Kind.LZ4, Kind.DELTA, Kind.KEPT})
 """Kinds that the target decodes in a staging buffer of `STAGED_PAGES_MAX` pages."""
 
 
@@ -125,37 +125,37 @@ class Header:
         return self.runs * RUN_BYTES
 
 
-def checksum_of(content: npt.NDArray[np.uint64]) -> int:
+def page_checksum(content: npt.NDArray[np.uint64]) -> int:
     """Return the checksum of contiguous pages. It is never 0, which means no checksum."""
     return xxhash.xxh3_64_intdigest(content.data) or 1
 
 
-def encode_sums(sums: Sequence[int]) -> bytes:
+def encode_checksums(checksums: Sequence[int]) -> bytes:
     """Encode the checksum trailer of a SUMMED or LIVE batch."""
-    return np.array(sums, _SUM).tobytes()
+    return np.array(checksums, _SUM).tobytes()
 
 
-def decode_sums(data: bytes | bytearray | memoryview) -> list[int]:
-    sums: list[int] = np.frombuffer(data, _SUM).tolist()
-    return sums
+def decode_checksums(data: bytes | bytearray | memoryview) -> list[int]:
+    checksums: list[int] = np.frombuffer(data, _SUM).tolist()
+    return checksums
 
 
-def sums_bytes(pages: int) -> int:
+def trailer_bytes(pages: int) -> int:
     """Return the size of the checksum trailer for a batch of `pages` pages."""
     return -(-pages // PIECE_PAGES) * _SUM.itemsize
 
 
-def encode_answer(doubted: Iterable[int]) -> bytes:
+def encode_reply(mismatched: Iterable[int]) -> bytes:
     """Encode the reply to a LIVE batch from the indexes of the mismatched pieces."""
-    return _ANSWER.pack(sum(1 << number for number in doubted))
+    return _REPLY.pack(sum(1 << number for number in mismatched))
 
 
-def decode_answer(data: bytes | bytearray | memoryview, pages: int) -> list[int]:
+def decode_reply(data: bytes | bytearray | memoryview, pages: int) -> list[int]:
     """Return the mismatched pieces.
 
     Raises `BadBatch` if one lies outside a batch of `pages` pages.
     """
-    (bits,) = _ANSWER.unpack(data)
+    (bits,) = _REPLY.unpack(data)
     if bits >> -(-pages // PIECE_PAGES):
         raise BadBatch(
             f"the reply names pieces beyond the end of a batch of {plural(pages, 'page')}"
@@ -163,19 +163,19 @@ def decode_answer(data: bytes | bytearray | memoryview, pages: int) -> list[int]
     return [number for number in range(bits.bit_length()) if bits >> number & 1]
 
 
-def to_send_again(piece: Runs, written: Runs) -> Runs:
+def pages_to_resend(piece: Runs, written: Runs) -> Runs:
     """Return the pages of a mismatched piece that must be resent now.
 
     Pages that the guest wrote since the checksum are left for the next round. Raises `BadBatch` if
     it wrote none, because then the data was corrupted in transit.
     """
-    again = minus(piece, written)
-    if again.pages == piece.pages:
+    resend = minus(piece, written)
+    if resend.pages == piece.pages:
         raise BadBatch(
             f"checksum mismatch in {plural(piece.pages, 'page')} starting at page "
             f"{int(piece.starts[0])}, which the guest did not write: corrupted in transit"
         )
-    return again
+    return resend
 
 
 def encode(
@@ -191,7 +191,7 @@ def encode(
     pages = runs.pages
     assert pages <= PAGES_MAX, "the batch has too many pages"
     assert (pages == 0) == (kind is Kind.END), "only an END batch has no pages"
-    if kind in BARE:
+    if kind in RAW_KINDS:
         payload_bytes = pages * PAGE_BYTES
     header = _HEADER.pack(
         MAGIC, VERSION, kind, attempt, round_no, len(runs), payload_bytes, checksum
@@ -219,10 +219,10 @@ def decode_header(data: bytes | bytearray | memoryview) -> Header:
             f"invalid run count {runs} in a batch of kind {kind.name}: expected 1 to {RUNS_MAX}, "
             "or 0 for END"
         )
-    most = _MOST_BYTES.get(kind, 0)
-    if payload_bytes > most or (payload_bytes == 0) != (most == 0):
+    limit = _PAYLOAD_LIMITS.get(kind, 0)
+    if payload_bytes > limit or (payload_bytes == 0) != (limit == 0):
         raise BadBatch(f"invalid payload size {payload_bytes} in a batch of kind {kind.name}")
-    if checksum and kind in (Kind.ZERO, Kind.END, *SUMS_BEHIND):
+    if checksum and kind in (Kind.ZERO, Kind.END, *TRAILER_KINDS):
         raise BadBatch(f"a batch of kind {kind.name} must not have a checksum in its header")
     if not checksum and kind is Kind.KEPT:
         raise BadBatch("a batch of kind KEPT needs a checksum to verify the cached pages")
@@ -253,11 +253,11 @@ def decode_runs(header: Header, data: bytes | bytearray | memoryview, vm_pages: 
         raise BadBatch(f"a run ends at page {end}, but the VM has {plural(vm_pages, 'page')}")
     if pages > PAGES_MAX:
         raise BadBatch(f"{pages} pages in one batch; the limit is {PAGES_MAX}")
-    if header.kind in BARE and pages * PAGE_BYTES != header.payload_bytes:
+    if header.kind in RAW_KINDS and pages * PAGE_BYTES != header.payload_bytes:
         raise BadBatch(
             f"payload size {header.payload_bytes} does not match {plural(pages, 'page')}"
         )
-    if header.kind in DECODED:
+    if header.kind in ENCODED_KINDS:
         if pages > STAGED_PAGES_MAX:
             raise BadBatch(
                 f"{pages} pages in a batch of kind {header.kind.name}; the limit is "

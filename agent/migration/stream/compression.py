@@ -15,7 +15,7 @@ from protocol.migration_options import ZSTD_LEVELS
 from protocol.names import PAGE_BYTES
 from protocol.units import plural
 
-WORTH_IT = 0.97
+USEFUL_RATIO_MAX = 0.97
 """Pages are sent raw unless they compress to less than this fraction of their size."""
 
 LZ4 = 0
@@ -34,58 +34,58 @@ Those of level 9 need 10 MiB per thread and save only 2 % of a batch.
 _WINDOW_BYTES_MAX = 16 * 1024 * 1024
 
 
-class Packer:
+class Compressor:
     """Compresses batches. Not thread-safe. It keeps only the context of the last level used."""
 
     def __init__(self) -> None:
-        self._compressor = functools.lru_cache(maxsize=1)(_compressor_of)
+        self._compressor = functools.lru_cache(maxsize=1)(_create_zstd_compressor)
 
-    def pack(self, content: NDArray[np.uint64], level: int) -> bytes | None:
+    def compress(self, content: NDArray[np.uint64], level: int) -> bytes | None:
         """Compress the pages, or return None if that would save almost nothing."""
         raw = content.reshape(-1).data
-        packed: bytes
+        compressed: bytes
         if level == LZ4:
-            packed = lz4.block.compress(raw, store_size=False)
+            compressed = lz4.block.compress(raw, store_size=False)
         else:
-            packed = self._compressor(level).compress(raw)
-        return packed if len(packed) < content.nbytes * WORTH_IT else None
+            compressed = self._compressor(level).compress(raw)
+        return compressed if len(compressed) < content.nbytes * USEFUL_RATIO_MAX else None
 
 
-def _compressor_of(level: int) -> zstandard.ZstdCompressor:
+def _create_zstd_compressor(level: int) -> zstandard.ZstdCompressor:
     assert level in ZSTD_LEVELS, "invalid zstd level"
-    usual = zstandard.ZstdCompressionParameters.from_level(level, source_size=STAGED_BYTES_MAX)
-    modest = zstandard.ZstdCompressionParameters.from_level(
+    defaults = zstandard.ZstdCompressionParameters.from_level(level, source_size=STAGED_BYTES_MAX)
+    capped = zstandard.ZstdCompressionParameters.from_level(
         level,
         source_size=STAGED_BYTES_MAX,
-        hash_log=min(usual.hash_log, _HASH_LOG_MAX),
-        chain_log=min(usual.chain_log, _CHAIN_LOG_MAX),
+        hash_log=min(defaults.hash_log, _HASH_LOG_MAX),
+        chain_log=min(defaults.chain_log, _CHAIN_LOG_MAX),
         write_checksum=False,
         write_content_size=True,
     )
-    return zstandard.ZstdCompressor(compression_params=modest)
+    return zstandard.ZstdCompressor(compression_params=capped)
 
 
-class Unpacker:
+class Decompressor:
     """Decompresses the untrusted zstd batches of one stream. Not thread-safe."""
 
     def __init__(self) -> None:
         # Cap the window: a frame declares its own window size, and that much would be allocated.
         self._decompressor = zstandard.ZstdDecompressor(max_window_size=_WINDOW_BYTES_MAX)
 
-    def unpack(self, payload: memoryview, pages: int) -> NDArray[np.uint64]:
+    def decompress(self, payload: memoryview, pages: int) -> NDArray[np.uint64]:
         """Return `pages` read-only pages from exactly one frame of that size, or raise
         `BadBatch`.
         """
         try:
-            told = zstandard.get_frame_parameters(payload)
+            frame = zstandard.get_frame_parameters(payload)
             # Check this first: the declared size is allocated before decompression starts.
-            if told.content_size != pages * PAGE_BYTES:
+            if frame.content_size != pages * PAGE_BYTES:
                 raise BadBatch(
-                    f"zstd frame of {told.content_size} bytes does not match "
+                    f"zstd frame of {frame.content_size} bytes does not match "
                     f"{plural(pages, 'page')} of {PAGE_BYTES} bytes"
                 )
-            if told.dict_id:
-                raise BadBatch(f"zstd frame needs unknown dictionary {told.dict_id}")
+            if frame.dict_id:
+                raise BadBatch(f"zstd frame needs unknown dictionary {frame.dict_id}")
             content = self._decompressor.decompress(
                 payload, max_output_size=pages * PAGE_BYTES, allow_extra_data=False
             )
@@ -94,7 +94,7 @@ class Unpacker:
         return _as_pages(content, pages)
 
 
-def unpack_block(payload: memoryview, pages: int) -> NDArray[np.uint64]:
+def decompress_lz4(payload: memoryview, pages: int) -> NDArray[np.uint64]:
     """Return `pages` read-only pages from one lz4 block of that size, or raise `BadBatch`."""
     try:
         content = lz4.block.decompress(payload, uncompressed_size=pages * PAGE_BYTES)

@@ -23,8 +23,8 @@ _WORD_BYTES = _COUNT.itemsize + 1
 """Overhead per changed word: its offset and its mask."""
 
 _PAGE_SHIFT = PAGE_WORDS.bit_length() - 1
-_PLACE = PAGE_WORDS - 1
-_BITS = np.unpackbits(np.arange(256, dtype=np.uint8)[:, np.newaxis], axis=1).sum(
+_OFFSET_MASK = PAGE_WORDS - 1
+_POPCOUNT = np.unpackbits(np.arange(256, dtype=np.uint8)[:, np.newaxis], axis=1).sum(
     axis=1, dtype=np.uint8
 )
 """Population count of each mask value."""
@@ -34,45 +34,52 @@ _BITS = np.unpackbits(np.arange(256, dtype=np.uint8)[:, np.newaxis], axis=1).sum
 class Delta:
     """An encoded delta. `indexes`: the encoded pages, ascending; the others changed too much."""
 
-    which: NDArray[np.intp]
+    indexes: NDArray[np.intp]
     payload: bytes
 
 
-def difference(
+def encode_delta(
     old: NDArray[np.uint64], new: NDArray[np.uint64], page_bytes_max: int = PAGE_BYTES // 2
 ) -> Delta:
     """Encode the changes from `old` to `new` for the pages whose delta fits in `page_bytes_max`."""
     differs = old != new
     words = np.count_nonzero(differs, axis=1)
     # Each changed word has at least one changed byte, which rules out some pages cheaply.
-    some = np.flatnonzero(words * (_WORD_BYTES + 1) + _COUNT.itemsize <= page_bytes_max)
-    if len(some) < len(new):
-        differs, words = differs[some], words[some]
+    candidates = np.flatnonzero(words * (_WORD_BYTES + 1) + _COUNT.itemsize <= page_bytes_max)
+    if len(candidates) < len(new):
+        differs, words = differs[candidates], words[candidates]
     where = np.flatnonzero(differs)
-    owner = where >> _PAGE_SHIFT
-    flat = where if len(some) == len(new) else (some[owner] << _PAGE_SHIFT) + (where & _PLACE)
+    page_index = where >> _PAGE_SHIFT
+    flat = (
+        where
+        if len(candidates) == len(new)
+        else (candidates[page_index] << _PAGE_SHIFT) + (where & _OFFSET_MASK)
+    )
     after = new.reshape(-1)[flat]
     changed = (after ^ old.reshape(-1)[flat]).view(np.uint8) != 0
     masks = np.packbits(changed, bitorder="little")
-    costs = _BITS[masks] + _WORD_BYTES
-    fits = np.bincount(owner, costs, minlength=len(some)) + _COUNT.itemsize <= page_bytes_max
+    costs = _POPCOUNT[masks] + _WORD_BYTES
+    fits = (
+        np.bincount(page_index, costs, minlength=len(candidates)) + _COUNT.itemsize
+        <= page_bytes_max
+    )
     if not fits.all():
-        kept = fits[owner]
-        some, words = some[fits], words[fits]
+        kept = fits[page_index]
+        candidates, words = candidates[fits], words[fits]
         where, after, masks = where[kept], after[kept], masks[kept]
         changed = changed[np.repeat(kept, 8)]
     payload = b"".join(
         (
             words.astype(_COUNT).tobytes(),
-            (where & _PLACE).astype(_COUNT).tobytes(),
+            (where & _OFFSET_MASK).astype(_COUNT).tobytes(),
             masks.tobytes(),
             after.view(np.uint8)[np.flatnonzero(changed)].tobytes(),
         )
     )
-    return Delta(some, payload)
+    return Delta(candidates, payload)
 
 
-def apply(payload: memoryview, pages: NDArray[np.uint64]) -> None:
+def apply_delta(payload: memoryview, pages: NDArray[np.uint64]) -> None:
     """Apply a delta to `pages` in place.
 
     Raises `BadBatch` and leaves them unchanged if it is invalid.
@@ -82,24 +89,24 @@ def apply(payload: memoryview, pages: NDArray[np.uint64]) -> None:
         raise BadBatch(f"delta has {int(counts.max())} changed words in a page of {PAGE_WORDS}")
     changed_words = int(counts.sum(dtype=np.int64))
     rest = payload[counts.nbytes :]
-    places = np.frombuffer(_head(rest, changed_words * _COUNT.itemsize), dtype=_COUNT)
-    rest = rest[places.nbytes :]
+    offsets = np.frombuffer(_head(rest, changed_words * _COUNT.itemsize), dtype=_COUNT)
+    rest = rest[offsets.nbytes :]
     masks = np.frombuffer(_head(rest, changed_words), dtype=np.uint8)
     rest = rest[masks.nbytes :]
     if changed_words == 0:
         if len(rest):
             raise BadBatch(f"{plural(len(rest), 'trailing byte')} after the delta")
         return
-    if int(places.max()) >= PAGE_WORDS:
-        raise BadBatch(f"delta changes word {int(places.max())} in a page of {PAGE_WORDS}")
-    flat = np.repeat(np.arange(len(pages)) * PAGE_WORDS, counts) + places
+    if int(offsets.max()) >= PAGE_WORDS:
+        raise BadBatch(f"delta changes word {int(offsets.max())} in a page of {PAGE_WORDS}")
+    flat = np.repeat(np.arange(len(pages)) * PAGE_WORDS, counts) + offsets
     if bool((flat[1:] <= flat[:-1]).any()):
         raise BadBatch("delta word offsets are not in ascending order")
     if int(masks.min()) == 0:
         raise BadBatch("delta has a changed word with an empty mask")
-    if (wanted := int(_BITS[masks].sum(dtype=np.int64))) != len(rest):
+    if (expected := int(_POPCOUNT[masks].sum(dtype=np.int64))) != len(rest):
         raise BadBatch(
-            f"delta masks describe {plural(wanted, 'byte')}, but the payload has {len(rest)}"
+            f"delta masks describe {plural(expected, 'byte')}, but the payload has {len(rest)}"
         )
     changed = np.flatnonzero(np.unpackbits(masks, bitorder="little"))
     flat_pages = pages.reshape(-1)

@@ -13,7 +13,7 @@ from protocol.names import PAGE_BYTES
 
 _SLOT_BYTES = PAGE_BYTES + 8 + 4
 _INDEX_BYTES = 4
-_LOOK_AT = 4096
+_SCAN_WINDOW = 4096
 _COLD = -1
 """The last-use stamp for round 0.
 
@@ -23,7 +23,7 @@ That round sends every page, so it says nothing about which are hot.
 _FREE = -1000
 
 
-class SentPages:
+class DeltaCache:
     """Copies of as many pages as fit in `budget_bytes`. Not thread-safe.
 
     A guest writes the same pages round after round, so only pages that were sent in neither this
@@ -37,15 +37,15 @@ class SentPages:
         # Left uninitialised, so that unused slots take no physical memory.
         self._content: NDArray[np.uint64] = np.empty((self.capacity, PAGE_BYTES // 8), np.uint64)
         self._page = np.full(self.capacity, -1, np.int64)
-        self._used_in = np.full(self.capacity, _FREE, np.int32)
+        self._last_used = np.full(self.capacity, _FREE, np.int32)
         self._slot = np.full(vm_pages if self.capacity else 0, -1, np.int32)
         self._hand = 0
-        self._is_full_in = -1
+        self._full_in_round = -1
 
     @property
     def memory_bytes(self) -> int:
         """The maximum memory use of all arrays together."""
-        arrays = (self._content, self._page, self._used_in, self._slot)
+        arrays = (self._content, self._page, self._last_used, self._slot)
         return sum(array.nbytes for array in arrays)
 
     def find(self, numbers: Pages) -> NDArray[np.intp]:
@@ -54,37 +54,37 @@ class SentPages:
             return np.empty(0, np.intp)
         return np.flatnonzero(self._slot[numbers] >= 0)
 
-    def copies(self, numbers: Pages) -> NDArray[np.uint64]:
+    def get(self, numbers: Pages) -> NDArray[np.uint64]:
         """Return the cached copies of these pages, all of which must be cached."""
         slots = self._slot[numbers]
         assert not len(slots) or int(slots.min()) >= 0, "a page is not cached"
         copies: NDArray[np.uint64] = self._content[slots]
         return copies
 
-    def remember(self, numbers: Pages, content: NDArray[np.uint64], round_no: int) -> None:
+    def put(self, numbers: Pages, content: NDArray[np.uint64], round_no: int) -> None:
         """Cache the content that is being sent for these pages, which must be in ascending
         order.
         """
         if not self.capacity:
             return
-        used_in = round_no if round_no else _COLD
+        last_used = round_no if round_no else _COLD
         slots = self._slot[numbers]
-        known = slots >= 0
-        if known.any():
-            self._content[slots[known]] = content[known]
-            self._used_in[slots[known]] = used_in
-            if known.all():
+        cached = slots >= 0
+        if cached.any():
+            self._content[slots[cached]] = content[cached]
+            self._last_used[slots[cached]] = last_used
+            if cached.all():
                 return
-        fresh = np.flatnonzero(~known)
-        places = self._places(len(fresh), round_no)
-        fresh = fresh[: len(places)]
-        self._slot[self._page[places][self._page[places] >= 0]] = -1
-        self._slot[numbers[fresh]] = places
-        self._page[places] = numbers[fresh]
-        self._content[places] = content[fresh]
-        self._used_in[places] = used_in
+        fresh = np.flatnonzero(~cached)
+        free_slots = self._find_slots(len(fresh), round_no)
+        fresh = fresh[: len(free_slots)]
+        self._slot[self._page[free_slots][self._page[free_slots] >= 0]] = -1
+        self._slot[numbers[fresh]] = free_slots
+        self._page[free_slots] = numbers[fresh]
+        self._content[free_slots] = content[fresh]
+        self._last_used[free_slots] = last_used
 
-    def forget(self, numbers: Pages) -> None:
+    def invalidate(self, numbers: Pages) -> None:
         """Drop these pages, because the target's copy no longer matches the cached one."""
         if not self.capacity:
             return
@@ -92,23 +92,23 @@ class SentPages:
         slots = slots[slots >= 0]
         self._slot[numbers] = -1
         self._page[slots] = -1
-        self._used_in[slots] = _FREE
+        self._last_used[slots] = _FREE
 
-    def _places(self, wanted: int, round_no: int) -> NDArray[np.intp]:
+    def _find_slots(self, wanted: int, round_no: int) -> NDArray[np.intp]:
         """Return up to `wanted` slots whose pages were sent in neither this round nor the previous
         one.
         """
         found = []
-        left = self.capacity if self._is_full_in != round_no else 0
+        left = self.capacity if self._full_in_round != round_no else 0
         while wanted and left:
-            size = min(_LOOK_AT, left, self.capacity - self._hand)
-            window = self._used_in[self._hand : self._hand + size]
-            places = np.flatnonzero(window <= round_no - 2)[:wanted]
-            seen = size if len(places) < wanted else int(places[-1]) + 1
-            found.append(places + self._hand)
-            self._hand = (self._hand + seen) % self.capacity
-            left -= seen
-            wanted -= len(places)
+            size = min(_SCAN_WINDOW, left, self.capacity - self._hand)
+            window = self._last_used[self._hand : self._hand + size]
+            free_slots = np.flatnonzero(window <= round_no - 2)[:wanted]
+            scanned = size if len(free_slots) < wanted else int(free_slots[-1]) + 1
+            found.append(free_slots + self._hand)
+            self._hand = (self._hand + scanned) % self.capacity
+            left -= scanned
+            wanted -= len(free_slots)
         if wanted:
-            self._is_full_in = round_no  # do not search again in this round
+            self._full_in_round = round_no  # do not search again in this round
         return np.concatenate(found) if found else np.empty(0, np.intp)

@@ -15,15 +15,15 @@ from agent.memory.page_runs import Content, Pages
 from agent.migration.stream.batches import Kind
 
 
-def pages_at(content: Content, which: NDArray[np.intp]) -> Content:
+def pages_at(content: Content, indexes: NDArray[np.intp]) -> Content:
     """Return the pages at these ascending indexes, without copying if they are contiguous."""
-    if len(which) and which[-1] - which[0] == len(which) - 1:
-        return content[which[0] : which[-1] + 1]
-    return content[which]
+    if len(indexes) and indexes[-1] - indexes[0] == len(indexes) - 1:
+        return content[indexes[0] : indexes[-1] + 1]
+    return content[indexes]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Packed:
+class EncodedPart:
     """The pages of a batch at the ascending `indexes`, encoded as `kind`.
 
     `payload` is the encoded data for ZSTD, LZ4 and DELTA, and is shorter than the pages. It is
@@ -31,7 +31,7 @@ class Packed:
     """
 
     kind: Kind
-    which: NDArray[np.intp]
+    indexes: NDArray[np.intp]
     payload: bytes | memoryview = b""
 
 
@@ -42,25 +42,25 @@ class Encoder(Protocol):
     """
 
     @property
-    def wants(self) -> bool:
+    def is_active(self) -> bool:
         """Whether to encode the next batch. If False it is sent raw, which saves a copy."""
 
     def begin(self, round_no: int) -> None:
         """Start a round on this stream."""
 
-    def encode(self, numbers: Pages, content: Content) -> Sequence[Packed]:
+    def encode(self, numbers: Pages, content: Content) -> Sequence[EncodedPart]:
         """Encode the pages, covering every index once. `content` is valid only during the call.
 
         The encoder may treat the result as sent: either it is, or the attempt ends.
         """
 
-    def zeroed(self, numbers: Pages) -> None:
+    def on_zero_pages(self, numbers: Pages) -> None:
         """Note that these pages were sent as zero pages."""
 
-    def passed(self, numbers: Pages) -> None:
+    def on_raw_pages(self, numbers: Pages) -> None:
         """Note that these pages were sent raw, bypassing the encoder."""
 
-    def sent(self, wire_bytes: int, seconds: float) -> None:
+    def on_sent(self, wire_bytes: int, seconds: float) -> None:
         """Record the last batch's size and send time, including rate limiting, whatever its
         encoding.
         """
@@ -69,7 +69,7 @@ class Encoder(Protocol):
 class Decoder(Protocol):
     """The decoder of one stream, used only by its thread."""
 
-    def decode(self, kind: Kind, numbers: Pages, payload: memoryview, room: Content) -> Content:
+    def decode(self, kind: Kind, numbers: Pages, payload: memoryview, buffer: Content) -> Content:
         """Return the decoded pages, in `buffer` or elsewhere. `payload` is untrusted.
 
         For DELTA, `buffer` holds the target's current copy of the pages. Raises `BadBatch` for

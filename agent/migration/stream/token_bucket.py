@@ -1,6 +1,6 @@
 """A token bucket that limits the combined rate of a sender's streams."""
 
-LATENESS_S = 0.01
+CATCH_UP_MAX_S = 0.01
 """A stream that wakes up late may catch up by at most this much, so a pause is never followed by a
 burst.
 """
@@ -21,7 +21,7 @@ class TokenBucket:
     def spend(self, now: float, sent_bytes: int) -> None:
         """Charge bytes that were just sent."""
         if self._rate_bytes_per_s:
-            begun = max(self._paid_at, now - LATENESS_S)
+            begun = max(self._paid_at, now - CATCH_UP_MAX_S)
             self._paid_at = begun + sent_bytes / self._rate_bytes_per_s
 
     def wait_s(self, now: float) -> float:
@@ -31,8 +31,8 @@ class TokenBucket:
         return max(0.0, self._paid_at - now)
 
 
-def batch_pages(rate_bytes_per_s: int, page_bytes: int, most: int) -> int:
+def batch_pages(rate_bytes_per_s: int, page_bytes: int, pages_max: int) -> int:
     """Return a batch size that takes about 10 ms at this rate."""
     if not rate_bytes_per_s:
-        return most
-    return max(min(16, most), min(most, rate_bytes_per_s // (100 * page_bytes)))
+        return pages_max
+    return max(min(16, pages_max), min(pages_max, rate_bytes_per_s // (100 * page_bytes)))

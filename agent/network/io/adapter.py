@@ -21,7 +21,15 @@ from pathlib import Path
 
 from agent.network.io import tcp_repair
 from agent.network.io.netlink import LOOPBACK, Netlink
-from agent.network.tcp_state import ECHO_PORT, PLACES, PORTS, Connection, Stored, packed, unpacked
+from agent.network.tcp_state import (
+    CONNECTION_SLOTS,
+    ECHO_PORT,
+    PORTS,
+    Connection,
+    SavedConnections,
+    deserialize_connections,
+    serialize_connections,
+)
 from agent.network.window_packets import window_packet
 from protocol.errors import NotReady
 
@@ -30,12 +38,12 @@ DATAGRAM_BYTES_MAX = 4096
 _CLONE_NEWNET = 0x40000000
 _NAME, _INDEX = "vm", 77
 _BACKLOG = 512
-_ADDRESS_OF, _MASK_OF = 0x8915, 0x891B
-_BUSY_MAX_S = 3.0
+_SIOCGIFADDR, _SIOCGIFNETMASK = 0x8915, 0x891B
+_BUSY_TIMEOUT_S = 3.0
 """How long to retry while the interface of an earlier worker on this node is still in the way."""
 
-RENEW_EVERY_S = 0.25
-ALONE_MAX_S = 3600
+RENEW_INTERVAL_S = 0.25
+LIFETIME_MAX_S = 3600
 
 Store = Callable[[bytes], None]
 
@@ -58,60 +66,60 @@ class Adapter:
 
         self._datagrams: socket.socket | None = None
         self._socks: dict[int, socket.socket] = {}
-        self._places: dict[int, int] = {}
+        self._slots: dict[int, int] = {}
         """Slots by file descriptor."""
 
-        self._ports = [0] * PLACES
-        self._standing: list[Connection] = []
+        self._ports = [0] * CONNECTION_SLOTS
+        self._frozen: list[Connection] = []
         """The connections as checkpointed at the last disconnect."""
 
         self._lost: list[int] = []
-        self._free = list(range(PLACES - 1, -1, -1))
+        self._free = list(range(CONNECTION_SLOTS - 1, -1, -1))
         self._ready = select.epoll()
         self.fd = self._ready.fileno()
 
     # ---- guest side
 
-    def asking(self) -> Iterator[int]:
+    def readable_slots(self) -> Iterator[int]:
         """Accept new clients, and yield the slots whose client has sent data or disconnected."""
         while self._lost:
             yield self._lost.pop()
         for fd, _ in self._ready.poll(0):
-            if fd in self._places:
-                yield self._places[fd]
+            if fd in self._slots:
+                yield self._slots[fd]
             elif fd in self._listeners:
                 self._accept(self._listeners[fd])
 
-    def port(self, place: int) -> int:
-        return self._ports[place]
+    def port(self, slot: int) -> int:
+        return self._ports[slot]
 
-    def hear(self, place: int, most: int) -> bytes | None:
+    def recv(self, slot: int, max_bytes: int) -> bytes | None:
         """Read from a client.
 
         Return None if no data is available, and b"" if it has disconnected.
         """
-        if place not in self._socks:
+        if slot not in self._socks:
             return b""
         try:
-            return self._socks[place].recv(most)
+            return self._socks[slot].recv(max_bytes)
         except BlockingIOError:
             return None
         except OSError:
             return b""
 
-    def say(self, place: int, data: bytes) -> bool:
+    def send(self, slot: int, data: bytes) -> bool:
         """Send without waiting for a slow client, and return whether all data was accepted."""
         try:
-            return self._socks[place].send(data) == len(data)
+            return self._socks[slot].send(data) == len(data)
         except OSError:
             return False
 
-    def leave(self, place: int) -> None:
-        if place in self._socks:
-            self._close(place)
-        self._free.append(place)
+    def close_slot(self, slot: int) -> None:
+        if slot in self._socks:
+            self._close(slot)
+        self._free.append(slot)
 
-    def datagram(self) -> tuple[bytes, tuple[str, int]] | None:
+    def recv_datagram(self) -> tuple[bytes, tuple[str, int]] | None:
         if self._datagrams is None:
             return None
         try:
@@ -119,14 +127,14 @@ class Adapter:
         except OSError:  # no datagram is waiting
             return None
 
-    def send_back(self, data: bytes, peer: tuple[str, int]) -> None:
+    def send_datagram(self, data: bytes, peer: tuple[str, int]) -> None:
         assert self._datagrams is not None, "the adapter was never connected"
         with contextlib.suppress(OSError):  # delivery is best effort
             self._datagrams.sendto(data, peer)
 
-    def _close(self, place: int) -> None:
-        sock = self._socks.pop(place)
-        del self._places[sock.fileno()]
+    def _close(self, slot: int) -> None:
+        sock = self._socks.pop(slot)
+        del self._slots[sock.fileno()]
         sock.close()
 
     def _accept(self, listener: socket.socket) -> None:
@@ -136,23 +144,23 @@ class Adapter:
                 sock, _ = listener.accept()
                 if self._free:
                     sock.setblocking(False)
-                    self._keep(sock, self._free.pop(), port)
+                    self._register(sock, self._free.pop(), port)
                 else:
                     sock.close()
 
-    def _keep(self, sock: socket.socket, place: int, port: int) -> None:
+    def _register(self, sock: socket.socket, slot: int, port: int) -> None:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self._socks[place], self._places[sock.fileno()] = sock, place
-        self._ports[place] = port
+        self._socks[slot], self._slots[sock.fileno()] = sock, slot
+        self._ports[slot] = port
         self._ready.register(sock, select.EPOLLIN)
 
     # ---- worker side
 
-    def make(self) -> None:
+    def create(self) -> None:
         """Move this process into a new network namespace, and create the interface there, down."""
         outside = Netlink()
         try:
-            parent, prefix = _wire_of(self._address)
+            parent, prefix = _find_parent_interface(self._address)
             if ctypes.CDLL(None, use_errno=True).unshare(_CLONE_NEWNET):
                 raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
             for which in ("all", "default"):  # IPv6 would send packets as soon as the link is up
@@ -173,91 +181,93 @@ class Adapter:
             self._frames = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
             self._frames.bind((_NAME, 0))
         except OSError as error:
-            why = f"Cannot create the network adapter for {self._address}: {error.strerror}."
-            raise NotReady(why) from error
+            message = f"Cannot create the network adapter for {self._address}: {error.strerror}."
+            raise NotReady(message) from error
         finally:
             outside.close()
 
-    def plug_in(self, stored: Callable[[], bytes], left_s: float) -> None:
+    def connect(self, stored: Callable[[], bytes], lease_left_s: float) -> None:
         """Bring the interface up, and resume the local connections or else the `stored` ones."""
         unsent = []
         self._renewed_at = 0.0
-        self.live(left_s)
+        self.renew(lease_left_s)
         if not self._listeners:
-            unsent = self._restore(unpacked(stored()))
+            unsent = self._restore(deserialize_connections(stored()))
             self._listen()
-        self._connect()
+        self._bring_up()
         self._announce()
-        for one in self._standing:
-            self._tell(one, is_open=True)
-            tcp_repair.thaw(self._socks[one.place], asks=bool(one.unheard or one.unsent))
-        for place, data in unsent:
-            if not self.say(place, data):
-                self._drop(place)
+        for connection in self._frozen:
+            self._send_window_update(connection, is_open=True)
+            tcp_repair.thaw(
+                self._socks[connection.slot], probe=bool(connection.unacked or connection.unsent)
+            )
+        for slot, data in unsent:
+            if not self.send(slot, data):
+                self._drop(slot)
 
-    def live(self, left_s: float) -> None:
+    def renew(self, lease_left_s: float) -> None:
         """Renew the address for the remaining lease time.
 
         The kernel removes it on expiry, so that it does not keep answering for a frozen worker.
         """
         now = time.monotonic()
-        if now < self._renewed_at + RENEW_EVERY_S:
+        if now < self._renewed_at + RENEW_INTERVAL_S:
             return
         self._renewed_at = now
         assert self._netlink is not None, "the interface was not created"
-        seconds = min(max(1, int(left_s)), ALONE_MAX_S)
+        seconds = min(max(1, int(lease_left_s)), LIFETIME_MAX_S)
         for index, prefix in ((LOOPBACK, 32), (_INDEX, self._prefix)):
             address = IPv4Interface(f"{self._address}/{prefix}")
             self._netlink.set_address(index, address, seconds)
 
-    def pull_out(self, store: Store, room_bytes: int) -> None:
+    def disconnect(self, store: Store, room_bytes: int) -> None:
         """Take the interface down and checkpoint the connections. The sockets stay open, frozen."""
         for listener in self._listeners.values():
             self._accept(listener)
-        found = {place: self._taken_out(place) for place in self._socks}
+        checkpoints = {slot: self._checkpoint(slot) for slot in self._socks}
         assert self._netlink is not None, "the interface was not created"
         self._netlink.set_up(_INDEX, False)
-        for place, (heard, _) in list(found.items()):
-            now = tcp_repair.segments_heard(self._socks[place])
+        for slot, (segments, _) in list(checkpoints.items()):
+            now = tcp_repair.segments_received(self._socks[slot])
             if now is None:
-                self._drop(place)
-                del found[place]
-            elif now != heard:  # a segment arrived before the window was closed
-                found[place] = self._taken_out(place)
-        self._standing = [one for _, one in found.values()]
-        data, left = packed(self._standing, self._lost, room_bytes)
-        for place in left:
-            self._drop(place)
-        self._standing = [one for one in self._standing if one.place in self._socks]
+                self._drop(slot)
+                del checkpoints[slot]
+            elif now != segments:  # a segment arrived before the window was closed
+                checkpoints[slot] = self._checkpoint(slot)
+        self._frozen = [connection for _, connection in checkpoints.values()]
+        data, dropped = serialize_connections(self._frozen, self._lost, room_bytes)
+        for slot in dropped:
+            self._drop(slot)
+        self._frozen = [connection for connection in self._frozen if connection.slot in self._socks]
         store(data)
 
-    def _taken_out(self, place: int) -> tuple[int | None, Connection]:
+    def _checkpoint(self, slot: int) -> tuple[int | None, Connection]:
         """Freeze a connection and close its window. Return its segment count and its state."""
-        sock = self._socks[place]
+        sock = self._socks[slot]
         tcp_repair.freeze(sock)
-        heard = tcp_repair.segments_heard(sock)
-        one = tcp_repair.taken_out(sock, place, self._ports[place])
-        self._tell(one, is_open=False)
-        return heard, one
+        segments = tcp_repair.segments_received(sock)
+        connection = tcp_repair.checkpoint(sock, slot, self._ports[slot])
+        self._send_window_update(connection, is_open=False)
+        return segments, connection
 
-    def _tell(self, one: Connection, *, is_open: bool) -> None:
+    def _send_window_update(self, connection: Connection, *, is_open: bool) -> None:
         """Close or reopen the peer's window.
 
         Data sent while the interface is down would be lost.
         """
         assert self._raw is not None, "the interface was not created"
         with contextlib.suppress(OSError):  # TCP recovers by retransmission, only slower
-            packet = window_packet(one, self._address.packed, is_open=is_open)
-            self._raw.sendto(packet, (socket.inet_ntoa(one.peer[0]), 0))
+            packet = window_packet(connection, self._address.packed, is_open=is_open)
+            self._raw.sendto(packet, (socket.inet_ntoa(connection.peer[0]), 0))
 
-    def _drop(self, place: int) -> None:
+    def _drop(self, slot: int) -> None:
         """Close a connection. The guest sees the disconnect in its next step."""
-        self._close(place)
-        self._lost.append(place)
+        self._close(slot)
+        self._lost.append(slot)
 
-    def _connect(self) -> None:
+    def _bring_up(self) -> None:
         assert self._netlink is not None, "the interface was not created"
-        until_s = time.monotonic() + _BUSY_MAX_S
+        until_s = time.monotonic() + _BUSY_TIMEOUT_S
         while True:
             try:
                 self._netlink.set_up(_INDEX, True)
@@ -273,7 +283,7 @@ class Adapter:
             listener = socket.socket()
             listener.setblocking(False)
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            _bound_queues(listener)
+            _limit_buffers(listener)
             listener.bind((str(self._address), port))
             listener.listen(_BACKLOG)
             self._listeners[listener.fileno()] = listener
@@ -282,58 +292,66 @@ class Adapter:
         self._datagrams.bind((str(self._address), ECHO_PORT))
         self._ready.register(self._datagrams, select.EPOLLIN)
 
-    def _restore(self, stored: Stored) -> list[tuple[int, bytes]]:
+    def _restore(self, stored: SavedConnections) -> list[tuple[int, bytes]]:
         """Recreate the connections, frozen, and return their unsent data.
 
         A connection that the kernel rejects is dropped without affecting the others.
         """
-        in_use = {*stored.gone, *(one.place for one in stored.connections)}
-        self._free = [place for place in self._free if place not in in_use]
+        in_use = {*stored.gone, *(connection.slot for connection in stored.connections)}
+        self._free = [slot for slot in self._free if slot not in in_use]
         self._lost = list(stored.gone)
-        for one in stored.connections:
+        for connection in stored.connections:
             sock = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-            has_queues = bool(one.unread or one.unheard)
+            has_queues = bool(connection.unread or connection.unacked)
             try:
-                _bound_queues(sock, QUEUE_BYTES * (4 if has_queues else 1))  # they may grow here
+                _limit_buffers(sock, QUEUE_BYTES * (4 if has_queues else 1))  # they may grow here
                 tcp_repair.freeze(sock)
-                tcp_repair.put_in(sock, one, str(self._address))
+                tcp_repair.restore(sock, connection, str(self._address))
                 if has_queues:
-                    _bound_queues(sock)
+                    _limit_buffers(sock)
             except OSError:
                 sock.close()
-                self._lost.append(one.place)
+                self._lost.append(connection.slot)
             else:
-                self._keep(sock, one.place, one.port)
-                self._standing.append(one)
-        return [(one.place, one.unsent) for one in self._standing if one.unsent]
+                self._register(sock, connection.slot, connection.port)
+                self._frozen.append(connection)
+        return [
+            (connection.slot, connection.unsent) for connection in self._frozen if connection.unsent
+        ]
 
     def _announce(self) -> None:
         """Send a gratuitous ARP, so that switches and neighbours learn the new location."""
-        own, everybody = self._address.packed, b"\xff" * 6
-        words = struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1) + self._mac + own + bytes(6) + own
+        local_address, broadcast = self._address.packed, b"\xff" * 6
+        arp = (
+            struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1)
+            + self._mac
+            + local_address
+            + bytes(6)
+            + local_address
+        )
         assert self._frames is not None, "the interface was not created"
-        self._frames.send(everybody + self._mac + b"\x08\x06" + words)
+        self._frames.send(broadcast + self._mac + b"\x08\x06" + arp)
 
 
-def _bound_queues(sock: socket.socket, most: int = QUEUE_BYTES) -> None:
+def _limit_buffers(sock: socket.socket, most: int = QUEUE_BYTES) -> None:
     """Limit the socket buffers, so that a connection's queues fit in the VM's memory."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, most)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, most)
 
 
-def _wire_of(address: IPv4Address) -> tuple[int, int]:
+def _find_parent_interface(address: IPv4Address) -> tuple[int, int]:
     """Return the index and prefix length of this node's interface on the network of `address`."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for index, name in socket.if_nameindex():
-            asked = struct.pack("256s", name.encode()[:15])
+            ifreq = struct.pack("256s", name.encode()[:15])
             try:
-                own, mask = (
-                    socket.inet_ntoa(fcntl.ioctl(sock, request, asked)[20:24])
-                    for request in (_ADDRESS_OF, _MASK_OF)
+                local_address, mask = (
+                    socket.inet_ntoa(fcntl.ioctl(sock, request, ifreq)[20:24])
+                    for request in (_SIOCGIFADDR, _SIOCGIFNETMASK)
                 )
             except OSError:  # the interface has no address
                 continue
-            network = IPv4Interface(f"{own}/{mask}").network
+            network = IPv4Interface(f"{local_address}/{mask}").network
             if address in network and not network.is_loopback:
                 return index, network.prefixlen
     raise OSError(errno.ENETUNREACH, f"this node has no interface on the network of {address}")

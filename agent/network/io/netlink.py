@@ -15,11 +15,11 @@ _NEW_LINK, _NEW_ADDRESS, _NEW_ROUTE = 16, 20, 24
 _HEADER = struct.Struct("=IHHII")
 _LINK = struct.Struct("=BxHiII")
 _ADDRESS = struct.Struct("=BBBBI")
-_ROUTE_TO = struct.Struct("=8BI")
+_ROUTE_MESSAGE = struct.Struct("=8BI")
 _UP = 0x1
 _NESTED = 0x8000
 _MACVLAN_BRIDGE = 4
-_MAIN_TABLE, _BY_HAND, _SCOPE_LINK, _UNICAST = 254, 4, 253, 1
+_MAIN_TABLE, _PROTO_STATIC, _SCOPE_LINK, _UNICAST = 254, 4, 253, 1
 LOOPBACK = 1
 """The index of `lo` in every namespace."""
 
@@ -41,7 +41,7 @@ class Netlink:
         kind = _attribute(1, b"macvlan\0") + _attribute(
             2 | _NESTED, _attribute(1, struct.pack("=I", _MACVLAN_BRIDGE))
         )
-        self._ask(
+        self._request(
             _NEW_LINK,
             _CREATE | _EXCL,
             _LINK.pack(socket.AF_UNSPEC, 0, index, 0, 0),
@@ -54,12 +54,12 @@ class Netlink:
 
     def set_up(self, index: int, is_up: bool) -> None:
         flags = _UP if is_up else 0
-        self._ask(_NEW_LINK, 0, _LINK.pack(socket.AF_UNSPEC, 0, index, flags, _UP))
+        self._request(_NEW_LINK, 0, _LINK.pack(socket.AF_UNSPEC, 0, index, flags, _UP))
 
     def set_address(self, index: int, address: IPv4Interface, seconds: int) -> None:
         """Add or replace an address, which the kernel removes after `seconds`."""
         packed, length = address.ip.packed, address.network.prefixlen
-        self._ask(
+        self._request(
             _NEW_ADDRESS,
             _CREATE | _REPLACE,
             _ADDRESS.pack(socket.AF_INET, length, 0, 0, index),
@@ -69,16 +69,16 @@ class Netlink:
         )
 
     def add_default_route(self, index: int) -> None:
-        self._ask(
+        self._request(
             _NEW_ROUTE,
             _CREATE | _EXCL,
-            _ROUTE_TO.pack(
-                socket.AF_INET, 0, 0, 0, _MAIN_TABLE, _BY_HAND, _SCOPE_LINK, _UNICAST, 0
+            _ROUTE_MESSAGE.pack(
+                socket.AF_INET, 0, 0, 0, _MAIN_TABLE, _PROTO_STATIC, _SCOPE_LINK, _UNICAST, 0
             ),
             _attribute(4, struct.pack("=I", index)),
         )
 
-    def _ask(self, kind: int, flags: int, *parts: bytes) -> None:
+    def _request(self, kind: int, flags: int, *parts: bytes) -> None:
         """Send a request and wait for its acknowledgement.
 
         Raises OSError if the kernel rejects it.
@@ -89,10 +89,10 @@ class Netlink:
         head = _HEADER.pack(length, kind, flags | _REQUEST | _ACK, self._sequence, 0)
         self._sock.send(head + body)
         while True:
-            answer = self._sock.recv(65536)
-            _, said, _, sequence, _ = _HEADER.unpack_from(answer)
-            if said == _ERROR and sequence == self._sequence:
-                code = -int.from_bytes(answer[16:20], sys.byteorder, signed=True)
+            reply = self._sock.recv(65536)
+            _, reply_type, _, sequence, _ = _HEADER.unpack_from(reply)
+            if reply_type == _ERROR and sequence == self._sequence:
+                code = -int.from_bytes(reply[16:20], sys.byteorder, signed=True)
                 if code:
                     raise OSError(code, os.strerror(code))
                 return

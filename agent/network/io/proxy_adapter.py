@@ -12,20 +12,20 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network
 
-from agent.network.io.adapter import ALONE_MAX_S, RENEW_EVERY_S, Store
+from agent.network.io.adapter import LIFETIME_MAX_S, RENEW_INTERVAL_S, Store
 from agent.network.proxy import ProxiedClients
 from protocol.codec import encode_frame
 from protocol.errors import BadFrame, ProtocolError
 from protocol.framing import FrameReader
 from protocol.io import clock as machine_clock
-from protocol.messages import Carried, Datagram, Message, PluggedIn, Rehomed, Renewed
+from protocol.messages import Datagram, Message, TunnelData, TunnelOpen, TunnelRenew, TunnelResumed
 from protocol.names import Epoch
 
 _RECEIVE_BYTES = 256 * 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Cable:
+class TunnelConfig:
     """The tunnel for VMs in `subnet`: from this node's address `here` to the relay at `there`."""
 
     subnet: str
@@ -34,20 +34,24 @@ class Cable:
     port: int
 
 
-def cable_of(cables: Sequence[Cable], address: str) -> Cable | None:
+def find_tunnel(tunnels: Sequence[TunnelConfig], address: str) -> TunnelConfig | None:
     """Return the tunnel for a VM address, or None if the VM uses a real interface."""
-    fitting = (one for one in cables if address and IPv4Address(address) in IPv4Network(one.subnet))
-    return next(fitting, None)
+    matches = (
+        tunnel
+        for tunnel in tunnels
+        if address and IPv4Address(address) in IPv4Network(tunnel.subnet)
+    )
+    return next(matches, None)
 
 
 class ProxiedAdapter:
     """The guest's connections through the relay. Each client occupies one slot."""
 
-    def __init__(self, address: str, cable: Cable, epoch: Callable[[], Epoch]) -> None:
+    def __init__(self, address: str, tunnel: TunnelConfig, epoch: Callable[[], Epoch]) -> None:
         """`epoch` returns the guest's current epoch."""
-        self._address, self._plug, self._epoch = address, cable, epoch
+        self._address, self._config, self._epoch = address, tunnel, epoch
         self._clients = ProxiedClients()
-        self._cable: socket.socket | None = None
+        self._socket: socket.socket | None = None
         self._frames = FrameReader()
         self._out = bytearray()
         self._renewed_at = 0.0
@@ -56,134 +60,136 @@ class ProxiedAdapter:
 
     # ---- guest side
 
-    def asking(self) -> Iterator[int]:
+    def readable_slots(self) -> Iterator[int]:
         """Yield the slots with data or a disconnect. Replies are flushed when iteration ends."""
-        self._listen()
+        self._receive()
         try:
-            yield from self._clients.asking()
+            yield from self._clients.readable_slots()
         finally:
-            self._speak()
+            self._flush()
 
-    def port(self, place: int) -> int:
-        return self._clients.port(place)
+    def port(self, slot: int) -> int:
+        return self._clients.port(slot)
 
-    def hear(self, place: int, most: int) -> bytes | None:
+    def recv(self, slot: int, max_bytes: int) -> bytes | None:
         """Read from a client.
 
         Return None if no data is available, and b"" if it has disconnected.
         """
-        return self._clients.hear(place, most)
+        return self._clients.recv(slot, max_bytes)
 
-    def say(self, place: int, data: bytes) -> bool:
+    def send(self, slot: int, data: bytes) -> bool:
         """Queue data.
 
         Return False if the send window is full, rather than wait for a slow client.
         """
-        return self._clients.say(place, data)
+        return self._clients.send(slot, data)
 
-    def leave(self, place: int) -> None:
-        self._clients.leave(place)
+    def close_slot(self, slot: int) -> None:
+        self._clients.close_slot(slot)
 
-    def datagram(self) -> tuple[bytes, tuple[str, int]] | None:
-        self._listen()
-        return self._clients.datagram()
+    def recv_datagram(self) -> tuple[bytes, tuple[str, int]] | None:
+        self._receive()
+        return self._clients.recv_datagram()
 
-    def send_back(self, data: bytes, peer: tuple[str, int]) -> None:
-        self._clients.send_back(data, peer)
+    def send_datagram(self, data: bytes, peer: tuple[str, int]) -> None:
+        self._clients.send_datagram(data, peer)
 
     # ---- worker side
 
-    def make(self) -> None:
+    def create(self) -> None:
         """Do nothing, as the relay owns the address."""
 
-    def plug_in(self, stored: Callable[[], bytes], left_s: float) -> None:
+    def connect(self, stored: Callable[[], bytes], lease_left_s: float) -> None:
         """Restore the `stored` client streams and open the tunnel."""
         self._clients = ProxiedClients(stored())
-        self._connect(left_s)
+        self._open_tunnel(lease_left_s)
 
-    def live(self, left_s: float) -> None:
+    def renew(self, lease_left_s: float) -> None:
         """Send the remaining lease time to the relay, or reconnect if the tunnel is down."""
         now = time.monotonic()
-        if now < self._renewed_at + RENEW_EVERY_S:
+        if now < self._renewed_at + RENEW_INTERVAL_S:
             return
-        if self._cable is None:
-            self._connect(left_s)
+        if self._socket is None:
+            self._open_tunnel(lease_left_s)
         else:
             self._renewed_at = now
-            self._say(Renewed(_until_s(left_s)))
+            self._send_messages(TunnelRenew(_lease_expiry_s(lease_left_s)))
 
-    def pull_out(self, store: Store, room_bytes: int) -> None:
+    def disconnect(self, store: Store, room_bytes: int) -> None:
         """Close the tunnel and checkpoint the client streams."""
-        self._drop()
-        store(self._clients.packed(room_bytes))
+        self._close_tunnel()
+        store(self._clients.serialize(room_bytes))
 
     # ---- tunnel
 
-    def _connect(self, left_s: float) -> None:
+    def _open_tunnel(self, lease_left_s: float) -> None:
         """Open the tunnel without blocking, since the guest has a lease and may be in its blackout.
 
         If the relay is unreachable, the guest runs anyway and `renew` retries.
         """
         self._renewed_at = time.monotonic()
-        cable = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        tunnel = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         try:
-            cable.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            cable.bind((self._plug.here, 0))
+            tunnel.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            tunnel.bind((self._config.here, 0))
             with contextlib.suppress(BlockingIOError):  # output is buffered until it is connected
-                cable.connect((self._plug.there, self._plug.port))
+                tunnel.connect((self._config.there, self._config.port))
         except OSError:
-            cable.close()
+            tunnel.close()
             return
-        self._cable, self._frames = cable, FrameReader()
-        self._ready.register(cable, select.EPOLLIN)
-        known = self._clients.plugged_in()
-        self._say(PluggedIn(self._address, self._epoch(), _until_s(left_s), known))
+        self._socket, self._frames = tunnel, FrameReader()
+        self._ready.register(tunnel, select.EPOLLIN)
+        offsets = self._clients.on_tunnel_open()
+        self._send_messages(
+            TunnelOpen(self._address, self._epoch(), _lease_expiry_s(lease_left_s), offsets)
+        )
 
-    def _drop(self) -> None:
-        if self._cable is not None:
-            self._cable.close()
-            self._cable = None
+    def _close_tunnel(self) -> None:
+        if self._socket is not None:
+            self._socket.close()
+            self._socket = None
         self._out.clear()
 
-    def _listen(self) -> None:
+    def _receive(self) -> None:
         try:
-            while self._cable is not None:
-                data = self._cable.recv(_RECEIVE_BYTES)
+            while self._socket is not None:
+                data = self._socket.recv(_RECEIVE_BYTES)
                 if not data:
-                    self._drop()
+                    self._close_tunnel()
                 for message in self._frames.feed(data):
-                    self._obey(message)
+                    self._dispatch(message)
         except BlockingIOError:
             pass
         except (OSError, ProtocolError):  # the next tunnel resumes from the saved offsets
-            self._drop()
+            self._close_tunnel()
 
-    def _obey(self, message: Message) -> None:
+    def _dispatch(self, message: Message) -> None:
         match message:
-            case Rehomed():
-                self._clients.rehomed(message)
-            case Carried():
-                self._clients.arrived(message)
+            case TunnelResumed():
+                self._clients.on_resumed(message)
+            case TunnelData():
+                self._clients.on_segment(message)
             case Datagram():
-                self._clients.thrown(message)
+                self._clients.on_datagram(message)
             case _:
                 raise BadFrame(f"unexpected {type(message).__name__} from the relay")
 
-    def _speak(self) -> None:
-        if self._cable is not None:
-            self._say(*self._clients.next())
+    def _flush(self) -> None:
+        if self._socket is not None:
+            self._send_messages(*self._clients.outgoing())
 
-    def _say(self, *messages: Message) -> None:
+    def _send_messages(self, *messages: Message) -> None:
         """Send messages. Bytes that do not fit in the socket buffer go out with the next call."""
         self._out += b"".join(map(encode_frame, messages))
-        if self._out and self._cable is not None:
+        if self._out and self._socket is not None:
             with contextlib.suppress(BlockingIOError):
                 try:
-                    del self._out[: self._cable.send(self._out)]
+                    del self._out[: self._socket.send(self._out)]
                 except ConnectionError:
-                    self._drop()
+                    self._close_tunnel()
 
 
-def _until_s(left_s: float) -> float:
+def _lease_expiry_s(lease_left_s: float) -> float:
     """Return the lease expiry on the machine-wide clock (CLOCK_BOOTTIME)."""
-    return machine_clock.boottime() + min(left_s, ALONE_MAX_S)
+    return machine_clock.boottime() + min(lease_left_s, LIFETIME_MAX_S)

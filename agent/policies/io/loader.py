@@ -7,8 +7,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from agent.io.log import Log
-from agent.policies import BUILT_IN, Policy, Shelf
+from agent.io.log import Logger
+from agent.policies import BUILT_IN, Policy, PolicyRegistry
 from protocol.errors import Refused
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 ENTRY_POINTS = "hvlab.policies"
 
 
-def with_plug_ins(files: Sequence[Path]) -> Shelf:
+def load_policies(files: Sequence[Path]) -> PolicyRegistry:
     """Return the built-in policies plus all plug-ins.
 
     Raises `Refused` for an invalid file. A broken package is skipped and only causes an error when
@@ -25,22 +25,22 @@ def with_plug_ins(files: Sequence[Path]) -> Shelf:
     """
     kinds: list[type[Policy]] = []
     broken: dict[str, str] = {}
-    for point in _offered():
+    for entry_point in _find_entry_points():
         try:
-            kind = _loaded(point)
-            _check(kind, kinds, f"The package of policy {point.name!r}")
+            kind = _load_entry_point(entry_point)
+            _check_policy(kind, kinds, f"The package of policy {entry_point.name!r}")
             kinds.append(kind)
         except Refused as refused:
-            broken[point.name] = str(refused)
-            Log().warning("policy-refused", policy=point.name, why=str(refused))
+            broken[entry_point.name] = str(refused)
+            Logger().warning("policy-refused", policy=entry_point.name, why=str(refused))
     for path in files:
-        for kind in policies_in(path):
-            _check(kind, kinds, f"Policy file {path}")
+        for kind in load_policy_file(path):
+            _check_policy(kind, kinds, f"Policy file {path}")
             kinds.append(kind)
     return BUILT_IN.joined(kinds, broken)
 
 
-def policies_in(path: Path) -> list[type[Policy]]:
+def load_policy_file(path: Path) -> list[type[Policy]]:
     """Execute a Python file and return the policies that it defines."""
     module = ModuleType(f"policies_of_{path.stem}")
     module.__file__ = str(path)
@@ -52,7 +52,7 @@ def policies_in(path: Path) -> list[type[Policy]]:
     except OSError as error:
         raise Refused(f"Policy file {path} cannot be read: {error.strerror}.") from error
     except (Exception, SystemExit) as error:  # plug-ins can raise anything
-        raise Refused(f"Policy file {path} cannot be used: {_said(error)}.") from error
+        raise Refused(f"Policy file {path} cannot be used: {_describe_error(error)}.") from error
     found = [
         kind
         for kind in vars(module).values()
@@ -66,29 +66,29 @@ def policies_in(path: Path) -> list[type[Policy]]:
     return found
 
 
-def _offered() -> "Iterable[EntryPoint]":
+def _find_entry_points() -> "Iterable[EntryPoint]":
     """Return the policy entry points of installed packages.
 
     Importing `importlib.metadata` takes twice as long as starting an agent, so it is imported only
     if some package declares the group.
     """
-    wanted = f"[{ENTRY_POINTS}]".encode()
+    section = f"[{ENTRY_POINTS}]".encode()
     for folder in sys.path:
-        for told in Path(folder).glob("*-info/entry_points.txt"):
-            if wanted in told.read_bytes():
+        for entry_points_file in Path(folder).glob("*-info/entry_points.txt"):
+            if section in entry_points_file.read_bytes():
                 from importlib import metadata
 
                 return metadata.entry_points(group=ENTRY_POINTS)
     return ()
 
 
-def _loaded(point: "EntryPoint") -> type[Policy]:
+def _load_entry_point(entry_point: "EntryPoint") -> type[Policy]:
     try:
-        kind = point.load()
+        kind = entry_point.load()
     except (Exception, SystemExit) as error:  # plug-ins can raise anything
-        raise Refused(f"{point.value} cannot be loaded: {_said(error)}.") from error
+        raise Refused(f"{entry_point.value} cannot be loaded: {_describe_error(error)}.") from error
     if not _is_policy(kind):
-        raise Refused(f"{point.value} is not a subclass of agent.policies.Policy.")
+        raise Refused(f"{entry_point.value} is not a subclass of agent.policies.Policy.")
     found: type[Policy] = kind
     return found
 
@@ -97,7 +97,7 @@ def _is_policy(kind: Any) -> bool:
     return inspect.isclass(kind) and issubclass(kind, Policy) and not inspect.isabstract(kind)
 
 
-def _check(kind: type[Policy], others: Iterable[type[Policy]], where: str) -> None:
+def _check_policy(kind: type[Policy], others: Iterable[type[Policy]], where: str) -> None:
     name = getattr(kind, "name", None)
     if not isinstance(name, str) or "." not in name or set(name) & set(":,= "):
         raise Refused(
@@ -110,11 +110,12 @@ def _check(kind: type[Policy], others: Iterable[type[Policy]], where: str) -> No
         kind()
     except Exception as error:  # plug-ins can raise anything
         raise Refused(
-            f"{where}: {kind.__name__} cannot be created with default parameters: {_said(error)}."
+            f"{where}: {kind.__name__} cannot be created with default parameters: "
+            f"{_describe_error(error)}."
         ) from error
 
 
-def _said(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     """Describe the error in one line, with the line number if it is known."""
     if isinstance(error, SyntaxError):
         return f"line {error.lineno}: {error.msg}"

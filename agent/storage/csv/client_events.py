@@ -12,7 +12,7 @@ Address = tuple[str, str, int]
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class Placement:
     """A volume's owner, epoch and access mode."""
 
     epoch: Epoch
@@ -25,14 +25,14 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True)
-class Placed:
+class PlacementChanged:
     """The coordinator announced the volume's placement."""
 
-    place: Place
+    placement: Placement
 
 
 @dataclass(frozen=True, slots=True)
-class OwnerReached:
+class OwnerConnected:
     """A connection to the owner at `epoch` was established after there was none."""
 
     epoch: Epoch
@@ -47,7 +47,7 @@ class OwnerLost:
 
 
 @dataclass(frozen=True, slots=True)
-class DiskSeen:
+class DiskAccessChanged:
     """The state of this node's own access to the disk.
 
     `is_usable` means that a path is up, and its registration with the key of `generation` has been
@@ -64,7 +64,7 @@ class DiskSeen:
 class IoFailed:
     """Direct I/O that started in `mode_seq` got no response. Its outcome is unknown."""
 
-    turn: int
+    mode_seq: int
     reason: str
 
 
@@ -72,7 +72,7 @@ class IoFailed:
 class KeyRefused:
     """Direct I/O that started in `mode_seq` was rejected: the key is no longer registered."""
 
-    turn: int
+    mode_seq: int
     reason: str
 
 
@@ -80,25 +80,25 @@ class KeyRefused:
 class Drained:
     """All I/O that started before `mode_seq` has ended."""
 
-    turn: int
+    mode_seq: int
 
 
 @dataclass(frozen=True, slots=True)
 class RedirectAgreed:
     """The owner has aborted this node's in-flight I/O and now serves redirected I/O."""
 
-    turn: int
+    mode_seq: int
 
 
 @dataclass(frozen=True, slots=True)
 class DirectAgreed:
     """The owner has acknowledged that this node does direct I/O."""
 
-    turn: int
+    mode_seq: int
 
 
 @dataclass(frozen=True, slots=True)
-class FileWanted:
+class OpenRequested:
     """A local caller is opening a file. `handle` is a local number that is never reused."""
 
     handle: int
@@ -109,7 +109,7 @@ class FileWanted:
 
 
 @dataclass(frozen=True, slots=True)
-class FileFound:
+class FileResolved:
     """The owner at `epoch` opened the file or sent its current extents."""
 
     handle: int
@@ -130,43 +130,43 @@ class FileRefused:
 
 
 @dataclass(frozen=True, slots=True)
-class FileLeft:
+class FileClosed:
     """The file was closed locally and has no I/O in flight."""
 
     handle: int
 
 
 ClientEvent = (
-    Placed
-    | OwnerReached
+    PlacementChanged
+    | OwnerConnected
     | OwnerLost
-    | DiskSeen
+    | DiskAccessChanged
     | IoFailed
     | KeyRefused
     | Drained
     | RedirectAgreed
     | DirectAgreed
-    | FileWanted
-    | FileFound
+    | OpenRequested
+    | FileResolved
     | FileRefused
-    | FileLeft
+    | FileClosed
 )
 
 # ---- actions
 
 
 @dataclass(frozen=True, slots=True)
-class Reach:
+class Connect:
     """Connect to the owner, trying each network in turn until told otherwise.
 
     Results in `OwnerConnected`. `OwnerLost` follows each failed round and a lost connection.
     """
 
-    place: Place
+    placement: Placement
 
 
 @dataclass(frozen=True, slots=True)
-class HangUp:
+class Disconnect:
     """Disconnect: the volume has no owner."""
 
 
@@ -174,7 +174,7 @@ class HangUp:
 class Drain:
     """Wait for all I/O that started before `mode_seq`. Results in `Drained`."""
 
-    turn: int
+    mode_seq: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,22 +185,22 @@ class GiveUpKey:
 
 
 @dataclass(frozen=True, slots=True)
-class AskRedirect:
+class RequestRedirect:
     """Request redirected I/O. Results in `RedirectAgreed` unless the connection is lost."""
 
-    turn: int
+    mode_seq: int
     generation: int
 
 
 @dataclass(frozen=True, slots=True)
-class AskDirect:
+class RequestDirect:
     """Request direct I/O. Results in `DirectAgreed` unless the connection is lost."""
 
-    turn: int
+    mode_seq: int
 
 
 @dataclass(frozen=True, slots=True)
-class AskFile:
+class RequestOpen:
     """Open a file. Results in `FileResolved` or `FileRefused` unless the connection is lost."""
 
     handle: int
@@ -211,7 +211,7 @@ class AskFile:
 
 
 @dataclass(frozen=True, slots=True)
-class LookAgain:
+class RefreshExtents:
     """Fetch a file's current extents. The results are those of `RequestOpen`."""
 
     handle: int
@@ -229,7 +229,7 @@ class Wake:
 
 
 @dataclass(frozen=True, slots=True)
-class Show:
+class ReportAccess:
     """Report a change of the volume's access mode or of the reason for it."""
 
     access: VolumeAccess
@@ -237,27 +237,27 @@ class Show:
 
 
 ClientAction = (
-    Reach
-    | HangUp
+    Connect
+    | Disconnect
     | Drain
     | GiveUpKey
-    | AskRedirect
-    | AskDirect
-    | AskFile
-    | LookAgain
+    | RequestRedirect
+    | RequestDirect
+    | RequestOpen
+    | RefreshExtents
     | ReturnGrant
     | Wake
-    | Show
+    | ReportAccess
 )
 
 # ---- I/O routes
 
 
 @dataclass(frozen=True, slots=True)
-class Straight:
+class DirectIo:
     """Go directly to the disk, provided that `mode_seq` is still current when the I/O starts."""
 
-    turn: int
+    mode_seq: int
     runs: tuple[Run, ...]
 
 
@@ -265,15 +265,15 @@ class Straight:
 class ConvertFirst:
     """The write covers unwritten blocks. Have the owner convert them, then route it again."""
 
-    turn: int
+    mode_seq: int
     grant: int
 
 
 @dataclass(frozen=True, slots=True)
-class ThroughOwner:
+class RedirectedIo:
     """Redirect the I/O through the owner."""
 
-    turn: int
+    mode_seq: int
     grant: int
 
 
@@ -282,7 +282,7 @@ class Wait:
     """Wait for `Wake`, then route the I/O again."""
 
 
-class Never(enum.Enum):
+class FailureCause(enum.Enum):
     """Why I/O on a file has failed permanently for this incarnation."""
 
     DISK_LOST = "disk-lost"
@@ -291,12 +291,12 @@ class Never(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class PermanentFailure:
     """Fail the I/O permanently."""
 
-    why: Never
+    cause: FailureCause
     code: str
     reason: str
 
 
-Way = Straight | ConvertFirst | ThroughOwner | Wait | Ended
+IoRoute = DirectIo | ConvertFirst | RedirectedIo | Wait | PermanentFailure

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from protocol.disks import FencedLife, RegistrationKey
+from protocol.disks import FenceTarget, RegistrationKey
 from protocol.names import Incarnation, VolumeName
 
 # ---- events
@@ -21,7 +21,7 @@ class OwnOrdered:
 
 
 @dataclass(frozen=True, slots=True)
-class ReservationSeen:
+class ReservationRead:
     """The reservation's holder and all registered keys."""
 
     holder: RegistrationKey | None
@@ -70,12 +70,12 @@ class Unmounted:
 
 
 @dataclass(frozen=True, slots=True)
-class ClientCame:
+class ClientAttached:
     incarnation: Incarnation
 
 
 @dataclass(frozen=True, slots=True)
-class RedirectWanted:
+class RedirectRequested:
     """A client requested redirected I/O. `token` identifies the request."""
 
     incarnation: Incarnation
@@ -84,7 +84,7 @@ class RedirectWanted:
 
 
 @dataclass(frozen=True, slots=True)
-class DirectWanted:
+class DirectRequested:
     incarnation: Incarnation
     token: int
 
@@ -99,7 +99,7 @@ class KeysRemoved:
 
 
 @dataclass(frozen=True, slots=True)
-class KeysStayed:
+class KeyRemovalFailed:
     """The keys could not be removed. The client may retry."""
 
     incarnation: Incarnation
@@ -108,17 +108,17 @@ class KeysStayed:
 
 
 @dataclass(frozen=True, slots=True)
-class LivesFenced:
+class FenceOrdered:
     """The coordinator ordered these incarnations fenced, each up to its key generation."""
 
-    lives: tuple[FencedLife, ...]
+    incarnations: tuple[FenceTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class LivesGone:
+class FenceCompleted:
     """The keys of these incarnations, each up to its generation, are gone from the disk."""
 
-    lives: tuple[FencedLife, ...]
+    incarnations: tuple[FenceTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,20 +130,20 @@ class MembersChanged:
 
 OwnerEvent = (
     OwnOrdered
-    | ReservationSeen
+    | ReservationRead
     | Reserved
     | Mounted
     | Faulted
     | ReleaseOrdered
     | Quiesced
     | Unmounted
-    | ClientCame
-    | RedirectWanted
-    | DirectWanted
+    | ClientAttached
+    | RedirectRequested
+    | DirectRequested
     | KeysRemoved
-    | KeysStayed
-    | LivesFenced
-    | LivesGone
+    | KeyRemovalFailed
+    | FenceOrdered
+    | FenceCompleted
     | MembersChanged
 )
 
@@ -151,7 +151,7 @@ OwnerEvent = (
 
 
 @dataclass(frozen=True, slots=True)
-class LookAtReservation:
+class ReadReservation:
     """Read the reservation and the keys. Results in `ReservationRead` or `Faulted`."""
 
 
@@ -161,7 +161,7 @@ class Reserve:
 
 
 @dataclass(frozen=True, slots=True)
-class TakeReservation:
+class PreemptReservation:
     """PREEMPT AND ABORT the holder's key. Results in `Reserved` or `Faulted`."""
 
     holder: RegistrationKey
@@ -197,14 +197,14 @@ class Unmount:
 
 
 @dataclass(frozen=True, slots=True)
-class ForgetHolder:
+class RevokeGrants:
     """Revoke all grants of a holder that can no longer write."""
 
     holder: str
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class ReplyToClient:
     """Reply to the request `token`. An empty `reason` means success."""
 
     token: int
@@ -212,7 +212,7 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True)
-class Drop:
+class DropClient:
     """Disconnect this client."""
 
     incarnation: Incarnation
@@ -220,14 +220,14 @@ class Drop:
 
 
 @dataclass(frozen=True, slots=True)
-class SayTaken:
+class ReportAcquired:
     """Report the result of acquiring. With an empty `reason`, the disk is owned and served."""
 
     reason: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class SayGiven:
+class ReportReleased:
     """Report that the disk is no longer owned or served."""
 
     is_clean: bool
@@ -235,18 +235,18 @@ class SayGiven:
 
 
 OwnerAction = (
-    LookAtReservation
+    ReadReservation
     | Reserve
-    | TakeReservation
+    | PreemptReservation
     | Mount
     | RemoveKeys
     | Quiesce
     | Unmount
-    | ForgetHolder
-    | Answer
-    | Drop
-    | SayTaken
-    | SayGiven
+    | RevokeGrants
+    | ReplyToClient
+    | DropClient
+    | ReportAcquired
+    | ReportReleased
 )
 
 

@@ -6,40 +6,40 @@ MiBs that they touch.
 
 from dataclasses import dataclass, field
 
-PIECE_BYTES = 1024 * 1024
+CONVERT_UNIT_BYTES = 1024 * 1024
 """The unit in which the owner converts unwritten blocks."""
 
-AHEAD_BYTES_MAX = 16 * PIECE_BYTES
+AHEAD_BYTES_MAX = 16 * CONVERT_UNIT_BYTES
 
 
 @dataclass(slots=True)
-class Preparing:
+class Preallocator:
     """The preallocation state of one open file."""
 
-    asked: list[tuple[int, int]] = field(default_factory=list)
+    pending: list[tuple[int, int]] = field(default_factory=list)
     """The (start, end) byte ranges of unanswered requests to the owner."""
 
-    until: int = 0
+    last_end: int = 0
     """The file offset at which the newest request ended."""
 
     ahead_bytes: int = 0
 
     def covers(self, offset: int, length_bytes: int) -> bool:
         """Return whether one pending request covers the whole range."""
-        return any(low <= offset and offset + length_bytes <= high for low, high in self.asked)
+        return any(low <= offset and offset + length_bytes <= high for low, high in self.pending)
 
-    def ask(self, offset: int, length_bytes: int, size_bytes: int) -> tuple[int, int]:
+    def start(self, offset: int, length_bytes: int, size_bytes: int) -> tuple[int, int]:
         """Start a request and return its byte range. Call `finish` afterwards, even on failure."""
-        low = offset // PIECE_BYTES * PIECE_BYTES
-        high = -(-(offset + length_bytes) // PIECE_BYTES) * PIECE_BYTES
-        if self.until and low == self.until:
-            self.ahead_bytes = min(max(2 * self.ahead_bytes, PIECE_BYTES), AHEAD_BYTES_MAX)
+        low = offset // CONVERT_UNIT_BYTES * CONVERT_UNIT_BYTES
+        high = -(-(offset + length_bytes) // CONVERT_UNIT_BYTES) * CONVERT_UNIT_BYTES
+        if self.last_end and low == self.last_end:
+            self.ahead_bytes = min(max(2 * self.ahead_bytes, CONVERT_UNIT_BYTES), AHEAD_BYTES_MAX)
         else:
             self.ahead_bytes = 0
-        self.until = high + self.ahead_bytes
-        found = low, min(self.until, size_bytes)
-        self.asked.append(found)
-        return found
+        self.last_end = high + self.ahead_bytes
+        byte_range = low, min(self.last_end, size_bytes)
+        self.pending.append(byte_range)
+        return byte_range
 
-    def answered(self, asked: tuple[int, int]) -> None:
-        self.asked.remove(asked)
+    def finish(self, byte_range: tuple[int, int]) -> None:
+        self.pending.remove(byte_range)

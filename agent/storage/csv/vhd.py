@@ -47,7 +47,7 @@ def geometry(size_bytes: int) -> tuple[int, int, int]:
     return tracks // heads, heads, sectors
 
 
-def footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
+def build_footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
     """Build the footer for a disk of `size_bytes`. The file is 512 bytes longer than that."""
     if size_bytes <= 0 or size_bytes % SECTOR_BYTES or size_bytes > SIZE_BYTES_MAX:
         raise BadRange(
@@ -77,7 +77,7 @@ def footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
     return bytes(content)
 
 
-def parse(content: bytes) -> VhdFooter:
+def parse_footer(content: bytes) -> VhdFooter:
     """Parse a footer. Raises `Damaged` unless it is an intact footer of a fixed-size VHD."""
     if len(content) != FOOTER_BYTES or not content.startswith(COOKIE):
         raise Damaged("the file does not end with a VHD footer")

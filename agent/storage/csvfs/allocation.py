@@ -43,9 +43,9 @@ class FreeSpace:
         if blocks == 0:
             return ()
         if blocks > self.blocks:
-            free, wanted = self.blocks * BLOCK_BYTES, blocks * BLOCK_BYTES
+            free, needed = self.blocks * BLOCK_BYTES, blocks * BLOCK_BYTES
             raise VolumeFull(
-                f"the volume has {free} bytes free but {wanted} are needed: delete files, or wait "
+                f"the volume has {free} bytes free but {needed} are needed: delete files, or wait "
                 "until deleted files are closed on all nodes"
             )
         runs = list(zip(self._starts, self._ends, strict=True))
@@ -65,7 +65,7 @@ class FreeSpace:
                 break
         return tuple(out)
 
-    def take(self, extents: Iterable[Extent]) -> None:
+    def allocate(self, extents: Iterable[Extent]) -> None:
         for extent in extents:
             at = bisect.bisect_right(self._starts, extent.start) - 1
             if at < 0 or extent.end > self._ends[at]:
@@ -77,7 +77,7 @@ class FreeSpace:
             self._ends[at : at + 1] = [run[1] for run in kept]
             self.blocks -= extent.blocks
 
-    def give(self, extents: Iterable[Extent]) -> None:
+    def release(self, extents: Iterable[Extent]) -> None:
         for extent in extents:
             start, end = extent.start, extent.end
             at = bisect.bisect_right(self._starts, start)

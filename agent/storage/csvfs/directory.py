@@ -8,9 +8,16 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from agent.storage.csvfs import journal_records
-from agent.storage.csvfs.extents import Extent, blocks_for, merged, part, total_blocks, with_written
+from agent.storage.csvfs.extents import (
+    Extent,
+    blocks_for,
+    merge_extents,
+    slice_extents,
+    total_blocks,
+    with_written,
+)
 from agent.storage.csvfs.journal_records import Change
-from agent.storage.csvfs.paths import folded
+from agent.storage.csvfs.paths import fold_case
 from agent.storage.errors import Damaged
 
 ROOT = 1
@@ -67,10 +74,10 @@ class Quarantine:
 
 
 @dataclass(frozen=True, slots=True)
-class Moves:
+class SpaceDelta:
     """The effect of a change on free space."""
 
-    taken: tuple[Extent, ...] = ()
+    allocated: tuple[Extent, ...] = ()
     freed: tuple[Extent, ...] = ()
 
 
@@ -94,39 +101,39 @@ class Metadata:
         for entry in self.quarantine:
             yield from entry.extents
 
-    def apply(self, change: Change) -> Moves:
+    def apply(self, change: Change) -> SpaceDelta:
         """Apply a change. Raises `Damaged` if it is inconsistent with the current metadata."""
         match change:
-            case journal_records.FolderMade(file, parent, name):
+            case journal_records.FolderCreated(file, parent, name):
                 self._add(Node(file, parent, name, True))
-            case journal_records.FileMade(file, parent, name, size_bytes, extents):
-                self._add(Node(file, parent, name, False, size_bytes, merged(extents)))
-                return Moves(taken=extents)
+            case journal_records.FileCreated(file, parent, name, size_bytes, extents):
+                self._add(Node(file, parent, name, False, size_bytes, merge_extents(extents)))
+                return SpaceDelta(allocated=extents)
             case journal_records.Deleted(file):
                 return self._delete(self._node(file))
             case journal_records.Moved():
                 return self._move(change)
             case journal_records.Grown(file, size_bytes, extents):
                 node = self._file(file)
-                self._lay(node, size_bytes, merged([*node.extents, *extents]))
-                return Moves(taken=extents)
+                self._set_extents(node, size_bytes, merge_extents([*node.extents, *extents]))
+                return SpaceDelta(allocated=extents)
             case journal_records.Truncated(file, size_bytes):
                 return self._truncate(self._file(file), size_bytes)
-            case journal_records.BecameWritten(file, first, blocks):
+            case journal_records.MarkedWritten(file, first, blocks):
                 node = self._file(file)
-                self._lay(node, node.size_bytes, with_written(node.extents, first, blocks))
+                self._set_extents(node, node.size_bytes, with_written(node.extents, first, blocks))
             case journal_records.Granted():
                 self._grant(change)
             case journal_records.Returned(grant):
                 if grant not in self.grants:
                     raise Damaged(f"the journal returns unknown grant {grant}")
-                return self._return([grant])
+                return self._return_grants([grant])
             case journal_records.Fenced(holder):
                 held = [grant.id for grant in self.grants.values() if grant.holder == holder]
-                return self._return(held)
-            case journal_records.LeaksMended():
-                return self._mend()
-        return Moves()
+                return self._return_grants(held)
+            case journal_records.LeaksRepaired():
+                return self._repair_leaks()
+        return SpaceDelta()
 
     # ---- directory tree
 
@@ -141,69 +148,69 @@ class Metadata:
             raise Damaged(f"the journal treats folder {file} as a file")
         return node
 
-    def _names(self, parent: int, name: str) -> dict[str, int]:
+    def _entries_for_insert(self, parent: int, name: str) -> dict[str, int]:
         """Return the entries of folder `parent`, after checking that `name` is unused."""
         if parent not in self.children:
             raise Damaged(f"the journal puts {name!r} into unknown folder {parent}")
-        if folded(name) in self.children[parent]:
+        if fold_case(name) in self.children[parent]:
             raise Damaged(f"the journal creates {name!r} twice")
         return self.children[parent]
 
     def _add(self, node: Node) -> None:
-        names = self._names(node.parent, node.name)
+        names = self._entries_for_insert(node.parent, node.name)
         if node.id in self.nodes:
             raise Damaged(f"the journal creates file {node.id} twice")
         self.nodes[node.id] = node
-        names[folded(node.name)] = node.id
+        names[fold_case(node.name)] = node.id
         if node.is_folder:
             self.children[node.id] = {}
         self.next_file = max(self.next_file, node.id + 1)
         self.cost_bytes += node.cost_bytes
 
-    def _delete(self, node: Node) -> Moves:
+    def _delete(self, node: Node) -> SpaceDelta:
         if self.children.get(node.id):
             raise Damaged(f"the journal deletes folder {node.id}, which is not empty")
         del self.nodes[node.id]
         self.children.pop(node.id, None)
-        self.children.get(node.parent, {}).pop(folded(node.name), None)
+        self.children.get(node.parent, {}).pop(fold_case(node.name), None)
         self.cost_bytes -= node.cost_bytes
         return self._free(node.id, node.extents)
 
-    def _move(self, change: journal_records.Moved) -> Moves:
-        node, moves = self._node(change.file), Moves()
+    def _move(self, change: journal_records.Moved) -> SpaceDelta:
+        node, delta = self._node(change.file), SpaceDelta()
         if change.replaced:
-            moves = self._delete(self._file(change.replaced))
+            delta = self._delete(self._file(change.replaced))
         before = self.children.get(node.parent, {})
-        if before.get(folded(node.name)) == node.id:
-            del before[folded(node.name)]
-        names = self._names(change.parent, change.name)
+        if before.get(fold_case(node.name)) == node.id:
+            del before[fold_case(node.name)]
+        names = self._entries_for_insert(change.parent, change.name)
         self.cost_bytes -= node.cost_bytes
         node.parent, node.name = change.parent, change.name
         self.cost_bytes += node.cost_bytes
-        names[folded(change.name)] = node.id
-        return moves
+        names[fold_case(change.name)] = node.id
+        return delta
 
     # ---- blocks
 
-    def _lay(self, node: Node, size_bytes: int, extents: tuple[Extent, ...]) -> None:
+    def _set_extents(self, node: Node, size_bytes: int, extents: tuple[Extent, ...]) -> None:
         self.cost_bytes -= node.cost_bytes
         node.size_bytes, node.extents = size_bytes, extents
         self.cost_bytes += node.cost_bytes
 
-    def _truncate(self, node: Node, size_bytes: int) -> Moves:
-        kept, whole = blocks_for(size_bytes), total_blocks(node.extents)
-        cut = part(node.extents, kept, max(0, whole - kept))
-        self._lay(node, size_bytes, part(node.extents, 0, kept))
+    def _truncate(self, node: Node, size_bytes: int) -> SpaceDelta:
+        kept, total = blocks_for(size_bytes), total_blocks(node.extents)
+        cut = slice_extents(node.extents, kept, max(0, total - kept))
+        self._set_extents(node, size_bytes, slice_extents(node.extents, 0, kept))
         return self._free(node.id, cut)
 
-    def _free(self, file: int, extents: tuple[Extent, ...]) -> Moves:
+    def _free(self, file: int, extents: tuple[Extent, ...]) -> SpaceDelta:
         waiting = self.grants_of.get(file)
         if not extents or not waiting:
-            return Moves(freed=extents)
+            return SpaceDelta(freed=extents)
         entry = Quarantine(extents, set(waiting))
         self.quarantine.append(entry)
         self.cost_bytes += entry.cost_bytes + 9 * len(waiting)
-        return Moves()
+        return SpaceDelta()
 
     # ---- grants
 
@@ -215,7 +222,7 @@ class Metadata:
         if change.vm:
             node.epochs[change.vm] = max(change.epoch, node.epochs.get(change.vm, 0))
         self.cost_bytes += node.cost_bytes
-        self.keep(
+        self.add_grant(
             Grant(
                 change.grant,
                 change.file,
@@ -226,37 +233,37 @@ class Metadata:
             )
         )
 
-    def keep(self, grant: Grant) -> None:
+    def add_grant(self, grant: Grant) -> None:
         self.grants[grant.id] = grant
         self.grants_of.setdefault(grant.file, set()).add(grant.id)
         self.next_grant = max(self.next_grant, grant.id + 1)
         self.cost_bytes += grant.cost_bytes
 
-    def _return(self, grants: list[int]) -> Moves:
+    def _return_grants(self, grants: list[int]) -> SpaceDelta:
         for id in grants:
             grant = self.grants.pop(id)
             self.cost_bytes -= grant.cost_bytes
-            left = self.grants_of[grant.file]
-            left.discard(id)
-            if not left:
+            remaining = self.grants_of[grant.file]
+            remaining.discard(id)
+            if not remaining:
                 del self.grants_of[grant.file]
         for entry in self.quarantine:
             before = len(entry.waiting)
             entry.waiting.difference_update(grants)
             self.cost_bytes -= 9 * (before - len(entry.waiting))
-        return self._let_go()
+        return self._release_quarantine()
 
-    def _mend(self) -> Moves:
+    def _repair_leaks(self) -> SpaceDelta:
         for entry in self.quarantine:
             before = len(entry.waiting)
             entry.waiting &= self.grants.keys()
             self.cost_bytes -= 9 * (before - len(entry.waiting))
-        return self._let_go()
+        return self._release_quarantine()
 
-    def _let_go(self) -> Moves:
-        over = [entry for entry in self.quarantine if not entry.waiting]
-        if not over:
-            return Moves()
+    def _release_quarantine(self) -> SpaceDelta:
+        released = [entry for entry in self.quarantine if not entry.waiting]
+        if not released:
+            return SpaceDelta()
         self.quarantine = [entry for entry in self.quarantine if entry.waiting]
-        self.cost_bytes -= sum(entry.cost_bytes for entry in over)
-        return Moves(freed=tuple(extent for entry in over for extent in entry.extents))
+        self.cost_bytes -= sum(entry.cost_bytes for entry in released)
+        return SpaceDelta(freed=tuple(extent for entry in released for extent in entry.extents))

@@ -44,7 +44,7 @@ def total_blocks(extents: Iterable[Extent]) -> int:
     return sum(extent.blocks for extent in extents)
 
 
-def merged(extents: Iterable[Extent]) -> tuple[Extent, ...]:
+def merge_extents(extents: Iterable[Extent]) -> tuple[Extent, ...]:
     """Merge adjacent extents and drop empty ones, preserving order."""
     out: list[Extent] = []
     for extent in extents:
@@ -57,7 +57,7 @@ def merged(extents: Iterable[Extent]) -> tuple[Extent, ...]:
     return tuple(out)
 
 
-def part(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ...]:
+def slice_extents(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ...]:
     """Return the extents of file blocks `first` to `first + blocks`, clipped to the file."""
     out, at = [], 0
     last = first + blocks
@@ -73,18 +73,18 @@ def part(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ..
 
 def with_written(extents: Sequence[Extent], first: int, blocks: int) -> tuple[Extent, ...]:
     """Return the extents with file blocks `first` to `first + blocks` marked as written."""
-    middle = (replace(extent, written=True) for extent in part(extents, first, blocks))
-    behind = first + blocks
-    return merged(
+    middle = (replace(extent, written=True) for extent in slice_extents(extents, first, blocks))
+    end = first + blocks
+    return merge_extents(
         [
-            *part(extents, 0, first),
+            *slice_extents(extents, 0, first),
             *middle,
-            *part(extents, behind, max(0, total_blocks(extents) - behind)),
+            *slice_extents(extents, end, max(0, total_blocks(extents) - end)),
         ]
     )
 
 
-def runs(extents: Sequence[Extent], offset: int, length_bytes: int) -> tuple[Run, ...]:
+def map_range(extents: Sequence[Extent], offset: int, length_bytes: int) -> tuple[Run, ...]:
     """Map a byte range of a file to runs on disk.
 
     Raises `BadRange` past the last extent. The caller limits reads to the file's size.

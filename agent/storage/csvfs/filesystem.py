@@ -8,12 +8,12 @@ at the time of the request are on disk. After a failed transaction, remount.
 from collections import Counter
 from dataclasses import dataclass
 
-from agent.storage.csv.preallocation import PIECE_BYTES
+from agent.storage.csv.preallocation import CONVERT_UNIT_BYTES
 from agent.storage.csvfs import journal_records, paths
 from agent.storage.csvfs.directory import ROOT, Grant, Metadata, Node
-from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, blocks_for, part, total_blocks
+from agent.storage.csvfs.extents import BLOCK_BYTES, Extent, blocks_for, slice_extents, total_blocks
 from agent.storage.csvfs.group_commit import Committer
-from agent.storage.csvfs.paths import folded
+from agent.storage.csvfs.paths import fold_case
 from agent.storage.csvfs.transaction import Transaction
 from agent.storage.errors import (
     BadRange,
@@ -30,7 +30,7 @@ from agent.storage.errors import (
 SIZE_BYTES_MAX = 1 << 62
 
 
-PIECE_BLOCKS = PIECE_BYTES // BLOCK_BYTES
+CONVERT_UNIT_BLOCKS = CONVERT_UNIT_BYTES // BLOCK_BYTES
 """Unwritten blocks are converted 1 MiB at a time.
 
 One request then covers 256 random writes, and conversion splits a file into at most one extent per
@@ -39,7 +39,7 @@ MiB.
 
 
 @dataclass(frozen=True, slots=True)
-class Opened:
+class FileInfo:
     """An open file as its holder sees it. Unwritten extents read as zeros."""
 
     grant: int
@@ -75,9 +75,9 @@ class Filesystem:
     # ---- properties
 
     @property
-    def read_only_because(self) -> str | None:
+    def read_only_reason(self) -> str | None:
         """The damage that made the volume read-only, or None if it is writable."""
-        return self.committer.read_only_because
+        return self.committer.read_only_reason
 
     @property
     def size_bytes(self) -> int:
@@ -110,18 +110,18 @@ class Filesystem:
     # ---- changes to the directory tree
 
     def make_folder(self, path: str) -> int:
-        parent, name = self._new_place(path)
+        parent, name = self._resolve_new_path(path)
         file = self.metadata.next_file
-        self.committer.change(journal_records.FolderMade(file, parent, name))
+        self.committer.change(journal_records.FolderCreated(file, parent, name))
         return file
 
     def create(self, path: str, size_bytes: int = 0) -> int:
         """Create a file with all its blocks allocated. They read as zeros until written."""
-        parent, name = self._new_place(path)
+        parent, name = self._resolve_new_path(path)
         _check_size(size_bytes)
         extents = self.committer.free.choose(blocks_for(size_bytes))
         file = self.metadata.next_file
-        self.committer.change(journal_records.FileMade(file, parent, name, size_bytes, extents))
+        self.committer.change(journal_records.FileCreated(file, parent, name, size_bytes, extents))
         return file
 
     def delete(self, path: str, even_open: bool = False) -> None:
@@ -142,14 +142,14 @@ class Filesystem:
         node = self._find(path)
         if node.id == ROOT:
             raise WrongKind("cannot rename /, the root of the volume")
-        folder, name = self._parent_of(to)
+        folder, name = self._resolve_parent(to)
         if node.is_folder:
-            above = folder
-            while above.id != ROOT:
-                if above.id == node.id:
+            ancestor = folder
+            while ancestor.id != ROOT:
+                if ancestor.id == node.id:
                     raise BadRange(f"cannot move {path} into itself, to {to}")
-                above = self.metadata.nodes[above.parent]
-        replaced = self.metadata.children[folder.id].get(folded(name), 0)
+                ancestor = self.metadata.nodes[ancestor.parent]
+        replaced = self.metadata.children[folder.id].get(fold_case(name), 0)
         if replaced == node.id:
             replaced = 0
         if replaced:
@@ -196,14 +196,14 @@ class Filesystem:
 
     # ---- helpers for tree changes
 
-    def _new_place(self, path: str) -> tuple[int, str]:
-        folder, name = self._parent_of(path)
-        if folded(name) in self.metadata.children[folder.id]:
+    def _resolve_new_path(self, path: str) -> tuple[int, str]:
+        folder, name = self._resolve_parent(path)
+        if fold_case(name) in self.metadata.children[folder.id]:
             raise FileExists(f"{path} already exists")
         return folder.id, name
 
-    def _parent_of(self, path: str) -> tuple[Node, str]:
-        names = paths.parts(path)
+    def _resolve_parent(self, path: str) -> tuple[Node, str]:
+        names = paths.split_path(path)
         if not names:
             raise FileExists("/ is the root of the volume and always exists")
         return self._walk(path, names[:-1], wants_folder=True), names[-1]
@@ -220,7 +220,7 @@ class Filesystem:
 
     def open(
         self, path: str, holder: str, writable: bool = False, vm: str | None = None, epoch: int = 0
-    ) -> Opened:
+    ) -> FileInfo:
         """Open a file and issue a grant to `holder`.
 
         Raises `StaleEpoch` if `vm` has opened the file at a newer epoch, and `FileInUse` if
@@ -228,34 +228,34 @@ class Filesystem:
         checked.
         """
         node = self._find_file(path)
-        if vm and epoch < (known := node.epochs.get(vm, 0)):
+        if vm and epoch < (newest_epoch := node.epochs.get(vm, 0)):
             raise StaleEpoch(
-                f"stale epoch {epoch}: {vm} has opened {path} at epoch {known}, so the VM now "
-                "runs elsewhere"
+                f"stale epoch {epoch}: {vm} has opened {path} at epoch {newest_epoch}, so the VM "
+                "now runs elsewhere"
             )
         if writable and (other := self._other_writer(node, vm or "")):
             raise FileInUse(
                 f"{path} is open for writing on {other.holder} by {other.vm or 'the agent'}: "
                 "close it there first"
             )
-        given = journal_records.Granted(
+        record = journal_records.Granted(
             self.metadata.next_grant, node.id, holder, writable, vm or "", epoch
         )
-        if self.committer.read_only_because is not None and not writable:
-            self.metadata.apply(given)  # no blocks can be freed, so the grant needs no journaling
+        if self.committer.read_only_reason is not None and not writable:
+            self.metadata.apply(record)  # no blocks can be freed, so the grant needs no journaling
         else:
-            self.committer.change(given)
-        return Opened(given.grant, node.id, node.size_bytes, node.extents)
+            self.committer.change(record)
+        return FileInfo(record.grant, node.id, node.size_bytes, node.extents)
 
-    def look(self, grant: int) -> Opened:
+    def file_info(self, grant: int) -> FileInfo:
         """Return the current size and extents of an open file."""
-        node = self._file_of(self._valid(grant))
-        return Opened(grant, node.id, node.size_bytes, node.extents)
+        node = self._granted_file(self._current_grant(grant))
+        return FileInfo(grant, node.id, node.size_bytes, node.extents)
 
     def close(self, grant: int) -> None:
         """Return a grant, even one with a stale epoch. The holder must have stopped writing."""
         self._grant(grant)
-        if self.committer.read_only_because is not None:
+        if self.committer.read_only_reason is not None:
             self.metadata.apply(journal_records.Returned(grant))
         else:
             self.committer.change(journal_records.Returned(grant))
@@ -263,7 +263,7 @@ class Filesystem:
     def fence(self, holder: str) -> int:
         """Revoke all grants of a holder that can no longer write, and return their number."""
         held = sum(grant.holder == holder for grant in self.metadata.grants.values())
-        if held and self.committer.read_only_because is not None:
+        if held and self.committer.read_only_reason is not None:
             self.metadata.apply(journal_records.Fenced(holder))
         elif held:
             self.committer.change(journal_records.Fenced(holder))
@@ -279,28 +279,28 @@ class Filesystem:
         The range is rounded out to whole MiBs, and its unwritten blocks are zeroed and marked as
         written. Data that the holder wrote there without marking it is zeroed too.
         """
-        node = self._writable(grant, offset, length_bytes)
-        whole = total_blocks(node.extents)
-        low = offset // BLOCK_BYTES // PIECE_BLOCKS * PIECE_BLOCKS
-        high = -(-blocks_for(offset + length_bytes) // PIECE_BLOCKS) * PIECE_BLOCKS
-        count = min(high, whole) - low
-        touched = part(node.extents, low, count)
+        node = self._writable_file(grant, offset, length_bytes)
+        total = total_blocks(node.extents)
+        low = offset // BLOCK_BYTES // CONVERT_UNIT_BLOCKS * CONVERT_UNIT_BLOCKS
+        high = -(-blocks_for(offset + length_bytes) // CONVERT_UNIT_BLOCKS) * CONVERT_UNIT_BLOCKS
+        count = min(high, total) - low
+        touched = slice_extents(node.extents, low, count)
         unwritten = tuple(extent for extent in touched if not extent.written)
         if length_bytes and unwritten:
-            self.committer.change(journal_records.BecameWritten(node.id, low, count), unwritten)
+            self.committer.change(journal_records.MarkedWritten(node.id, low, count), unwritten)
         return node.extents
 
     def mark_written(self, grant: int, offset: int, length_bytes: int) -> tuple[Extent, ...]:
         """Mark blocks as written, once the holder's writes to them are on stable storage."""
-        node = self._writable(grant, offset, length_bytes)
+        node = self._writable_file(grant, offset, length_bytes)
         end = offset + length_bytes
         if offset % BLOCK_BYTES or (end % BLOCK_BYTES and end != node.size_bytes):
             raise BadRange(
                 f"the range {offset} to {end} is not aligned to {BLOCK_BYTES}-byte blocks"
             )
         first, count = offset // BLOCK_BYTES, blocks_for(length_bytes)
-        if not all(extent.written for extent in part(node.extents, first, count)):
-            self.committer.change(journal_records.BecameWritten(node.id, first, count))
+        if not all(extent.written for extent in slice_extents(node.extents, first, count)):
+            self.committer.change(journal_records.MarkedWritten(node.id, first, count))
         return node.extents
 
     # ---- checks
@@ -317,15 +317,15 @@ class Filesystem:
             raise NoSuchGrant(f"unknown grant {grant}: reopen the file")
         return self.metadata.grants[grant]
 
-    def _file_of(self, grant: Grant) -> Node:
+    def _granted_file(self, grant: Grant) -> Node:
         if grant.file not in self.metadata.nodes:
             raise NoSuchFile("the file was deleted while it was open: close it")
         return self.metadata.nodes[grant.file]
 
-    def _valid(self, id: int) -> Grant:
+    def _current_grant(self, id: int) -> Grant:
         """Return the grant. Raises `StaleEpoch` if its VM has reopened the file since."""
         grant = self._grant(id)
-        newest = self._file_of(grant).epochs.get(grant.vm, 0) if grant.vm else 0
+        newest = self._granted_file(grant).epochs.get(grant.vm, 0) if grant.vm else 0
         if grant.vm and grant.epoch < newest:
             raise StaleEpoch(
                 f"stale epoch {grant.epoch}: {grant.vm} reopened the file at epoch {newest}; this "
@@ -333,11 +333,11 @@ class Filesystem:
             )
         return grant
 
-    def _writable(self, id: int, offset: int, length_bytes: int) -> Node:
-        grant = self._valid(id)
-        node = self._file_of(grant)
-        if self.committer.read_only_because is not None:
-            raise VolumeReadOnly(self.committer.read_only_because)
+    def _writable_file(self, id: int, offset: int, length_bytes: int) -> Node:
+        grant = self._current_grant(id)
+        node = self._granted_file(grant)
+        if self.committer.read_only_reason is not None:
+            raise VolumeReadOnly(self.committer.read_only_reason)
         if not grant.writable:
             raise FileInUse(f"grant {id} is read-only: open the file for writing")
         if offset < 0 or length_bytes < 0 or offset + length_bytes > node.size_bytes:
@@ -350,7 +350,7 @@ class Filesystem:
     # ---- path lookup
 
     def _find(self, path: str) -> Node:
-        return self._walk(path, paths.parts(path))
+        return self._walk(path, paths.split_path(path))
 
     def _find_file(self, path: str) -> Node:
         node = self._find(path)
@@ -363,7 +363,7 @@ class Filesystem:
         for name in names:
             if not node.is_folder:
                 raise WrongKind(f"{node.name!r} in {path} is a file, not a folder")
-            id = self.metadata.children[node.id].get(paths.folded(name))
+            id = self.metadata.children[node.id].get(paths.fold_case(name))
             if id is None:
                 raise NoSuchFile(f"{name!r} in {path} does not exist")
             node = self.metadata.nodes[id]

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from agent.storage.csvfs import layout
-from agent.storage.csvfs.consistency import Finding, balance, inspect
+from agent.storage.csvfs.consistency import Finding, check_block_count, check_metadata
 from agent.storage.csvfs.directory import Metadata
 from agent.storage.csvfs.filesystem import Filesystem
-from agent.storage.csvfs.layout import SUPERBLOCK_PLACES, read_superblock
-from agent.storage.csvfs.recovery import replayed
+from agent.storage.csvfs.layout import SUPERBLOCK_LOCATIONS, read_superblock
+from agent.storage.csvfs.recovery import replay_journal
 from agent.storage.errors import NotMountable
 from protocol.units import plural
 
@@ -35,25 +35,25 @@ def check(head: bytes, area: bytes, blocks: int) -> Report:
     """
     try:
         superblock = read_superblock(head, blocks)
-        found = replayed(superblock, area)
+        replay = replay_journal(superblock, area)
     except NotMountable as exc:
         return Report(0, 0, 0, (Finding("not-mountable", exc.message),))
     findings = []
-    copies = zip(SUPERBLOCK_PLACES, layout.copies(head), strict=True)
-    for place, copy in copies:
+    copies = zip(SUPERBLOCK_LOCATIONS, layout.superblock_copies(head), strict=True)
+    for block, copy in copies:
         if copy is None:
-            message = f"the superblock in block {place} is damaged; the other copy is intact"
+            message = f"the superblock in block {block} is damaged; the other copy is intact"
             findings.append(Finding("broken-copy", message, harmful=False))
-    for slot in found.broken_slots:
+    for slot in replay.broken_slots:
         message = f"checkpoint {slot} is damaged; the other checkpoint and the journal are intact"
         findings.append(Finding("broken-copy", message, harmful=False))
-    if found.broken_records:
-        message = f"{plural(found.broken_records, 'journal record')} with one damaged copy"
+    if replay.broken_records:
+        message = f"{plural(replay.broken_records, 'journal record')} with one damaged copy"
         findings.append(Finding("broken-copy", message, harmful=False))
-    if found.damage is not None:
-        findings.append(Finding("broken-journal", found.damage))
-    findings += inspect(found.metadata, superblock)
-    return _report(found.metadata, findings)
+    if replay.damage is not None:
+        findings.append(Finding("broken-journal", replay.damage))
+    findings += check_metadata(replay.metadata, superblock)
+    return _report(replay.metadata, findings)
 
 
 def check_mounted(filesystem: Filesystem) -> Report:
@@ -61,11 +61,11 @@ def check_mounted(filesystem: Filesystem) -> Report:
     committer, metadata = filesystem.committer, filesystem.metadata
     freed = sum(extent.blocks for extent in committer.freed)
     findings = [
-        *inspect(metadata, committer.superblock),
-        *balance(metadata, committer.superblock, committer.free.blocks + freed),
+        *check_metadata(metadata, committer.superblock),
+        *check_block_count(metadata, committer.superblock, committer.free.blocks + freed),
     ]
-    if filesystem.read_only_because is not None:
-        findings.append(Finding("read-only", filesystem.read_only_because))
+    if filesystem.read_only_reason is not None:
+        findings.append(Finding("read-only", filesystem.read_only_reason))
     return _report(metadata, findings)
 
 

@@ -6,7 +6,12 @@ from agent.storage.csvfs.directory import EXTENT_COST, Metadata
 from agent.storage.csvfs.extents import Extent
 from agent.storage.csvfs.journal import Journal
 from agent.storage.csvfs.journal_records import Change
-from agent.storage.csvfs.layout import SUPERBLOCK_PLACES, Superblock, raised, refuse_if_deposed
+from agent.storage.csvfs.layout import (
+    SUPERBLOCK_LOCATIONS,
+    Superblock,
+    refuse_if_deposed,
+    with_epoch,
+)
 from agent.storage.csvfs.transaction import Transaction, Write, Zero
 from agent.storage.errors import BatchFull, VolumeFull, VolumeReadOnly
 
@@ -17,7 +22,7 @@ NEVER_REFUSED = (
     journal_records.Deleted,
     journal_records.Returned,
     journal_records.Fenced,
-    journal_records.LeaksMended,
+    journal_records.LeaksRepaired,
 )
 """Changes that are allowed when metadata space is full, because they free some."""
 
@@ -30,13 +35,13 @@ class Committer:
         superblock: Superblock,
         metadata: Metadata,
         journal: Journal,
-        read_only_because: str | None,
+        read_only_reason: str | None,
     ) -> None:
         self.superblock = superblock
         self.metadata = metadata
         self.journal = journal
         self.free = FreeSpace(superblock.data, metadata.used())
-        self.read_only_because = read_only_because
+        self.read_only_reason = read_only_reason
         self._pending: list[bytes] = []
         self._pending_bytes = 0
         self._zeros: list[Zero] = []
@@ -57,26 +62,26 @@ class Committer:
         The `zeros` extents are zeroed on disk before the journal record is written.
         """
         encoded = journal_records.encode(change)
-        if self.read_only_because is not None:
-            raise VolumeReadOnly(self.read_only_because)
-        room = self.journal.payload_bytes_max
-        if len(encoded) > room:
+        if self.read_only_reason is not None:
+            raise VolumeReadOnly(self.read_only_reason)
+        capacity = self.journal.payload_bytes_max
+        if len(encoded) > capacity:
             raise VolumeFull(
                 "free space is too fragmented for one journal record: allocate less at a time"
             )
-        if self._pending_bytes + len(encoded) > room:
+        if self._pending_bytes + len(encoded) > capacity:
             raise BatchFull("the pending journal record is full: commit it, then retry")
-        self._refuse_if_no_room(change, len(encoded))
-        moves = self.metadata.apply(change)
-        self.free.take(moves.taken)
+        self._check_metadata_space(change, len(encoded))
+        delta = self.metadata.apply(change)
+        self.free.allocate(delta.allocated)
         # Freed blocks belong to the old file until the record is on disk. Reusing them earlier
         # could leave that file with another file's zeros after a crash.
-        self._freed.extend(moves.freed)
+        self._freed.extend(delta.freed)
         self._pending.append(encoded)
         self._pending_bytes += len(encoded)
         self._zeros.extend(map(Zero, zeros))
 
-    def _refuse_if_no_room(self, change: Change, size: int) -> None:
+    def _check_metadata_space(self, change: Change, size: int) -> None:
         if isinstance(change, NEVER_REFUSED):
             return
         growth = GROWTH_BYTES + size + EXTENT_COST * len(getattr(change, "extents", ()))
@@ -99,9 +104,9 @@ class Committer:
             stages.append(tuple(self._zeros))
         epoch = self.superblock.epoch
         stages.append(self.journal.record(b"".join(self._pending), epoch))
-        if self.journal.is_due:
+        if self.journal.is_checkpoint_due:
             stages.append((self.checkpoint(),))
-        self.free.give(self._freed)
+        self.free.release(self._freed)
         self._pending, self._pending_bytes, self._zeros, self._freed = [], 0, [], []
         return Transaction(tuple(stages))
 
@@ -115,9 +120,9 @@ class Committer:
         `first` is the index in `SUPERBLOCK_LOCATIONS` of the copy to write first.
         """
         refuse_if_deposed(self.superblock, epoch)
-        if self.read_only_because is not None:
-            raise VolumeReadOnly(self.read_only_because)
-        self.superblock = raised(self.superblock, epoch)
+        if self.read_only_reason is not None:
+            raise VolumeReadOnly(self.read_only_reason)
+        self.superblock = with_epoch(self.superblock, epoch)
         content = self.superblock.to_bytes()
-        places = (SUPERBLOCK_PLACES[first], SUPERBLOCK_PLACES[1 - first])
-        return Transaction(tuple((Write(place, content),) for place in places))
+        locations = (SUPERBLOCK_LOCATIONS[first], SUPERBLOCK_LOCATIONS[1 - first])
+        return Transaction(tuple((Write(block, content),) for block in locations))

@@ -45,7 +45,7 @@ class Frame:
         return blocks_for(HEADER_BYTES + len(self.payload))
 
 
-def packed(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
+def encode_frame(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
     """Encode a frame as whole blocks. The checksum covers the other header fields and payload."""
     header = _HEADER.pack(
         kind,
@@ -62,14 +62,14 @@ def packed(kind: bytes, uuid: bytes, frame: Frame) -> bytes:
     return content.ljust(frame.blocks * BLOCK_BYTES, b"\0")
 
 
-def unpacked(kind: bytes, uuid: bytes, area: bytes, at: int, wraps: bool) -> Frame | None:
+def decode_frame(kind: bytes, uuid: bytes, area: bytes, at: int, wraps: bool) -> Frame | None:
     """Decode the frame at block `at` of `area`, or return None if there is no intact frame."""
     start = at * BLOCK_BYTES
     fields = area[start : start + HEADER_BYTES]
     if len(fields) < HEADER_BYTES or not fields.startswith(kind):
         return None
-    _, length, whose, sequence, epoch, chain, position, checksum = _HEADER.unpack(fields)
-    if whose != uuid or HEADER_BYTES + length > len(area):
+    _, length, frame_uuid, sequence, epoch, chain, position, checksum = _HEADER.unpack(fields)
+    if frame_uuid != uuid or HEADER_BYTES + length > len(area):
         return None
     low, high = start + HEADER_BYTES, start + HEADER_BYTES + length
     if high > len(area) and not wraps:
@@ -95,46 +95,46 @@ class Journal:
         self.sequence = sequence
         self.chain = chain
         self.position = position
-        self.since = since
+        self.blocks_since_checkpoint = since
         self.slot = 0
         """The slot for the next checkpoint."""
 
     @property
-    def ring(self) -> int:
+    def ring_blocks(self) -> int:
         return self._superblock.journal_blocks
 
     @property
     def payload_bytes_max(self) -> int:
         """The maximum payload of one record: a quarter of the ring."""
-        return max(1, self.ring // 4) * BLOCK_BYTES - HEADER_BYTES
+        return max(1, self.ring_blocks // 4) * BLOCK_BYTES - HEADER_BYTES
 
     @property
     def checkpoint_bytes_max(self) -> int:
         return self._superblock.slot_blocks * BLOCK_BYTES - HEADER_BYTES
 
     @property
-    def is_due(self) -> bool:
+    def is_checkpoint_due(self) -> bool:
         """Whether a checkpoint must precede the next record.
 
         The threshold ensures that the records since the older checkpoint always fit in the ring.
         """
-        return self.since >= max(1, self.ring // 4)
+        return self.blocks_since_checkpoint >= max(1, self.ring_blocks // 4)
 
     def record(self, payload: bytes, epoch: int) -> tuple[Write, ...]:
         """Append a record and return its writes to both mirrors."""
         assert len(payload) <= self.payload_bytes_max, "the record exceeds the maximum payload"
         frame = Frame(self.sequence + 1, epoch, self.chain, 0, payload)
-        content = packed(RECORD, self._superblock.uuid, frame)
-        writes = self.placed(content, self.position)
+        content = encode_frame(RECORD, self._superblock.uuid, frame)
+        writes = self.mirror_writes(content, self.position)
         self.sequence = frame.sequence
         self.chain = int.from_bytes(content[_CHECKSUM_AT:HEADER_BYTES], "big")
-        self.position = (self.position + frame.blocks) % self.ring
-        self.since += frame.blocks
+        self.position = (self.position + frame.blocks) % self.ring_blocks
+        self.blocks_since_checkpoint += frame.blocks
         return writes
 
-    def placed(self, content: bytes, position: int) -> tuple[Write, ...]:
+    def mirror_writes(self, content: bytes, position: int) -> tuple[Write, ...]:
         """Return the writes that put a record in both mirrors, wrapping at the end of the ring."""
-        room = (self.ring - position) * BLOCK_BYTES
+        room = (self.ring_blocks - position) * BLOCK_BYTES
         head, tail = content[:room], content[room:]
         out = []
         for start in self._superblock.journals:
@@ -147,7 +147,9 @@ class Journal:
         """Return the write that replaces the older checkpoint."""
         assert len(payload) <= self.checkpoint_bytes_max, "the metadata exceeds the checkpoint slot"
         frame = Frame(self.sequence, epoch, self.chain, self.position, payload)
-        write = Write(self._superblock.slots[self.slot], packed(SLOT, self._superblock.uuid, frame))
+        write = Write(
+            self._superblock.slots[self.slot], encode_frame(SLOT, self._superblock.uuid, frame)
+        )
         self.slot = 1 - self.slot
-        self.since = 0
+        self.blocks_since_checkpoint = 0
         return write

@@ -16,14 +16,14 @@ from protocol.units import plural
 
 
 @dataclass(frozen=True, slots=True)
-class FolderMade:
+class FolderCreated:
     file: int
     parent: int
     name: str
 
 
 @dataclass(frozen=True, slots=True)
-class FileMade:
+class FileCreated:
     file: int
     parent: int
     name: str
@@ -64,7 +64,7 @@ class Truncated:
 
 
 @dataclass(frozen=True, slots=True)
-class BecameWritten:
+class MarkedWritten:
     """A range of a file was marked as written. `first` is a block number within the file."""
 
     file: int
@@ -97,27 +97,27 @@ class Fenced:
 
 
 @dataclass(frozen=True, slots=True)
-class LeaksMended:
+class LeaksRepaired:
     """Quarantine entries that wait for no existing grant are released."""
 
 
 Change = (
-    FolderMade
-    | FileMade
+    FolderCreated
+    | FileCreated
     | Deleted
     | Moved
     | Grown
     | Truncated
-    | BecameWritten
+    | MarkedWritten
     | Granted
     | Returned
     | Fenced
-    | LeaksMended
+    | LeaksRepaired
 )
 
 KINDS: tuple[type[Any], ...] = (
-    *(FolderMade, FileMade, Deleted, Moved, Grown, Truncated, BecameWritten),
-    *(Granted, Returned, Fenced, LeaksMended),
+    *(FolderCreated, FileCreated, Deleted, Moved, Grown, Truncated, MarkedWritten),
+    *(Granted, Returned, Fenced, LeaksRepaired),
 )
 """A type's index is its number on disk. Append new types; never reorder."""
 
@@ -127,7 +127,7 @@ FIELDS = {kind: tuple((field.name, field.type) for field in fields(kind)) for ki
 T = TypeVar("T", int, str, bool)
 
 
-def flat(extents: Sequence[Extent]) -> list[int]:
+def flatten_extents(extents: Sequence[Extent]) -> list[int]:
     """Flatten extents into a list of integers, three per extent."""
     return [
         number
@@ -136,24 +136,24 @@ def flat(extents: Sequence[Extent]) -> list[int]:
     ]
 
 
-def unflat(numbers: Any) -> tuple[Extent, ...]:
+def unflatten_extents(numbers: Any) -> tuple[Extent, ...]:
     if not isinstance(numbers, list) or len(numbers) % 3:
         raise Damaged("the length of an extent list in the metadata is not a multiple of three")
     for number in numbers:
-        counted(number)
+        expect_count(number)
     return tuple(
         Extent(start, blocks, bool(written))
         for start, blocks, written in zip(numbers[::3], numbers[1::3], numbers[2::3], strict=True)
     )
 
 
-def counted(value: Any) -> int:
+def expect_count(value: Any) -> int:
     if type(value) is not int or value < 0:
         raise Damaged(f"the metadata has {value!r} where a non-negative integer is expected")
     return value
 
 
-def written_as(value: Any, kind: type[T]) -> T:
+def expect_type(value: Any, kind: type[T]) -> T:
     if type(value) is not kind:
         raise Damaged(f"the metadata has {value!r} where a {kind.__name__} is expected")
     return value
@@ -163,7 +163,7 @@ def encode(change: Change) -> bytes:
     values: list[Any] = [NUMBERS[type(change)]]
     for name, _ in FIELDS[type(change)]:
         value = getattr(change, name)
-        values.append(flat(value) if isinstance(value, tuple) else value)
+        values.append(flatten_extents(value) if isinstance(value, tuple) else value)
     packed: bytes = msgpack.packb(values)
     return packed
 
@@ -173,13 +173,13 @@ def decode(payload: bytes) -> list[Change]:
     unpacker = msgpack.Unpacker(strict_map_key=False)
     unpacker.feed(payload)
     try:
-        return [_change(values) for values in unpacker]
+        return [_decode_change(values) for values in unpacker]
     except (ValueError, msgpack.UnpackException) as exc:
         raise Damaged("a journal record has a valid checksum but cannot be decoded") from exc
 
 
-def _change(values: Any) -> Change:
-    if not isinstance(values, list) or not values or counted(values[0]) >= len(KINDS):
+def _decode_change(values: Any) -> Change:
+    if not isinstance(values, list) or not values or expect_count(values[0]) >= len(KINDS):
         raise Damaged("the journal contains a change type that this version does not support")
     kind = KINDS[values[0]]
     names = FIELDS[kind]
@@ -190,12 +190,12 @@ def _change(values: Any) -> Change:
     out: dict[str, Any] = {}
     for (name, type_), value in zip(names, values[1:], strict=True):
         if type_ is int:
-            out[name] = counted(value)
+            out[name] = expect_count(value)
         elif type_ is str:
-            out[name] = written_as(value, str)
+            out[name] = expect_type(value, str)
         elif type_ is bool:
-            out[name] = written_as(value, bool)
+            out[name] = expect_type(value, bool)
         else:
-            out[name] = unflat(value)
+            out[name] = unflatten_extents(value)
     change: Change = kind(**out)
     return change

@@ -9,7 +9,7 @@ from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from agent.storage.errors import BadName, Damaged, Deposed, DiskTooSmall, ForeignContent
 
 HEAD_BLOCKS = 16
-SUPERBLOCK_PLACES = (0, HEAD_BLOCKS - 1)
+SUPERBLOCK_LOCATIONS = (0, HEAD_BLOCKS - 1)
 """Two copies, far enough apart that overwriting the disk's first sectors spares the second."""
 
 MAGIC = b"HVLABVOL"
@@ -75,7 +75,7 @@ class Superblock:
         return body + _CHECKSUM.pack(crc32c(body))
 
 
-def planned(blocks: int, uuid: bytes, label: str, epoch: int) -> Superblock:
+def plan_layout(blocks: int, uuid: bytes, label: str, epoch: int) -> Superblock:
     """Lay out a disk of `blocks` blocks. Metadata takes about 1/32 of it, and at most 24 MiB."""
     if blocks < DISK_BLOCKS_MIN:
         raise DiskTooSmall(
@@ -99,7 +99,7 @@ def planned(blocks: int, uuid: bytes, label: str, epoch: int) -> Superblock:
     )
 
 
-def parsed(block: bytes) -> Superblock | None:
+def parse_superblock(block: bytes) -> Superblock | None:
     """Parse a superblock, or return None if the magic number or the checksum is wrong."""
     body, checksum = block[: -_CHECKSUM.size], block[-_CHECKSUM.size :]
     if not block.startswith(MAGIC) or _CHECKSUM.unpack(checksum) != (crc32c(body),):
@@ -122,12 +122,13 @@ def parsed(block: bytes) -> Superblock | None:
     )
 
 
-def copies(head: bytes) -> list[Superblock | None]:
+def superblock_copies(head: bytes) -> list[Superblock | None]:
     """Parse both superblock copies, in disk order."""
     if len(head) < HEAD_BLOCKS * BLOCK_BYTES:
         raise DiskTooSmall(f"the disk has only {len(head)} bytes, which is too small for a volume")
     return [
-        parsed(head[place * BLOCK_BYTES : (place + 1) * BLOCK_BYTES]) for place in SUPERBLOCK_PLACES
+        parse_superblock(head[location * BLOCK_BYTES : (location + 1) * BLOCK_BYTES])
+        for location in SUPERBLOCK_LOCATIONS
     ]
 
 
@@ -136,13 +137,15 @@ def read_superblock(head: bytes, blocks: int) -> Superblock:
 
     Raises `ForeignContent`, `DiskTooSmall` or `Damaged`.
     """
-    whole = [copy for copy in copies(head) if copy is not None]
-    if not whole:
-        if MAGIC in (head[place * BLOCK_BYTES :][: len(MAGIC)] for place in SUPERBLOCK_PLACES):
+    intact = [copy for copy in superblock_copies(head) if copy is not None]
+    if not intact:
+        if MAGIC in (
+            head[location * BLOCK_BYTES :][: len(MAGIC)] for location in SUPERBLOCK_LOCATIONS
+        ):
             raise Damaged("the disk held a volume, but both superblocks are damaged")
-        what = "data that is not a volume" if any(head) else "nothing"
-        raise ForeignContent(f"the disk holds {what}; format it before mounting")
-    newest = max(whole, key=lambda copy: copy.generation)
+        content = "data that is not a volume" if any(head) else "nothing"
+        raise ForeignContent(f"the disk holds {content}; format it before mounting")
+    newest = max(intact, key=lambda copy: copy.generation)
     if newest.blocks > blocks:
         raise DiskTooSmall(
             f"the volume has {newest.blocks} blocks, but its disk has only {blocks}: restore the "
@@ -168,5 +171,5 @@ def refuse_if_deposed(superblock: Superblock, epoch: int) -> None:
         )
 
 
-def raised(superblock: Superblock, epoch: int) -> Superblock:
+def with_epoch(superblock: Superblock, epoch: int) -> Superblock:
     return replace(superblock, epoch=epoch, generation=superblock.generation + 1)

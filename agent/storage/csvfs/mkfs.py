@@ -4,7 +4,7 @@ from agent.storage.csvfs import checkpoint, layout
 from agent.storage.csvfs.directory import Metadata
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.journal import Journal
-from agent.storage.csvfs.layout import SUPERBLOCK_PLACES, Superblock
+from agent.storage.csvfs.layout import SUPERBLOCK_LOCATIONS, Superblock
 from agent.storage.csvfs.transaction import Transaction, Write
 from agent.storage.errors import Damaged, ForeignContent
 
@@ -18,12 +18,12 @@ def format_volume(
     allows overwriting existing data, but not that of a newer owner. Raises `DiskTooSmall`,
     `BadName` (for the label), `ForeignContent` or `Deposed`.
     """
-    superblock = layout.planned(blocks, uuid, label, epoch)
-    _refuse(head, epoch, force)
-    return laid_out(superblock)
+    superblock = layout.plan_layout(blocks, uuid, label, epoch)
+    _check_overwrite(head, epoch, force)
+    return empty_volume_transaction(superblock)
 
 
-def laid_out(superblock: Superblock) -> Transaction:
+def empty_volume_transaction(superblock: Superblock) -> Transaction:
     """Return the transaction that writes an empty volume.
 
     The old superblocks are erased first and the new ones are written last, so a crash never leaves
@@ -36,25 +36,25 @@ def laid_out(superblock: Superblock) -> Transaction:
     # Records of an older volume carry that volume's UUID, so the ring need not be zeroed.
     return Transaction(
         (
-            tuple(Write(place, bytes(BLOCK_BYTES)) for place in SUPERBLOCK_PLACES),
+            tuple(Write(block, bytes(BLOCK_BYTES)) for block in SUPERBLOCK_LOCATIONS),
             tuple(slots),
-            tuple(Write(place, superblock.to_bytes()) for place in SUPERBLOCK_PLACES),
+            tuple(Write(block, superblock.to_bytes()) for block in SUPERBLOCK_LOCATIONS),
         )
     )
 
 
-def _refuse(head: bytes, epoch: int, force: bool) -> None:
+def _check_overwrite(head: bytes, epoch: int, force: bool) -> None:
     try:
-        ours = [copy for copy in layout.copies(head) if copy is not None]
+        existing = [copy for copy in layout.superblock_copies(head) if copy is not None]
     except Damaged:
-        ours = []  # an unknown format version counts as foreign data
-    for copy in ours:
+        existing = []  # an unknown format version counts as foreign data
+    for copy in existing:
         layout.refuse_if_deposed(copy, epoch)
     if force or not any(head):
         return
-    if ours:
+    if existing:
         raise ForeignContent(
-            f"the disk already holds the volume {ours[0].label!r}: mount it, or format with force "
-            "to erase it"
+            f"the disk already holds the volume {existing[0].label!r}: mount it, or format with "
+            "force to erase it"
         )
     raise ForeignContent("the disk holds data that is not a volume: format with force to erase it")

@@ -6,7 +6,7 @@ NAME_BYTES_MAX = 255
 DEPTH_MAX = 64
 
 
-def folded(name: str) -> str:
+def fold_case(name: str) -> str:
     """Fold case for comparison, mapping each character to exactly one, as Windows does."""
     upper = (char.upper() for char in name)
     return "".join(big if len(big) == 1 else char for big, char in zip(upper, name, strict=True))
@@ -28,7 +28,7 @@ def check_name(name: str) -> str:
     return name
 
 
-def parts(path: str) -> tuple[str, ...]:
+def split_path(path: str) -> tuple[str, ...]:
     """Split a path such as `/vm1/disk.vhd` into validated names. It cannot escape the root."""
     if not path.startswith("/"):
         raise BadName(f"invalid path {path!r}: it must start with /, the root of the volume")

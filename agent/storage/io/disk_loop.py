@@ -12,10 +12,10 @@ from protocol.errors import ClusterError
 
 T = TypeVar("T")
 
-END_WITHIN_S = 10.0
+STOP_TIMEOUT_S = 10.0
 
 
-async def whole(work: Coroutine[Any, Any, T]) -> T:
+async def run_to_completion(work: Coroutine[Any, Any, T]) -> T:
     """Run `work` to completion even if the caller is cancelled.
 
     The cancellation propagates only afterwards, when none of the I/O can still reach a disk.
@@ -35,23 +35,23 @@ class DiskLoop:
 
     def __init__(self) -> None:
         self.loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
-        self.loop.set_exception_handler(self._failed)
-        self._broken: Callable[[Exception], None] | None = None
-        self._thread = threading.Thread(target=self._work, name="disks", daemon=True)
+        self.loop.set_exception_handler(self._handle_exception)
+        self._on_crash: Callable[[Exception], None] | None = None
+        self._thread = threading.Thread(target=self._run_thread, name="disks", daemon=True)
 
     def start(self) -> None:
         self._thread.start()
 
-    def watch(self, broken: Callable[[Exception], None]) -> None:
+    def watch(self, on_crash: Callable[[Exception], None]) -> None:
         """Set a callback, run on the disk thread, for unexpected exceptions that nobody awaits."""
-        self._broken = broken
+        self._on_crash = on_crash
 
-    def _failed(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    def _handle_exception(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         match context.get("exception"):
             case OSError() | ClusterError():
                 pass
-            case Exception() as bug if self._broken is not None:
-                self._broken(bug)
+            case Exception() as bug if self._on_crash is not None:
+                self._on_crash(bug)
                 return
         loop.default_exception_handler(context)
 
@@ -59,19 +59,19 @@ class DiskLoop:
     def is_running(self) -> bool:
         return self._thread.is_alive()
 
-    def _work(self) -> None:
+    def _run_thread(self) -> None:
         asyncio.set_event_loop(self.loop)
         try:
             self.loop.run_forever()
-            left = asyncio.all_tasks(self.loop)
-            for task in left:
+            pending = asyncio.all_tasks(self.loop)
+            for task in pending:
                 task.cancel()
-            if left:
-                self.loop.run_until_complete(asyncio.wait(left, timeout=END_WITHIN_S))
+            if pending:
+                self.loop.run_until_complete(asyncio.wait(pending, timeout=STOP_TIMEOUT_S))
         finally:
             self.loop.close()
 
-    def soon(self, call: Callable[[], object]) -> None:
+    def call_soon(self, call: Callable[[], object]) -> None:
         """Schedule a call from any thread, in FIFO order. Does nothing once the loop is closed."""
         with contextlib.suppress(RuntimeError):
             self.loop.call_soon_threadsafe(call)
@@ -83,7 +83,7 @@ class DiskLoop:
     async def stop(self) -> None:
         """Stop the loop, after all its users have stopped. Idempotent."""
         if self._thread.is_alive():
-            self.soon(self.loop.stop)
-            await asyncio.to_thread(self._thread.join, END_WITHIN_S)
+            self.call_soon(self.loop.stop)
+            await asyncio.to_thread(self._thread.join, STOP_TIMEOUT_S)
         elif not self.loop.is_closed():
             self.loop.close()

@@ -9,17 +9,17 @@ from typing import Any
 
 from agent.storage import events
 from agent.storage.csv import client_events, owner_events
-from agent.storage.csv.client_events import ClientEvent, Place
-from agent.storage.csv.io.client import VolumeUse
+from agent.storage.csv.client_events import ClientEvent, Placement
+from agent.storage.csv.io.client import ClientDriver
 from agent.storage.csv.io.owner_link import LocalLink, OwnerLink, RemoteLink
-from agent.storage.csv.io.ownership import Ownership, remove_keys
+from agent.storage.csv.io.ownership import OwnerDriver, remove_keys
 from agent.storage.csv.io.volume_folder import VolumeFolders
 from agent.storage.csv.owner import VolumeOwner
 from agent.storage.csvfs.fsck import check_mounted
 from agent.storage.errors import DiskError, VolumeError
 from agent.storage.events import DiskAction, DiskEvent, SeenDisk
 from agent.storage.iscsi.content import Content
-from agent.storage.iscsi.io.content import content_of, format_disk
+from agent.storage.iscsi.io.content import format_disk, probe_content
 from agent.storage.iscsi.io.lun import Lun, Luns
 from protocol.disks import (
     NO_KEY,
@@ -31,23 +31,23 @@ from protocol.disks import (
 from protocol.names import ClusterId, Epoch, Incarnation, NetworkName, VolumeName
 
 FINDINGS_MAX = 100
-SIZES_AGAIN_S = 2.0
+USAGE_REPORT_INTERVAL_S = 2.0
 """How often an owner checks its volumes' free space. It reports only changes."""
 
 
-class Shared:
+class AttachedVolume:
     """A shared volume's placement, and this node's client for it."""
 
-    def __init__(self, reach: events.ReachVolume, use: VolumeUse) -> None:
-        self.reach = reach
-        self.use = use
+    def __init__(self, attachment: events.AttachVolume, driver: ClientDriver) -> None:
+        self.attachment = attachment
+        self.driver = driver
 
 
-def no_path(why: str) -> str:
-    return f"This node has no path to the disk{f': {why}' if why else '.'}"
+def no_path_message(reason: str) -> str:
+    return f"This node has no path to the disk{f': {reason}' if reason else '.'}"
 
 
-class NodeDisks:
+class StorageDriver:
     """The disks of one incarnation. `feed` may be called from the disk loop."""
 
     def __init__(
@@ -68,101 +68,101 @@ class NodeDisks:
         self._keys: dict[DiskId, RegistrationKey] = {}
         self._lost: dict[DiskId, str] = {}
         self._contents: dict[DiskId, Content] = {}
-        self._owned_disks: dict[DiskId, Ownership] = {}
-        self._shared: dict[DiskId, Shared] = {}
+        self._owned_disks: dict[DiskId, OwnerDriver] = {}
+        self._volumes: dict[DiskId, AttachedVolume] = {}
         self._members: frozenset[Incarnation] = frozenset()
-        self._jobs: set[asyncio.Task[None]] = set()
-        self._told: events.DisksSeen | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._last_scan: events.DisksSeen | None = None
 
-    def begin(self) -> None:
-        self._luns.watch(self._changed, self._conflicted)
-        self._changed()
-        self._job(self._tell_sizes())
+    def start(self) -> None:
+        self._luns.watch(self._on_luns_changed, self._on_conflict)
+        self._on_luns_changed()
+        self._spawn(self._report_usage())
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         """Stop all I/O. Afterwards this incarnation sends nothing to any disk."""
         self._feed = lambda _: None
-        for shared in self._shared.values():
-            await shared.use.end()
-        for ownership in self._owned_disks.values():
-            await ownership.end()
-        for job in list(self._jobs):
-            job.cancel()
-        if self._jobs:
-            await asyncio.wait(set(self._jobs))
+        for attached in self._volumes.values():
+            await attached.driver.stop()
+        for owner_driver in self._owned_disks.values():
+            await owner_driver.stop()
+        for task in list(self._tasks):
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(set(self._tasks))
         for lun in self._luns.luns.values():
-            lun.let_go()
+            lun.stop_using()
 
     # ---- actions
 
-    def do(self, action: DiskAction) -> None:
+    def execute(self, action: DiskAction) -> None:
         match action:
             case events.UseDisk(disk, key):
                 self._keys[disk] = key
                 if (lun := self._luns.luns.get(disk)) is not None:
                     lun.use(key)
-            case events.LetGo(disk):
-                self._let_go(disk)
+            case events.StopUsingDisk(disk):
+                self._stop_using(disk)
             case events.AdmitDisk(disk, registrations):
                 if (lun := self._luns.luns.get(disk)) is not None:
                     lun.admit(registrations)
-                self._see(disk)
-            case events.RemoveLives():
-                self._job(self._remove(action))
-            case events.TakeDisk():
-                self._take(action)
-            case events.GiveDisk(disk, epoch, clear):
-                ownership = self._owned_disks.get(disk)
-                if ownership is None or ownership.owner.epoch != epoch:
-                    self._feed(events.DiskGiven(disk, epoch, is_clean=True))
+                self._propagate_disk_state(disk)
+            case events.FenceIncarnations():
+                self._spawn(self._fence(action))
+            case events.AcquireDisk():
+                self._acquire(action)
+            case events.RelinquishDisk(disk, epoch, clear):
+                owner_driver = self._owned_disks.get(disk)
+                if owner_driver is None or owner_driver.owner.epoch != epoch:
+                    self._feed(events.DiskRelinquished(disk, epoch, is_clean=True))
                 else:
-                    ownership.feed(owner_events.ReleaseOrdered(clear))
+                    owner_driver.feed(owner_events.ReleaseOrdered(clear))
             case events.FormatVolume():
-                self._job(self._format(action))
-            case events.LookOver():
-                self._job(self._look_over(action))
+                self._spawn(self._format(action))
+            case events.RunVolumeCheck():
+                self._spawn(self._check_volume(action))
             case events.RemoveFolder():
-                self._job(self._remove_folder(action))
-            case events.ReachVolume():
-                self._reach(action)
-            case events.LeaveVolume(disk):
-                if (shared := self._shared.pop(disk, None)) is not None:
-                    self._folders.hide(shared.reach.volume)
-                    self._job(shared.use.end())
-                    self._changed()
+                self._spawn(self._remove_folder(action))
+            case events.AttachVolume():
+                self._attach(action)
+            case events.DetachVolume(disk):
+                if (attached := self._volumes.pop(disk, None)) is not None:
+                    self._folders.unpublish(attached.attachment.volume)
+                    self._spawn(attached.driver.stop())
+                    self._on_luns_changed()
             case events.SetMembers(members):
                 self._members = members
-                for ownership in self._owned_disks.values():
-                    ownership.feed(owner_events.MembersChanged(members))
+                for owner_driver in self._owned_disks.values():
+                    owner_driver.feed(owner_events.MembersChanged(members))
 
-    def _job(self, work: Coroutine[Any, Any, None]) -> None:
-        job = asyncio.get_running_loop().create_task(work)
-        self._jobs.add(job)
-        job.add_done_callback(self._jobs.discard)
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     # ---- disks
 
-    def _changed(self) -> None:
+    def _on_luns_changed(self) -> None:
         for disk, lun in self._luns.luns.items():
             if disk not in self._contents:
                 self._contents[disk] = Content()
-                self._job(self._read(disk, lun))
-            wanted = self._keys.get(disk, NO_KEY)
-            if wanted != NO_KEY:
-                lun.use(wanted)  # the disk may only just have been discovered
-            self._see(disk)
+                self._spawn(self._probe(disk, lun))
+            key = self._keys.get(disk, NO_KEY)
+            if key != NO_KEY:
+                lun.use(key)  # the disk may only just have been discovered
+            self._propagate_disk_state(disk)
         folders = self._folders
         seen = events.DisksSeen(
-            tuple(self._seen(disk, lun) for disk, lun in sorted(self._luns.luns.items())),
+            tuple(self._describe_disk(disk, lun) for disk, lun in sorted(self._luns.luns.items())),
             folders.root,
-            folders.trouble,
-            folders.trouble_text,
+            folders.error,
+            folders.error_text,
         )
-        if seen != self._told:
-            self._told = seen
+        if seen != self._last_scan:
+            self._last_scan = seen
             self._feed(seen)
 
-    def _seen(self, disk: DiskId, lun: Lun) -> SeenDisk:
+    def _describe_disk(self, disk: DiskId, lun: Lun) -> SeenDisk:
         content = self._contents[disk]
         return SeenDisk(
             disk,
@@ -179,153 +179,164 @@ class NodeDisks:
             lun.reason or content.reason,
         )
 
-    def _see(self, disk: DiskId) -> None:
+    def _propagate_disk_state(self, disk: DiskId) -> None:
         """Pass the state of the disk's paths to its client and its owner."""
         lun, key = self._luns.luns.get(disk), self._keys.get(disk, NO_KEY)
         lost = self._lost.get(disk, "")
         usable = lun is not None and lun.is_usable and key != NO_KEY and not lost
-        reason = lost or ("" if lun is None else lun.reason) or no_path(self._luns.why_down)
-        if (shared := self._shared.get(disk)) is not None:
+        reason = (
+            lost or ("" if lun is None else lun.reason) or no_path_message(self._luns.down_reason)
+        )
+        if (attached := self._volumes.get(disk)) is not None:
             generation = key[-1] if key != NO_KEY else 0
-            shared.use.feed(
-                client_events.DiskSeen(generation, usable, bool(lost), "" if usable else reason)
+            attached.driver.feed(
+                client_events.DiskAccessChanged(
+                    generation, usable, bool(lost), "" if usable else reason
+                )
             )
-        ownership = self._owned_disks.get(disk)
-        if ownership is not None and not usable:
+        owner_driver = self._owned_disks.get(disk)
+        if owner_driver is not None and not usable:
             # An owner that loses its path gives up the disk at once.
-            ownership.feed(owner_events.Faulted(reason))
+            owner_driver.feed(owner_events.Faulted(reason))
 
-    def _conflicted(self, disk: DiskId, key: RegistrationKey, reason: str) -> None:
+    def _on_conflict(self, disk: DiskId, key: RegistrationKey, reason: str) -> None:
         if key == NO_KEY or key != self._keys.get(disk):
             return  # preemption of a key that was given up is expected
         self._lost[disk] = reason or "The node's registration key was preempted."
         # Feed this first, or the loss would be reported as a mere release by the owner.
         self._feed(events.DiskConflicted(disk, key, reason))
-        self._see(disk)
+        self._propagate_disk_state(disk)
 
-    def _let_go(self, disk: DiskId) -> None:
+    def _stop_using(self, disk: DiskId) -> None:
         self._keys[disk] = NO_KEY
         if (lun := self._luns.luns.get(disk)) is not None:
-            lun.let_go()
-        self._see(disk)
+            lun.stop_using()
+        self._propagate_disk_state(disk)
 
-    def _give_up(self, disk: DiskId, generation: int) -> None:
+    def _give_up_key(self, disk: DiskId, generation: int) -> None:
         """Give up the key because the client is redirecting. The core then issues the next key."""
         key = self._keys.get(disk, NO_KEY)
         if key != NO_KEY and key[-1] == generation:
             lun = self._luns.luns.get(disk)
-            if (ownership := self._owned_disks.get(disk)) is not None:
-                shared, why = self._shared.get(disk), "" if lun is None else lun.reason
-                if not why and shared is not None:
-                    why = shared.use.client.disk.reason
-                ownership.feed(
-                    owner_events.Faulted(why or "One of the owner's own requests got no response.")
+            if (owner_driver := self._owned_disks.get(disk)) is not None:
+                attached, reason = self._volumes.get(disk), "" if lun is None else lun.reason
+                if not reason and attached is not None:
+                    reason = attached.driver.client.disk.reason
+                owner_driver.feed(
+                    owner_events.Faulted(
+                        reason or "One of the owner's own requests got no response."
+                    )
                 )
             self._keys[disk] = NO_KEY
             if lun is not None:
-                lun.let_go()
+                lun.stop_using()
             self._feed(events.KeyGivenUp(disk, key))
 
-    async def _tell_sizes(self) -> None:
+    async def _report_usage(self) -> None:
         while True:
-            await asyncio.sleep(SIZES_AGAIN_S)
+            await asyncio.sleep(USAGE_REPORT_INTERVAL_S)
             for disk in self._owned_disks:
-                if (shared := self._shared.get(disk)) is not None:
-                    self._show(disk, shared.use.client.access, shared.use.client.reason)
+                if (attached := self._volumes.get(disk)) is not None:
+                    self._report_status(
+                        disk, attached.driver.client.access, attached.driver.client.reason
+                    )
 
-    async def _read(self, disk: DiskId, lun: Lun) -> None:
-        self._contents[disk] = await content_of(lun)
-        self._changed()
+    async def _probe(self, disk: DiskId, lun: Lun) -> None:
+        self._contents[disk] = await probe_content(lun)
+        self._on_luns_changed()
 
-    async def _remove(self, action: events.RemoveLives) -> None:
-        disk, lives = action.disk, action.lives
-        ownership = self._owned_disks.get(disk)
-        if ownership is not None:
-            ownership.feed(owner_events.LivesFenced(lives))
-            await ownership.left_behind()
+    async def _fence(self, action: events.FenceIncarnations) -> None:
+        disk, incarnations = action.disk, action.incarnations
+        owner_driver = self._owned_disks.get(disk)
+        if owner_driver is not None:
+            owner_driver.feed(owner_events.FenceOrdered(incarnations))
+            await owner_driver.drain_dropped_peers()
         lun, reason = self._luns.luns.get(disk), "This node has no path to the disk."
         if lun is not None:
             try:
-                reason = await remove_keys(lun, action.cluster, lives)
+                reason = await remove_keys(lun, action.cluster, incarnations)
             except DiskError as error:
                 reason = error.message
-        if ownership is not None and not reason:
-            ownership.feed(owner_events.LivesGone(lives))
-        self._feed(events.LivesRemoved(disk, lives, reason))
+        if owner_driver is not None and not reason:
+            owner_driver.feed(owner_events.FenceCompleted(incarnations))
+        self._feed(events.IncarnationsFenced(disk, incarnations, reason))
 
     # ---- ownership
 
-    def owned(self, disk: DiskId) -> Ownership | None:
+    def owner_driver(self, disk: DiskId) -> OwnerDriver | None:
         return self._owned_disks.get(disk)
 
-    def _take(self, action: events.TakeDisk) -> None:
+    def _acquire(self, action: events.AcquireDisk) -> None:
         disk, epoch = action.disk, action.epoch
-        ownership = self._owned_disks.get(disk)
-        if ownership is not None and ownership.owner.epoch == epoch:
-            ownership.feed(owner_events.OwnOrdered(action.volume, action.is_private))
+        owner_driver = self._owned_disks.get(disk)
+        if owner_driver is not None and owner_driver.owner.epoch == epoch:
+            owner_driver.feed(owner_events.OwnOrdered(action.volume, action.is_private))
             return
         lun, key = self._luns.luns.get(disk), self._keys.get(disk, NO_KEY)
         if lun is None or key == NO_KEY or not lun.is_usable:
             self._feed(
-                events.DiskTaken(disk, epoch, "This node has no registered path to the disk.")
+                events.DiskAcquired(disk, epoch, "This node has no registered path to the disk.")
             )
             return
         owner = VolumeOwner(action.cluster, self.me, key, epoch, self._members)
-        said = partial(self._said, disk, epoch)
-        self._owned_disks[disk] = ownership = Ownership(owner, lun, self._has_lease, said)
-        ownership.begin(action.volume, action.is_private)
+        on_report = partial(self._on_owner_report, disk, epoch)
+        self._owned_disks[disk] = owner_driver = OwnerDriver(owner, lun, self._has_lease, on_report)
+        owner_driver.start(action.volume, action.is_private)
 
-    def _said(
-        self, disk: DiskId, epoch: Epoch, word: owner_events.SayTaken | owner_events.SayGiven
+    def _on_owner_report(
+        self,
+        disk: DiskId,
+        epoch: Epoch,
+        report: owner_events.ReportAcquired | owner_events.ReportReleased,
     ) -> None:
-        match word:
-            case owner_events.SayTaken(""):
-                self._job(self._taken(self._owned_disks[disk], disk, epoch))
-            case owner_events.SayTaken(reason):
+        match report:
+            case owner_events.ReportAcquired(""):
+                self._spawn(self._finish_acquire(self._owned_disks[disk], disk, epoch))
+            case owner_events.ReportAcquired(reason):
                 self._owned_disks.pop(disk, None)
-                self._feed(events.DiskTaken(disk, epoch, reason))
-            case owner_events.SayGiven(is_clean, reason):
+                self._feed(events.DiskAcquired(disk, epoch, reason))
+            case owner_events.ReportReleased(is_clean, reason):
                 self._owned_disks.pop(disk, None)
-                self._feed(events.DiskGiven(disk, epoch, is_clean, reason))
-        if (shared := self._shared.get(disk)) is not None:
-            self._show(disk, shared.use.client.access, shared.use.client.reason)
+                self._feed(events.DiskRelinquished(disk, epoch, is_clean, reason))
+        if (attached := self._volumes.get(disk)) is not None:
+            self._report_status(disk, attached.driver.client.access, attached.driver.client.reason)
 
-    async def _taken(self, ownership: Ownership, disk: DiskId, epoch: Epoch) -> None:
+    async def _finish_acquire(self, owner_driver: OwnerDriver, disk: DiskId, epoch: Epoch) -> None:
         """Probe the disk again before reporting it acquired: another node may have changed it."""
-        await self._read(disk, ownership.lun)
-        if self._owned_disks.get(disk) is ownership:
-            self._feed(events.DiskTaken(disk, epoch))
+        await self._probe(disk, owner_driver.lun)
+        if self._owned_disks.get(disk) is owner_driver:
+            self._feed(events.DiskAcquired(disk, epoch))
 
     async def _format(self, action: events.FormatVolume) -> None:
         disk, epoch, label = action.disk, action.epoch, action.label
-        ownership, reason = self._owned_disks.get(disk), "This node does not own the disk."
-        if ownership is not None and await ownership.settled():
+        owner_driver, reason = self._owned_disks.get(disk), "This node does not own the disk."
+        if owner_driver is not None and await owner_driver.wait_owned():
             try:
-                await format_disk(ownership.lun, label, epoch, action.force)
+                await format_disk(owner_driver.lun, label, epoch, action.force)
                 reason = ""
             except VolumeError as error:
                 reason = error.message
             except DiskError as error:
                 # Writes may still be in flight, so the next owner needs these keys removed.
                 reason = error.message
-                ownership.feed(owner_events.Faulted(reason))
-            await self._read(disk, ownership.lun)
-        self._feed(events.VolumeMade(disk, epoch, label, reason))
+                owner_driver.feed(owner_events.Faulted(reason))
+            await self._probe(disk, owner_driver.lun)
+        self._feed(events.FormatFinished(disk, epoch, label, reason))
 
-    async def _look_over(self, action: events.LookOver) -> None:
-        ownership = self._owned_disks.get(action.disk)
-        service = None if ownership is None else ownership.service
-        answer = partial(events.VolumeLookedOver, action.disk, action.epoch, action.check)
+    async def _check_volume(self, action: events.RunVolumeCheck) -> None:
+        owner_driver = self._owned_disks.get(action.disk)
+        service = None if owner_driver is None else owner_driver.service
+        make_result = partial(events.VolumeCheckFinished, action.disk, action.epoch, action.check)
         if service is None:
-            self._feed(answer(0, (), "The volume is not mounted on this node."))
+            self._feed(make_result(0, (), "The volume is not mounted on this node."))
             return
         report = check_mounted(service.mount.filesystem)
-        findings = tuple(finding.sentence for finding in report.findings[:FINDINGS_MAX])
-        self._feed(answer(report.files, findings))
+        findings = tuple(finding.message for finding in report.findings[:FINDINGS_MAX])
+        self._feed(make_result(report.files, findings))
 
     async def _remove_folder(self, action: events.RemoveFolder) -> None:
-        ownership, reason = self._owned_disks.get(action.disk), ""
-        service = None if ownership is None else ownership.service
+        owner_driver, reason = self._owned_disks.get(action.disk), ""
+        service = None if owner_driver is None else owner_driver.service
         if service is None or service.owner.epoch != action.epoch:
             reason = "The volume is not mounted on this node."
         else:
@@ -333,75 +344,75 @@ class NodeDisks:
                 await service.remove_folder(f"/{action.vm}", action.vm, action.vm_epoch)
             except (DiskError, VolumeError) as error:
                 reason = error.message
-        told = action.disk, action.epoch, action.vm, action.vm_epoch
-        self._feed(events.FolderRemoved(*told, reason))
+        fields = action.disk, action.epoch, action.vm, action.vm_epoch
+        self._feed(events.FolderRemoved(*fields, reason))
 
     # ---- volume clients
 
-    def use_of(self, volume: VolumeName) -> VolumeUse | None:
-        for shared in self._shared.values():
-            if shared.reach.volume == volume:
-                return shared.use
+    def client_driver(self, volume: VolumeName) -> ClientDriver | None:
+        for attached in self._volumes.values():
+            if attached.attachment.volume == volume:
+                return attached.driver
         return None
 
-    def _reach(self, reach: events.ReachVolume) -> None:
-        self._folders.name_root(reach.root)
-        disk = reach.disk
-        shared = self._shared.get(disk)
-        if shared is None:
-            use = VolumeUse(
+    def _attach(self, attachment: events.AttachVolume) -> None:
+        self._folders.set_root(attachment.root)
+        disk = attachment.disk
+        attached = self._volumes.get(disk)
+        if attached is None:
+            driver = ClientDriver(
                 self.me,
                 lambda: self._luns.luns.get(disk),
-                partial(self._link, reach.cluster, disk),
-                partial(self._give_up, disk),
-                partial(self._show, disk),
+                partial(self._make_link, attachment.cluster, disk),
+                partial(self._give_up_key, disk),
+                partial(self._report_status, disk),
             )
-            shared = self._shared[disk] = Shared(reach, use)
-        elif shared.reach.volume != reach.volume:
-            self._folders.hide(shared.reach.volume)
-        shared.reach = reach
-        shared.use.feed(client_events.Placed(self._place(reach)))
-        self._see(disk)
-        self._show(disk, shared.use.client.access, shared.use.client.reason)
+            attached = self._volumes[disk] = AttachedVolume(attachment, driver)
+        elif attached.attachment.volume != attachment.volume:
+            self._folders.unpublish(attached.attachment.volume)
+        attached.attachment = attachment
+        attached.driver.feed(client_events.PlacementChanged(self._placement(attachment)))
+        self._propagate_disk_state(disk)
+        self._report_status(disk, attached.driver.client.access, attached.driver.client.reason)
 
-    def _place(self, reach: events.ReachVolume) -> Place:
-        owner = reach.owner
+    def _placement(self, attachment: events.AttachVolume) -> Placement:
+        owner = attachment.owner
         if owner is None:
-            return Place(reach.epoch, None, reach.mode)
-        theirs, port = dict(owner.endpoint.addresses), owner.endpoint.csv_port
+            return Placement(attachment.epoch, None, attachment.mode)
+        owner_addresses, port = dict(owner.endpoint.addresses), owner.endpoint.csv_port
         addresses = tuple(
-            (self._addresses[network], theirs[network], port)
-            for network in reach.networks
-            if network in theirs and network in self._addresses
+            (self._addresses[network], owner_addresses[network], port)
+            for network in attachment.networks
+            if network in owner_addresses and network in self._addresses
         )
-        return Place(reach.epoch, owner.incarnation, reach.mode, addresses)
+        return Placement(attachment.epoch, owner.incarnation, attachment.mode, addresses)
 
-    def _link(
+    def _make_link(
         self,
         cluster: ClusterId,
         disk: DiskId,
-        place: Place,
+        placement: Placement,
         feed: Callable[[ClientEvent], None],
     ) -> OwnerLink:
-        if place.owner == self.me:
-            return LocalLink(self.me, place, partial(self.owned, disk), feed)
-        return RemoteLink(cluster, disk, self.me, place, feed)
+        if placement.owner == self.me:
+            return LocalLink(self.me, placement, partial(self.owner_driver, disk), feed)
+        return RemoteLink(cluster, disk, self.me, placement, feed)
 
-    def _show(self, disk: DiskId, access: VolumeAccess, reason: str) -> None:
-        shared = self._shared.get(disk)
-        if shared is None:
+    def _report_status(self, disk: DiskId, access: VolumeAccess, reason: str) -> None:
+        attached = self._volumes.get(disk)
+        if attached is None:
             return
-        reach, sizes = shared.reach, (0, 0, False)
-        ownership = self._owned_disks.get(disk)
-        if ownership is not None and ownership.service is not None:
-            filesystem = ownership.service.mount.filesystem
-            damage = filesystem.read_only_because
+        attachment, sizes = attached.attachment, (0, 0, False)
+        owner_driver = self._owned_disks.get(disk)
+        if owner_driver is not None and owner_driver.service is not None:
+            filesystem = owner_driver.service.mount.filesystem
+            damage = filesystem.read_only_reason
             sizes = (filesystem.size_bytes, filesystem.free_bytes, damage is not None)
             reason = reason or damage or ""
-        status = VolumeStatus(disk, reach.volume, reach.epoch, access, reason, *sizes)
-        owner = "" if reach.owner is None else reach.owner.node
+        status = VolumeStatus(disk, attachment.volume, attachment.epoch, access, reason, *sizes)
+        owner = "" if attachment.owner is None else attachment.owner.node
         if access is VolumeAccess.MAINTENANCE:
-            self._folders.hide(reach.volume)
-        elif reach.root:  # a VM's private disk has no folder
-            self._folders.show(status, owner)
-        self._feed(events.VolumeTurned(status))
+            self._folders.unpublish(attachment.volume)
+        elif attachment.root:  # a VM's private disk has no folder
+            self._folders.publish(status, owner)
+        self._feed(events.VolumeStatusChanged(status))

@@ -19,12 +19,12 @@ from protocol.scsi.errors import BadResponse
 from protocol.scsi.inquiry import DESIGNATORS, LIMITS, BlockLimits, Designators, StandardInquiry
 from protocol.scsi.persistent import Capabilities, InAction, Kind, OutAction, OutParameters
 
-ANSWER_BYTES = 4096
+RESPONSE_BYTES = 4096
 KEYS_BYTES = 8192
 
 TEST_UNIT_READY = cdb(TestUnitReady())
 SYNCHRONIZE = cdb(SynchronizeCache())
-REPORT_LUNS = cdb(ReportLuns(ANSWER_BYTES))
+REPORT_LUNS = cdb(ReportLuns(RESPONSE_BYTES))
 INQUIRE = cdb(Inquiry(255))
 INQUIRE_IDS = cdb(Inquiry(255, DESIGNATORS))
 INQUIRE_LIMITS = cdb(Inquiry(255, LIMITS))
@@ -63,7 +63,7 @@ def can_persist(capabilities: bytes) -> bool:
         return False
 
 
-def register_anyhow(key: int, persists: bool) -> tuple[bytes, bytes]:
+def register_ignore_existing(key: int, persists: bool) -> tuple[bytes, bytes]:
     """Build a REGISTER AND IGNORE EXISTING KEY, which replaces any key on this nexus."""
     return _reserve_out(OutAction.REGISTER_AND_IGNORE, OutParameters(0, key, persists), 0)
 
@@ -107,12 +107,14 @@ def is_disk(inquiry: bytes) -> bool:
     return len(inquiry) > 0 and inquiry[0] == DISK_TYPE
 
 
-def unit(inquiry: bytes, ids: bytes, limits: bytes, capacity: bytes) -> Unit:
+def parse_unit(inquiry: bytes, ids: bytes, limits: bytes, capacity: bytes) -> Unit:
     """Parse a unit's INQUIRY and capacity data. Raises `MediumError` if it is malformed."""
     try:
-        who = StandardInquiry.read(inquiry)
+        identity = StandardInquiry.read(inquiry)
         naa = Designators.read(ids).naa
-        most = BlockLimits.read(limits).transfer_max if limits else 0
-        return Unit(naa, f"{who.vendor} {who.product}", Capacity.read16(capacity), most)
+        transfer_max = BlockLimits.read(limits).transfer_max if limits else 0
+        return Unit(
+            naa, f"{identity.vendor} {identity.product}", Capacity.read16(capacity), transfer_max
+        )
     except BadResponse as error:
         raise MediumError(error.message) from None

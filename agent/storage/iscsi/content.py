@@ -24,12 +24,12 @@ class Content:
         return self.kind is DiskContent.OURS
 
     @property
-    def is_spent(self) -> bool:
+    def is_disposable(self) -> bool:
         """Whether it may be formatted without force: a witness on an owned disk is not in use."""
         return self.kind is DiskContent.WITNESS
 
 
-def why_unfit(block_bytes: int, blocks: int) -> str:
+def check_geometry(block_bytes: int, blocks: int) -> str:
     """Return why a disk cannot hold a volume, or an empty string if it can.
 
     `block_bytes` is the disk's block size, and `blocks` its capacity in file system blocks.
@@ -39,7 +39,7 @@ def why_unfit(block_bytes: int, blocks: int) -> str:
     return "" if blocks > HEAD_BLOCKS else "The disk is too small for a volume."
 
 
-def content_in(head: bytes, tail: bytes, blocks: int) -> Content:
+def classify_content(head: bytes, tail: bytes, blocks: int) -> Content:
     """Classify a disk of `blocks` blocks by its first `HEAD_BLOCKS` blocks and its last block."""
     if not any(head) and not any(tail):
         return Content(DiskContent.BLANK)

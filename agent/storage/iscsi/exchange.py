@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from agent.storage.errors import DiskError, MediumError
-from agent.storage.iscsi.tasks import Task, Verdict, ending
+from agent.storage.iscsi.tasks import Task, Verdict, interpret_status
 from protocol.scsi.sense import SenseKey
 from protocol.scsi.status import Status
 
-TRIES = 8
+ATTEMPTS_MAX = 8
 """Attempts per command. A disk may report several unit attentions before it runs one."""
 
 
@@ -29,7 +29,7 @@ class Outcome(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
+class Command:
     """One SCSI command: its CDB, the data to send and the maximum response size."""
 
     cdb: bytes
@@ -38,7 +38,7 @@ class Ask:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class Response:
     """The response to a `Command`."""
 
     outcome: Outcome
@@ -46,38 +46,38 @@ class Told:
     error: DiskError | None = None
 
 
-Got = TypeVar("Got")
+T = TypeVar("T")
 
-Talk = Generator[Ask, Told, Got]
+Exchange = Generator[Command, Response, T]
 
 
-def told(task: Task) -> Told:
+def to_response(task: Task) -> Response:
     """Convert a completed task into a response. A broken session ends the exchange instead."""
-    found = ending(task)
-    data = bytes(task.target[: task.got_bytes])
-    match found.verdict:
+    completion = interpret_status(task)
+    data = bytes(task.target[: task.received_bytes])
+    match completion.verdict:
         case Verdict.FINE:
-            return Told(Outcome.DONE, data)
+            return Response(Outcome.DONE, data)
         case Verdict.PREEMPTED:
-            outcome = Outcome.NEWS if found.is_attention else Outcome.CONFLICT
-            return Told(outcome, b"", found.error)
+            outcome = Outcome.NEWS if completion.is_unit_attention else Outcome.CONFLICT
+            return Response(outcome, b"", completion.error)
         case Verdict.AGAIN:
             aborted = task.status == Status.TASK_ABORTED or (
-                found.sense is not None and found.sense.key is SenseKey.ABORTED_COMMAND
+                completion.sense is not None and completion.sense.key is SenseKey.ABORTED_COMMAND
             )
-            return Told(Outcome.ABORTED if aborted else Outcome.NEWS, b"", found.error)
-    return Told(Outcome.FAILED, b"", found.error)
+            return Response(Outcome.ABORTED if aborted else Outcome.NEWS, b"", completion.error)
+    return Response(Outcome.FAILED, b"", completion.error)
 
 
-def asked(ask: Ask) -> Talk[bytes | None]:
+def run_command(command: Command) -> Exchange[bytes | None]:
     """Run an idempotent command with retries. Return its data, or None on a conflict."""
-    answer = Told(Outcome.FAILED)
-    for _ in range(TRIES):
-        answer = yield ask
-        if answer.outcome is Outcome.DONE:
-            return bytes(answer.data)
-        if answer.outcome is Outcome.CONFLICT:
+    response = Response(Outcome.FAILED)
+    for _ in range(ATTEMPTS_MAX):
+        response = yield command
+        if response.outcome is Outcome.DONE:
+            return bytes(response.data)
+        if response.outcome is Outcome.CONFLICT:
             return None
-        if answer.outcome is Outcome.FAILED:
+        if response.outcome is Outcome.FAILED:
             break
-    raise answer.error or MediumError("the disk did not execute the command and gave no reason")
+    raise response.error or MediumError("the disk did not execute the command and gave no reason")

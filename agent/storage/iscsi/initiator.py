@@ -11,11 +11,11 @@ from typing import Any
 
 from agent.storage.iscsi.errors import LoginRefused
 from agent.storage.iscsi.login import FIRST_CMD_SN, Identity, LoggedIn, Login
-from agent.storage.iscsi.session_states import Patience, Phase, Request
+from agent.storage.iscsi.session_states import Phase, Request, SessionTimeouts
 from agent.storage.iscsi.tasks import Task
 from protocol.iscsi.digests import Buffer
 from protocol.iscsi.errors import BadPdu, IscsiError
-from protocol.iscsi.negotiation import Agreed
+from protocol.iscsi.negotiation import SessionParameters
 from protocol.iscsi.pdus import Pdu
 from protocol.iscsi.requests import (
     NO_TAG,
@@ -50,19 +50,19 @@ _DATA_IN = 0x25
 class Session:
     """One session. A protocol violation by the target ends the session and raises nothing."""
 
-    def __init__(self, identity: Identity, patience: Patience) -> None:
+    def __init__(self, identity: Identity, timeouts: SessionTimeouts) -> None:
         self.identity = identity
         self.phase = Phase.LOGIN
-        self.ended = ""
+        self.end_reason = ""
         self.refused = False
         """Whether the session ended because the target refused the login."""
 
-        self.agreed = Agreed()
+        self.agreed = SessionParameters()
         self.portal_group: int | None = None
         self.outgoing: list[Pdu] = []
         self.finished: list[Task] = []
         self.answered: list[Request] = []
-        self._patience = patience
+        self._timeouts = timeouts
         self._login = Login(identity)
         self._tasks: dict[int, Task] = {}
         self._waiting: deque[Task] = deque()
@@ -74,18 +74,18 @@ class Session:
         self._cmd_sn = FIRST_CMD_SN
         self._max_cmd_sn = FIRST_CMD_SN
         self._exp_stat_sn = 0
-        self._heard_at = 0.0
-        self._asked_at = 0.0
+        self._last_received_at = 0.0
+        self._request_sent_at = 0.0
         self._handlers: dict[type, Callable[[Any], None]] = {
-            DataIn: self._data_in,
-            ScsiResponse: self._response,
-            R2T: self._ready,
-            NopIn: self._nop_in,
-            TaskManagementResponse: self._managed,
-            TextResponse: self._managed,
-            LogoutResponse: self._logged_out,
-            AsyncMessage: self._told,
-            Reject: self._rejected,
+            DataIn: self._on_data_in,
+            ScsiResponse: self._on_scsi_response,
+            R2T: self._on_r2t,
+            NopIn: self._on_nop_in,
+            TaskManagementResponse: self._on_request_response,
+            TextResponse: self._on_request_response,
+            LogoutResponse: self._on_logout_response,
+            AsyncMessage: self._on_async_message,
+            Reject: self._on_reject,
         }
 
     @property
@@ -93,23 +93,23 @@ class Session:
         """Commands that are in flight or queued."""
         return [*self._tasks.values(), *self._waiting]
 
-    def drop(self) -> list[Task]:
+    def take_unanswered(self) -> list[Task]:
         """Remove and return the unanswered commands, after the session has ended."""
-        left = self.unanswered
+        remaining = self.unanswered
         self._tasks.clear()
         self._waiting.clear()
-        return left
+        return remaining
 
-    def drop_requests(self) -> list[Request]:
+    def take_unanswered_requests(self) -> list[Request]:
         """Remove and return the unanswered non-SCSI requests, after the session has ended."""
-        left = list(self._requests.values())
+        remaining = list(self._requests.values())
         self._requests.clear()
-        return left
+        return remaining
 
     def start(self, now: float) -> None:
         """Start the login, once the TCP connection is established."""
-        self._heard_at = self._asked_at = now
-        self.outgoing.append(self._login.first())
+        self._last_received_at = self._request_sent_at = now
+        self.outgoing.append(self._login.first_request())
 
     def submit(self, task: Task, now: float) -> None:
         """Send the command, or queue it until the command window allows it."""
@@ -126,13 +126,13 @@ class Session:
         tag = self._next_tag()
         self._requests[tag] = Request(waiter)
         known = task is not None and self._tasks.get(task.tag) is task
-        about = task.tag if task is not None and known else NO_TAG
+        referenced_tag = task.tag if task is not None and known else NO_TAG
         request = TaskManagementRequest(
-            function, lun, tag, about, self._cmd_sn, self._exp_stat_sn, self._cmd_sn
+            function, lun, tag, referenced_tag, self._cmd_sn, self._exp_stat_sn, self._cmd_sn
         )
         self.outgoing.append(request)
 
-    def ask(self, text: bytes, waiter: Any) -> None:
+    def send_text(self, text: bytes, waiter: Any) -> None:
         """Send a text request, such as SendTargets."""
         assert self.phase is Phase.FULL, self.phase
         tag = self._next_tag()
@@ -141,7 +141,7 @@ class Session:
             TextRequest(tag, NO_TAG, self._cmd_sn, self._exp_stat_sn, immediate=True, data=text)
         )
 
-    def leave(self) -> None:
+    def logout(self) -> None:
         """Log out; the target then ends the session."""
         if self.phase is Phase.FULL:
             self.phase = Phase.LEAVING
@@ -154,10 +154,10 @@ class Session:
     def end(self, reason: str) -> None:
         """End the session at once and discard unsent PDUs."""
         if self.phase is not Phase.ENDED:
-            self.phase, self.ended = Phase.ENDED, reason
+            self.phase, self.end_reason = Phase.ENDED, reason
             self.outgoing.clear()
 
-    def place(self, header: Buffer, length: int) -> memoryview | None:
+    def data_in_buffer(self, header: Buffer, length: int) -> memoryview | None:
         """Return the part of the reader's buffer into which a Data-In payload can be received."""
         if header[0] & 0x3F != _DATA_IN:
             return None
@@ -165,16 +165,16 @@ class Session:
         if task is None:
             return None
         at = int.from_bytes(header[40:44], "big")
-        if at != task.got_bytes or at + length > len(task.target):
+        if at != task.received_bytes or at + length > len(task.target):
             return None
         return task.target[at : at + length]
 
-    def received(self, pdu: Pdu, now: float) -> None:
+    def on_pdu(self, pdu: Pdu, now: float) -> None:
         """Handle one PDU from the target."""
-        self._heard_at = now
+        self._last_received_at = now
         try:
             if self.phase is Phase.LOGIN:
-                self._logging_in(pdu)
+                self._on_login_response(pdu)
             elif self.phase is not Phase.ENDED:
                 handler = self._handlers.get(type(pdu))
                 if handler is None:
@@ -188,29 +188,32 @@ class Session:
 
     def tick(self, now: float) -> None:
         """Send pings and check timeouts. Call this a few times per second."""
-        patience = self._patience
+        timeouts = self._timeouts
         if self.phase is Phase.LOGIN:
-            if now - self._asked_at > patience.login_s:
-                self.end(f"login timed out after {patience.login_s:g} s")
+            if now - self._request_sent_at > timeouts.login_s:
+                self.end(f"login timed out after {timeouts.login_s:g} s")
         elif self.phase is Phase.LEAVING:
-            if now - self._heard_at > patience.answer_s:
+            if now - self._last_received_at > timeouts.ping_timeout_s:
                 self.end("logout timed out")
         elif self.phase is Phase.FULL:
             self._tick_full(now)
 
     def _tick_full(self, now: float) -> None:
-        patience = self._patience
+        timeouts = self._timeouts
         oldest = next(iter(self._tasks.values()), None)
-        if oldest is not None and now - oldest.sent_at > patience.command_s:
-            self.end(f"a command timed out after {patience.command_s:g} s")
+        if oldest is not None and now - oldest.sent_at > timeouts.command_s:
+            self.end(f"a command timed out after {timeouts.command_s:g} s")
         elif self._ping is not None:
             # Any PDU after the ping counts as a reply: the NOP-In may be queued behind data.
-            if self._heard_at >= self._asked_at and now - self._heard_at <= patience.answer_s:
+            if (
+                self._last_received_at >= self._request_sent_at
+                and now - self._last_received_at <= timeouts.ping_timeout_s
+            ):
                 return
-            if now - self._asked_at > patience.answer_s:
-                self.end(f"the target has not responded for {now - self._heard_at:.1f} s")
-        elif now - self._heard_at > patience.quiet_s:
-            self._ping, self._asked_at = self._next_tag(), now
+            if now - self._request_sent_at > timeouts.ping_timeout_s:
+                self.end(f"the target has not responded for {now - self._last_received_at:.1f} s")
+        elif now - self._last_received_at > timeouts.ping_interval_s:
+            self._ping, self._request_sent_at = self._next_tag(), now
             self.outgoing.append(
                 NopOut(self._ping, NO_TAG, self._cmd_sn, self._exp_stat_sn, immediate=True)
             )
@@ -231,7 +234,7 @@ class Session:
         head: Buffer = b""
         rest: list[tuple[int, memoryview]] = []
         if total:
-            head, rest = self._unasked(task, total)
+            head, rest = self._unsolicited_data(task, total)
         read = len(task.target)
         command = ScsiCommand(
             task.lun,
@@ -252,18 +255,20 @@ class Session:
         if rest:
             self._send_data(task, NO_TAG, rest)
 
-    def _unasked(self, task: Task, total: int) -> tuple[Buffer, list[tuple[int, memoryview]]]:
+    def _unsolicited_data(
+        self, task: Task, total: int
+    ) -> tuple[Buffer, list[tuple[int, memoryview]]]:
         """Split off a write's immediate data and its unsolicited Data-Out segments."""
         agreed = self.agreed
         head: Buffer = b""
         sent = 0
         if agreed.immediate_bytes_max:
-            _, head = task.cut(0, total, agreed.immediate_bytes_max)[0]
+            _, head = task.segments(0, total, agreed.immediate_bytes_max)[0]
             sent = len(head)
         rest = []
         first = min(total, agreed.first_burst_bytes_max)
         if not agreed.initial_r2t and sent < first:
-            rest = task.cut(sent, first - sent, agreed.send_bytes_max)
+            rest = task.segments(sent, first - sent, agreed.send_bytes_max)
             sent = first
         task.sent_bytes = sent
         return head, rest
@@ -278,10 +283,10 @@ class Session:
 
     # ---- receiving
 
-    def _logging_in(self, pdu: Pdu) -> None:
+    def _on_login_response(self, pdu: Pdu) -> None:
         if not isinstance(pdu, LoginResponse):
             raise BadPdu(f"unexpected {type(pdu).__name__} during login")
-        step = self._login.take(pdu)
+        step = self._login.on_response(pdu)
         if not isinstance(step, LoggedIn):
             self.outgoing.append(step)
             return
@@ -290,7 +295,7 @@ class Session:
         self._exp_stat_sn = step.exp_stat_sn
         self._max_cmd_sn = step.max_cmd_sn
 
-    def _window(self, exp_cmd_sn: int, max_cmd_sn: int) -> None:
+    def _update_window(self, exp_cmd_sn: int, max_cmd_sn: int) -> None:
         """Advance the command window, ignoring stale values, and send queued commands."""
         is_new = 0 < (max_cmd_sn - self._max_cmd_sn) & _MASK < _HALF
         if is_new and (max_cmd_sn - exp_cmd_sn + 1) & _MASK < _HALF:
@@ -298,67 +303,70 @@ class Session:
         while self._waiting and (self._max_cmd_sn - self._cmd_sn) & _MASK < _HALF:
             self._send(self._waiting.popleft())
 
-    def _numbered(self, stat_sn: int) -> None:
+    def _advance_stat_sn(self, stat_sn: int) -> None:
         """Check that StatSN is the next in sequence, and advance it."""
         if stat_sn != self._exp_stat_sn:
             raise BadPdu(f"received StatSN {stat_sn}, expected {self._exp_stat_sn}")
         self._exp_stat_sn = stat_sn + 1 & _MASK
 
-    def _data_in(self, pdu: DataIn) -> None:
+    def _on_data_in(self, pdu: DataIn) -> None:
         task = self._tasks.get(pdu.task_tag)
         if task is None:
             raise BadPdu(f"Data-In for unknown command {pdu.task_tag}")
         length = len(pdu.data)
         if (
-            pdu.offset != task.got_bytes
+            pdu.offset != task.received_bytes
             or pdu.offset + length > len(task.target)
             or pdu.data_sn != task.data_sn
         ):
             raise BadPdu(
-                f"unexpected Data-In at offset {pdu.offset}; the next byte is {task.got_bytes}"
+                f"unexpected Data-In at offset {pdu.offset}; the next byte is {task.received_bytes}"
             )
-        task.got_bytes += length
+        task.received_bytes += length
         task.data_sn += 1
         if pdu.status is not None:
-            self._numbered(pdu.stat_sn)
+            self._advance_stat_sn(pdu.stat_sn)
             del self._tasks[pdu.task_tag]
             task.status = pdu.status
             self.finished.append(task)
-        self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
+        self._update_window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
 
-    def _response(self, pdu: ScsiResponse) -> None:
+    def _on_scsi_response(self, pdu: ScsiResponse) -> None:
         task = self._tasks.get(pdu.task_tag)
         if task is None:
             raise BadPdu(f"response to unknown command {pdu.task_tag}")
-        self._numbered(pdu.stat_sn)
+        self._advance_stat_sn(pdu.stat_sn)
         if pdu.response:
             raise BadPdu(f"the target failed to execute a command: response {pdu.response:02x}h")
         del self._tasks[pdu.task_tag]
         task.status, task.sense = pdu.status, pdu.sense
         self.finished.append(task)
-        self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
+        self._update_window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
 
-    def _ready(self, pdu: R2T) -> None:
+    def _on_r2t(self, pdu: R2T) -> None:
         task = self._tasks.get(pdu.task_tag)
         if task is None:
             raise BadPdu(f"R2T for unknown command {pdu.task_tag}")
-        wanted, agreed = pdu.desired_bytes, self.agreed
-        left = task.out_bytes - task.sent_bytes
-        if pdu.offset != task.sent_bytes or not 0 < wanted <= min(left, agreed.burst_bytes_max):
+        requested, agreed = pdu.desired_bytes, self.agreed
+        remaining = task.out_bytes - task.sent_bytes
+        if pdu.offset != task.sent_bytes or not 0 < requested <= min(
+            remaining, agreed.burst_bytes_max
+        ):
             raise BadPdu(
-                f"invalid R2T for {wanted} bytes at offset {pdu.offset}; {left} bytes remain"
+                f"invalid R2T for {requested} bytes at offset {pdu.offset}; {remaining} bytes "
+                "remain"
             )
         if pdu.r2t_sn != task.r2t_sn or pdu.transfer_tag == NO_TAG:
             raise BadPdu("an R2T has the wrong sequence number or no transfer tag")
         task.r2t_sn += 1
-        task.sent_bytes += wanted
-        parts = task.cut(pdu.offset, wanted, agreed.send_bytes_max)
+        task.sent_bytes += requested
+        parts = task.segments(pdu.offset, requested, agreed.send_bytes_max)
         self._send_data(task, pdu.transfer_tag, parts)
-        self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
+        self._update_window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
 
-    def _nop_in(self, pdu: NopIn) -> None:
+    def _on_nop_in(self, pdu: NopIn) -> None:
         if pdu.task_tag != NO_TAG:
-            self._numbered(pdu.stat_sn)
+            self._advance_stat_sn(pdu.stat_sn)
             if pdu.task_tag != self._ping:
                 raise BadPdu("reply to a ping that was not sent")
             self._ping = None
@@ -373,32 +381,32 @@ class Session:
                 data=bytes(pdu.data),
             )
             self.outgoing.append(pong)
-        self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
+        self._update_window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
 
-    def _managed(self, pdu: TaskManagementResponse | TextResponse) -> None:
+    def _on_request_response(self, pdu: TaskManagementResponse | TextResponse) -> None:
         request = self._requests.get(pdu.task_tag)
         if request is None:
             raise BadPdu(f"response to unknown request {pdu.task_tag}")
-        self._numbered(pdu.stat_sn)
+        self._advance_stat_sn(pdu.stat_sn)
         del self._requests[pdu.task_tag]
-        request.answer = pdu
+        request.response = pdu
         self.answered.append(request)
-        self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
+        self._update_window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
 
-    def _logged_out(self, pdu: LogoutResponse) -> None:
+    def _on_logout_response(self, pdu: LogoutResponse) -> None:
         if self.phase is not Phase.LEAVING:
             raise BadPdu("logout response without a logout request")
         self.end("logged out")
 
-    def _told(self, pdu: AsyncMessage) -> None:
-        self._numbered(pdu.stat_sn)
+    def _on_async_message(self, pdu: AsyncMessage) -> None:
+        self._advance_stat_sn(pdu.stat_sn)
         match pdu.event:
             case AsyncEvent.LOGOUT_WANTED | AsyncEvent.CONNECTION_DROPS | AsyncEvent.SESSION_DROPS:
                 self.end("the target ended the session")
             case AsyncEvent.SCSI | AsyncEvent.NEGOTIATE:
-                self._window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
+                self._update_window(pdu.exp_cmd_sn, pdu.max_cmd_sn)
             case _:
                 raise BadPdu(f"unsupported asynchronous event {pdu.event}")
 
-    def _rejected(self, pdu: Reject) -> None:
+    def _on_reject(self, pdu: Reject) -> None:
         self.end(f"the target rejected a PDU with reason {pdu.reason:02x}h")

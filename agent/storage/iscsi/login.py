@@ -5,16 +5,16 @@ from dataclasses import dataclass, field
 from agent.storage.iscsi.errors import LoginRefused
 from protocol.iscsi.chap import ALGORITHM, Challenge, Credentials, check, prove, read_challenge
 from protocol.iscsi.errors import BadChap, BadNegotiation
-from protocol.iscsi.negotiation import Agreed, Negotiation, Wishes
+from protocol.iscsi.negotiation import Negotiation, Preferences, SessionParameters
 from protocol.iscsi.requests import LoginRequest
 from protocol.iscsi.responses import LoginResponse, LoginStatus
 from protocol.iscsi.serial import after
-from protocol.iscsi.text import TextCollector, read_once, write_text
+from protocol.iscsi.text import TextCollector, unique_pairs, write_text
 
 SECURITY, OPERATIONAL, FULL_FEATURE = 0, 1, 3
 STEPS_MAX = 20
 FIRST_CMD_SN = 1
-_PIECE_BYTES = 8192
+_SEGMENT_BYTES = 8192
 _REASONS = {
     LoginStatus.AUTHENTICATION_FAILED: "the CHAP name or secret is wrong or missing",
     LoginStatus.FORBIDDEN: "this initiator is not authorised",
@@ -43,7 +43,7 @@ class Identity:
     """The target's credentials for mutual CHAP, checked with `challenge`. Never reuse one."""
 
     challenge: Challenge | None = None
-    wishes: Wishes = field(default_factory=Wishes)
+    offered_params: Preferences = field(default_factory=Preferences)
     is_discovery: bool = False
 
 
@@ -51,7 +51,7 @@ class Identity:
 class LoggedIn:
     """The parameters negotiated for the session."""
 
-    agreed: Agreed
+    agreed: SessionParameters
     portal_group: int | None
     exp_stat_sn: int
     max_cmd_sn: int
@@ -66,7 +66,7 @@ class Login:
 
     def __init__(self, identity: Identity) -> None:
         self._identity = identity
-        self._negotiation = Negotiation(identity.wishes)
+        self._negotiation = Negotiation(identity.offered_params)
         self._texts = TextCollector()
         self._stage = SECURITY
         self._steps = 0
@@ -75,121 +75,130 @@ class Login:
 
         self._exp_stat_sn = 0
         self._portal_group: int | None = None
-        self._unsaid: list[bytes] = []
+        self._unsent: list[bytes] = []
         """Unsent segments of a text that spans several requests."""
 
         self._transit = False
 
-    def first(self) -> LoginRequest:
+    def first_request(self) -> LoginRequest:
         """Return the first login request."""
-        who = self._identity
-        pairs = [("InitiatorName", who.initiator)]
-        if who.is_discovery:
+        identity = self._identity
+        pairs = [("InitiatorName", identity.initiator)]
+        if identity.is_discovery:
             pairs.append(("SessionType", "Discovery"))
         else:
-            pairs += [("SessionType", "Normal"), ("TargetName", who.target)]
-        if who.credentials is None:
-            return self._ask([*pairs, ("AuthMethod", "None")], transit=True)
+            pairs += [("SessionType", "Normal"), ("TargetName", identity.target)]
+        if identity.credentials is None:
+            return self._request([*pairs, ("AuthMethod", "None")], transit=True)
         self._chap = "method"
-        return self._ask([*pairs, ("AuthMethod", "CHAP")], transit=False)
+        return self._request([*pairs, ("AuthMethod", "CHAP")], transit=False)
 
-    def take(self, answer: LoginResponse) -> LoginRequest | LoggedIn:
+    def on_response(self, response: LoginResponse) -> LoginRequest | LoggedIn:
         """Handle a login response. Return the next request, or the result once logged in."""
-        self._check(answer)
-        self._exp_stat_sn = after(answer.stat_sn)
-        pairs = self._texts.add(answer.data, answer.more)
+        self._check(response)
+        self._exp_stat_sn = after(response.stat_sn)
+        pairs = self._texts.add(response.data, response.more)
         if pairs is None:
-            return self._ask([], transit=False)  # an empty request asks for the rest
-        if self._unsaid:
-            return self._piece()
-        said = read_once(pairs)
-        if "TargetPortalGroupTag" in said and said["TargetPortalGroupTag"].isdigit():
-            self._portal_group = int(said["TargetPortalGroupTag"][:6])
+            return self._request([], transit=False)  # an empty request asks for the rest
+        if self._unsent:
+            return self._next_segment()
+        keys = unique_pairs(pairs)
+        if "TargetPortalGroupTag" in keys and keys["TargetPortalGroupTag"].isdigit():
+            self._portal_group = int(keys["TargetPortalGroupTag"][:6])
         if self._stage == SECURITY:
-            return self._secured(said, answer)
-        return self._negotiated(pairs, answer)
+            return self._on_security_response(keys, response)
+        return self._on_operational_response(pairs, response)
 
-    def _check(self, answer: LoginResponse) -> None:
+    def _check(self, response: LoginResponse) -> None:
         self._steps += 1
-        if answer.status:
-            raise LoginRefused(_refusal(self._identity.target, answer.status))
+        if response.status:
+            raise LoginRefused(_refusal_message(self._identity.target, response.status))
         if self._steps > STEPS_MAX:
             raise BadNegotiation(f"login did not finish within {STEPS_MAX} steps")
-        if answer.isid != self._identity.isid or answer.csg != self._stage:
+        if response.isid != self._identity.isid or response.csg != self._stage:
             raise BadNegotiation("the response belongs to another login or stage")
-        if answer.transit and answer.nsg not in (OPERATIONAL, FULL_FEATURE):
-            raise BadNegotiation(f"the target moved to invalid stage {answer.nsg}")
-        if answer.transit and (answer.more or self._unsaid):
+        if response.transit and response.nsg not in (OPERATIONAL, FULL_FEATURE):
+            raise BadNegotiation(f"the target moved to invalid stage {response.nsg}")
+        if response.transit and (response.more or self._unsent):
             raise BadNegotiation("the target changed stage before the text was complete")
 
-    def _secured(self, said: dict[str, str], answer: LoginResponse) -> LoginRequest | LoggedIn:
+    def _on_security_response(
+        self, keys: dict[str, str], response: LoginResponse
+    ) -> LoginRequest | LoggedIn:
         if self._identity.credentials is not None:
-            request = self._prove(said, self._identity.credentials)
+            request = self._next_chap_request(keys, self._identity.credentials)
             if request is not None:
-                if answer.transit:
+                if response.transit:
                     raise BadChap("the target changed stage before this node had authenticated")
                 return request
-        elif said.get("AuthMethod", "None") != "None":
+        elif keys.get("AuthMethod", "None") != "None":
             raise LoginRefused("the target requires CHAP, but this node has no secret configured")
-        if not answer.transit:
-            return self._ask([], transit=True)
-        if answer.nsg == FULL_FEATURE:
-            return self._done(answer)
+        if not response.transit:
+            return self._request([], transit=True)
+        if response.nsg == FULL_FEATURE:
+            return self._result(response)
         self._stage = OPERATIONAL
-        return self._ask(self._negotiation.offer(), transit=True)
+        return self._request(self._negotiation.offer(), transit=True)
 
-    def _prove(self, said: dict[str, str], mine: Credentials) -> LoginRequest | None:
+    def _next_chap_request(
+        self, keys: dict[str, str], credentials: Credentials
+    ) -> LoginRequest | None:
         """Return the next CHAP request, or None when authentication is complete."""
         if self._chap == "method":
-            if said.get("AuthMethod") != "CHAP":
+            if keys.get("AuthMethod") != "CHAP":
                 raise LoginRefused("the target does not support CHAP, which this node requires")
             self._chap = "challenge"
-            return self._ask([("CHAP_A", ALGORITHM)], transit=False)
+            return self._request([("CHAP_A", ALGORITHM)], transit=False)
         if self._chap == "challenge":
-            if said.get("CHAP_A") != ALGORITHM:
+            if keys.get("CHAP_A") != ALGORITHM:
                 raise BadChap("the target did not choose MD5, the only algorithm offered")
-            challenge = read_challenge(said)
-            own = self._identity.challenge
-            if own is not None and own.value == challenge.value:
+            challenge = read_challenge(keys)
+            own_challenge = self._identity.challenge
+            if own_challenge is not None and own_challenge.value == challenge.value:
                 raise BadChap("the target reflected this node's own challenge")
-            pairs = prove(challenge, mine)
-            if own is not None and self._identity.target_credentials is not None:
-                pairs += own.pairs()
+            pairs = prove(challenge, credentials)
+            if own_challenge is not None and self._identity.target_credentials is not None:
+                pairs += own_challenge.pairs()
             self._chap = "proof"
-            return self._ask(pairs, transit=True)
+            return self._request(pairs, transit=True)
         if self._chap == "proof":
-            own, wanted = self._identity.challenge, self._identity.target_credentials
-            if own is not None and wanted is not None:
-                check(own, wanted, said)
+            own_challenge, target_credentials = (
+                self._identity.challenge,
+                self._identity.target_credentials,
+            )
+            if own_challenge is not None and target_credentials is not None:
+                check(own_challenge, target_credentials, keys)
             self._chap = "over"
         return None
 
-    def _negotiated(
-        self, pairs: list[tuple[str, str]], answer: LoginResponse
+    def _on_operational_response(
+        self, pairs: list[tuple[str, str]], response: LoginResponse
     ) -> LoginRequest | LoggedIn:
         replies = self._negotiation.take(pairs)
-        if not answer.transit:
-            return self._ask(replies, transit=True)
+        if not response.transit:
+            return self._request(replies, transit=True)
         if replies:
             raise BadNegotiation("the target made an offer in its final login response")
-        if answer.nsg != FULL_FEATURE:
+        if response.nsg != FULL_FEATURE:
             raise BadNegotiation("the target signalled a transition but stayed in the same stage")
-        return self._done(answer)
+        return self._result(response)
 
-    def _done(self, answer: LoginResponse) -> LoggedIn:
+    def _result(self, response: LoginResponse) -> LoggedIn:
         return LoggedIn(
-            self._negotiation.agreed, self._portal_group, self._exp_stat_sn, answer.max_cmd_sn
+            self._negotiation.agreed, self._portal_group, self._exp_stat_sn, response.max_cmd_sn
         )
 
-    def _ask(self, pairs: list[tuple[str, str]], transit: bool) -> LoginRequest:
+    def _request(self, pairs: list[tuple[str, str]], transit: bool) -> LoginRequest:
         text = write_text(pairs)
-        self._unsaid = [text[at : at + _PIECE_BYTES] for at in range(0, len(text), _PIECE_BYTES)]
+        self._unsent = [
+            text[at : at + _SEGMENT_BYTES] for at in range(0, len(text), _SEGMENT_BYTES)
+        ]
         self._transit = transit
-        return self._piece()
+        return self._next_segment()
 
-    def _piece(self) -> LoginRequest:
-        data = self._unsaid.pop(0) if self._unsaid else b""
-        more = bool(self._unsaid)
+    def _next_segment(self) -> LoginRequest:
+        data = self._unsent.pop(0) if self._unsent else b""
+        more = bool(self._unsent)
         transit = self._transit and not more
         nsg = 0
         if transit:
@@ -209,9 +218,9 @@ class Login:
         )
 
 
-def _refusal(target: str, status: int) -> str:
-    reason = next((words for code, words in _REASONS.items() if code == status), "")
-    where = f"target {target} refused the login"
+def _refusal_message(target: str, status: int) -> str:
+    reason = next((text for code, text in _REASONS.items() if code == status), "")
+    prefix = f"target {target} refused the login"
     if status >> 8 == 1:
-        return f"{where}: the target has moved, and redirects are not followed"
-    return f"{where}: {reason or f'status {status:04x}h'}"
+        return f"{prefix}: the target has moved, and redirects are not followed"
+    return f"{prefix}: {reason or f'status {status:04x}h'}"

@@ -51,10 +51,10 @@ class Paths:
     groups: dict[int, int] = field(default_factory=dict)
     """The last known portal group of each path."""
 
-    _turn: int = 0
+    _round_robin: int = 0
 
     @classmethod
-    def of(cls, count: int) -> "Paths":
+    def create(cls, count: int) -> "Paths":
         return cls([Down("no connection attempt yet", 0.0) for _ in range(count)])
 
     def due(self, now: float) -> list[int]:
@@ -65,23 +65,23 @@ class Paths:
             if isinstance(state, Down) and state.retry_at <= now
         ]
 
-    def next_at(self) -> float | None:
+    def next_retry_at(self) -> float | None:
         """Return the time of the next connection attempt, or None if no path is down."""
         return min((s.retry_at for s in self.states if isinstance(s, Down)), default=None)
 
-    def try_now(self, path: int) -> None:
+    def mark_connecting(self, path: int) -> None:
         state = self.states[path]
         assert isinstance(state, Down), state
         self.states[path] = Connecting(state.tries + 1)
 
-    def came_up(self, path: int, group: int | None) -> None:
+    def mark_up(self, path: int, group: int | None) -> None:
         """Record a login, which also ends the commands of the path's previous session."""
         self.states[path] = Up(group)
         self.unsettled.discard(path)
         if group is not None:
             self.groups[path] = group
 
-    def lost(self, path: int, reason: str, now: float, unanswered: bool = False) -> None:
+    def mark_down(self, path: int, reason: str, now: float, unanswered: bool = False) -> None:
         """Record a failed path or connection attempt, and schedule a retry with backoff.
 
         `unanswered` means that commands may still be pending at the target.
@@ -93,11 +93,11 @@ class Paths:
         if unanswered:
             self.unsettled.add(path)
 
-    def settled(self, path: int) -> None:
+    def mark_settled(self, path: int) -> None:
         """Record that a login through another portal has replaced this path's session."""
         self.unsettled.discard(path)
 
-    def settling(self) -> tuple[int, int] | None:
+    def next_to_settle(self) -> tuple[int, int] | None:
         """Return an unsettled path that failed to reconnect, and a path to settle it through.
 
         The second path is up and in the same portal group. Returns None if there is no such pair.
@@ -106,8 +106,8 @@ class Paths:
             state, group = self.states[path], self.groups.get(path)
             if isinstance(state, Up) or state.tries == 0 or group is None:
                 continue
-            for other, there in enumerate(self.states):
-                if isinstance(there, Up) and there.group == group:
+            for other, other_state in enumerate(self.states):
+                if isinstance(other_state, Up) and other_state.group == group:
                     return path, other
         return None
 
@@ -122,17 +122,17 @@ class Paths:
             path: state.reason for path, state in enumerate(self.states) if isinstance(state, Down)
         }
 
-    def for_read(self, fit: Iterable[int]) -> int | None:
+    def for_read(self, eligible: Iterable[int]) -> int | None:
         """Pick an eligible path round-robin, to use the bandwidth of all of them."""
-        paths = [path for path in fit if isinstance(self.states[path], Up)]
+        paths = [path for path in eligible if isinstance(self.states[path], Up)]
         if not paths:
             return None
-        self._turn += 1
-        return paths[self._turn % len(paths)]
+        self._round_robin += 1
+        return paths[self._round_robin % len(paths)]
 
-    def for_write(self, fit: Container[int]) -> int | None:
+    def for_write(self, eligible: Container[int]) -> int | None:
         """Pick the first eligible path. Using one path keeps a stream of writes in order."""
         for path, state in enumerate(self.states):
-            if isinstance(state, Up) and path in fit:
+            if isinstance(state, Up) and path in eligible:
                 return path
         return None

@@ -21,7 +21,7 @@ class Registration:
     key: int = 0
     """The key to register; 0 means none."""
 
-    lost: str = ""
+    lost_reason: str = ""
     """Why the key was lost; empty if it was not."""
 
     count: int = 0
@@ -31,22 +31,22 @@ class Registration:
     numbers: dict[int, int] = field(default_factory=dict)
     """The sequence number of each registered path's registration."""
 
-    was_made: bool = False
+    was_registered: bool = False
     """Whether any path has ever been registered with this key."""
 
-    former: list[int] = field(default_factory=list)
+    former_keys: list[int] = field(default_factory=list)
     """Keys that were given up and may still be registered for a nexus."""
 
     def use(self, key: int) -> bool:
         """Switch to `key`, and return whether it must be registered. A lost disk stays lost."""
         assert key, "0 is not a valid key"
-        if self.lost or key == self.key or key in self.former:
+        if self.lost_reason or key == self.key or key in self.former_keys:
             return False
         self._drop_key()
         self.key = key
         return True
 
-    def let_go(self) -> None:
+    def give_up_key(self) -> None:
         """Give up the key voluntarily. It is never used again."""
         self._drop_key()
         self.key = 0
@@ -57,28 +57,28 @@ class Registration:
 
     def lose(self, reason: str) -> bool:
         """Mark the key as lost, and return whether that changed the state."""
-        if self.lost or not self.key:
+        if self.lost_reason or not self.key:
             return False
-        self.lost = reason
+        self.lost_reason = reason
         self.numbers.clear()
         return True
 
     def may_write(self, path: int) -> bool:
-        return not self.lost and 0 < self.numbers.get(path, 0) <= self.admitted
+        return not self.lost_reason and 0 < self.numbers.get(path, 0) <= self.admitted
 
     def covers(self, paths: Collection[int]) -> bool:
         """Return whether `paths` is not empty and all of them are registered."""
         return bool(paths) and all(path in self.numbers for path in paths)
 
-    def made(self, path: int) -> None:
+    def record_registration(self, path: int) -> None:
         self.count += 1
-        self.was_made = True
+        self.was_registered = True
         self.numbers[path] = self.count
 
     def _drop_key(self) -> None:
         if self.key:
-            self.former.append(self.key)
-        self.was_made = False
+            self.former_keys.append(self.key)
+        self.was_registered = False
         self.numbers.clear()
 
 
@@ -94,7 +94,7 @@ class Step(enum.Enum):
     LOST = "the key was preempted, or the nexus has a foreign key"
 
 
-COLLECTIONS_MAX = 16
+UNIT_ATTENTIONS_MAX = 16
 ROUNDS_MAX = 4
 """How often the sequence may start over.
 
@@ -103,7 +103,7 @@ was refused before now succeeds.
 """
 
 
-class Enrolment:
+class PathRegistration:
     """The state machine that registers one path. Run `step`, then call `on_result`."""
 
     def __init__(self, registration: Registration, path: int) -> None:
@@ -112,13 +112,13 @@ class Enrolment:
         self._registration = registration
         self._path = path
         self._rounds = 0
-        self._begin()
+        self._start_round()
 
-    def _begin(self) -> None:
+    def _start_round(self) -> None:
         self._rounds += 1
-        self._collections = 0
-        self._former = list(reversed(self._registration.former))
-        self._asked_anew = False
+        self._unit_attention_polls = 0
+        self._former_keys = list(reversed(self._registration.former_keys))
+        self._tried_confirm = False
         self.step = Step.COLLECT
 
     @property
@@ -128,59 +128,59 @@ class Enrolment:
             case Step.CONFIRM:
                 return self.key
             case Step.REPLACE:
-                return self._former[0]
+                return self._former_keys[0]
         return 0
 
     @property
-    def is_over(self) -> bool:
+    def is_finished(self) -> bool:
         return self.step in (Step.DONE, Step.LOST)
 
-    def ended(self, verdict: Verdict, keys: Collection[int] = ()) -> None:
+    def on_result(self, verdict: Verdict, keys: Collection[int] = ()) -> None:
         """Advance to the next step. `keys` is the result of READ KEYS."""
         match self.step:
             case Step.COLLECT:
-                self._collections += 1
-                if verdict is Verdict.FINE or self._collections >= COLLECTIONS_MAX:
+                self._unit_attention_polls += 1
+                if verdict is Verdict.FINE or self._unit_attention_polls >= UNIT_ATTENTIONS_MAX:
                     self.step = Step.READ_KEYS
             case Step.READ_KEYS:
-                self._keys_seen(keys)
+                self._on_keys_read(keys)
             case Step.CONFIRM | Step.REGISTER | Step.REPLACE:
-                self._registered(verdict is Verdict.FINE)
+                self._on_register_result(verdict is Verdict.FINE)
 
-    def _keys_seen(self, keys: Collection[int]) -> None:
+    def _on_keys_read(self, keys: Collection[int]) -> None:
         registration = self._registration
-        if registration.was_made and self.key not in keys:
+        if registration.was_registered and self.key not in keys:
             self._lose("the node's key is no longer registered with the disk")
         elif self._path in registration.numbers:
             self.step = Step.CONFIRM
         else:
             self.step = Step.REGISTER
 
-    def _registered(self, fine: bool) -> None:
+    def _on_register_result(self, succeeded: bool) -> None:
         registration, path = self._registration, self._path
-        if registration.key != self.key or registration.lost:
+        if registration.key != self.key or registration.lost_reason:
             self._lose("the key was given up during registration")
-        elif fine:
+        elif succeeded:
             if self.step is not Step.CONFIRM or path not in registration.numbers:
-                registration.made(path)
+                registration.record_registration(path)
             self.step = Step.DONE
         elif self.step is Step.CONFIRM and path in registration.numbers:
             del registration.numbers[path]  # a new nexus, which is not registered
             self.step = Step.REGISTER
-        elif self.step is Step.REGISTER and not self._asked_anew:
+        elif self.step is Step.REGISTER and not self._tried_confirm:
             # The nexus already has a key. It may be ours, from a request whose response was lost.
-            self._asked_anew = True
+            self._tried_confirm = True
             self.step = Step.CONFIRM
         else:
-            self._try_former()
+            self._try_former_key()
 
-    def _try_former(self) -> None:
+    def _try_former_key(self) -> None:
         if self.step is Step.REPLACE:
-            self._former.pop(0)
-        if self._former:
+            self._former_keys.pop(0)
+        if self._former_keys:
             self.step = Step.REPLACE
         elif self._rounds < ROUNDS_MAX:
-            self._begin()
+            self._start_round()
         else:
             self._lose("the disk has a foreign key registered for this node")
 

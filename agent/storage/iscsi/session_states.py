@@ -17,14 +17,14 @@ class Phase(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Patience:
+class SessionTimeouts:
     """Session timeouts, in seconds."""
 
     login_s: float = 5.0
-    quiet_s: float = 2.0
+    ping_interval_s: float = 2.0
     """Idle time after which the target is pinged."""
 
-    answer_s: float = 3.0
+    ping_timeout_s: float = 3.0
     """Time to wait for a reply to a ping before the connection is considered dead."""
 
     command_s: float = 60.0
@@ -36,4 +36,4 @@ class Request:
     """A task management or text request, and its response PDU."""
 
     waiter: Any = None
-    answer: TaskManagementResponse | TextResponse | None = None
+    response: TaskManagementResponse | TextResponse | None = None

@@ -22,7 +22,7 @@ from protocol.scsi.sense import (
 from protocol.scsi.status import Status
 
 JOINED_BYTES_MAX: Final = 64 << 10
-NOTHING = memoryview(b"")
+EMPTY_BUFFER = memoryview(b"")
 
 
 @dataclass(slots=True, eq=False)
@@ -33,10 +33,10 @@ class Task:
     """The LUN field as encoded in a PDU header."""
 
     cdb: bytes
-    target: memoryview = NOTHING
+    target: memoryview = EMPTY_BUFFER
     """The buffer that receives read data."""
 
-    pieces: tuple[memoryview, ...] = ()
+    write_buffers: tuple[memoryview, ...] = ()
     """The buffers to write, in order."""
 
     waiter: Any = None
@@ -44,7 +44,7 @@ class Task:
 
     out_bytes: int = 0
     tag: int = 0
-    got_bytes: int = 0
+    received_bytes: int = 0
     data_sn: int = 0
     r2t_sn: int = 0
     sent_bytes: int = 0
@@ -53,43 +53,43 @@ class Task:
     sense: bytes = b""
 
     def __post_init__(self) -> None:
-        if self.pieces:
-            self.out_bytes = sum(map(len, self.pieces))
+        if self.write_buffers:
+            self.out_bytes = sum(map(len, self.write_buffers))
 
-    def again(self) -> "Task":
+    def copy_for_retry(self) -> "Task":
         """Return a fresh copy of the command for a retry."""
-        return Task(self.lun, self.cdb, self.target, self.pieces, self.waiter)
+        return Task(self.lun, self.cdb, self.target, self.write_buffers, self.waiter)
 
-    def cut(self, offset: int, length: int, most: int) -> list[tuple[int, memoryview]]:
+    def segments(self, offset: int, length: int, max_bytes: int) -> list[tuple[int, memoryview]]:
         """Split a range of the write data into (offset, view) segments, without copying."""
-        found = []
+        segments = []
         start = 0
         end = offset + length
-        for piece in self.pieces:
+        for piece in self.write_buffers:
             stop = start + len(piece)
             at, last = max(offset, start), min(end, stop)
             while at < last:
-                count = min(most, last - at)
-                found.append((at, piece[at - start : at - start + count]))
+                count = min(max_bytes, last - at)
+                segments.append((at, piece[at - start : at - start + count]))
                 at += count
             start = stop
             if start >= end:
                 break
-        return found
+        return segments
 
 
-def pieces_of(buffers: Sequence[Buffer]) -> tuple[memoryview, ...]:
+def coalesce_buffers(buffers: Sequence[Buffer]) -> tuple[memoryview, ...]:
     """Return byte views of the buffers. Small ones are joined, which is cheaper than a PDU each."""
     if len(buffers) == 1:
-        return (flat(buffers[0]),)
-    views = tuple(view for view in map(flat, buffers) if len(view))
+        return (as_byte_view(buffers[0]),)
+    views = tuple(view for view in map(as_byte_view, buffers) if len(view))
     small = any(len(view) % 4 or len(view) < 4096 for view in views)
     if len(views) > 1 and (small or sum(map(len, views)) <= JOINED_BYTES_MAX):
         return (memoryview(b"".join(views)),)
     return views
 
 
-def flat(buffer: Buffer) -> memoryview:
+def as_byte_view(buffer: Buffer) -> memoryview:
     view = memoryview(buffer)
     return view if view.format == "B" and view.ndim == 1 else view.cast("B")
 
@@ -105,7 +105,7 @@ class Verdict(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class Completion:
     """A verdict and, if the command did not succeed, the error for the caller."""
 
     verdict: Verdict
@@ -113,7 +113,7 @@ class Ending:
     sense: Sense | None = field(default=None, compare=False)
 
     @property
-    def is_attention(self) -> bool:
+    def is_unit_attention(self) -> bool:
         """Whether a unit attention reported the preemption.
 
         A unit attention reports a past event once, and may concern a former key. RESERVATION
@@ -122,56 +122,62 @@ class Ending:
         return self.verdict is Verdict.PREEMPTED and self.sense is not None
 
 
-FINE = Ending(Verdict.FINE)
+SUCCESS = Completion(Verdict.FINE)
 _PREEMPTIONS = {RESERVATIONS_PREEMPTED.code, REGISTRATIONS_PREEMPTED.code}
 
 
-def ending(task: Task) -> Ending:
+def interpret_status(task: Task) -> Completion:
     """Interpret the status and sense data of a completed command."""
     match task.status:
         case Status.GOOD:
-            return FINE
+            return SUCCESS
         case Status.RESERVATION_CONFLICT:
-            return Ending(
+            return Completion(
                 Verdict.PREEMPTED,
                 Conflict("reservation conflict: this node has no access to the disk"),
             )
         case Status.BUSY | Status.TASK_SET_FULL:
-            return Ending(Verdict.LATER, MediumError("the target remains busy"))
+            return Completion(Verdict.LATER, MediumError("the target remains busy"))
         case Status.TASK_ABORTED:
-            return Ending(
+            return Completion(
                 Verdict.AGAIN, MediumError("the command is repeatedly aborted by another initiator")
             )
         case Status.CHECK_CONDITION:
-            return _by_sense(task.sense)
-    return Ending(Verdict.FAILED, MediumError(f"the target returned status {task.status:02x}h"))
+            return _interpret_sense(task.sense)
+    return Completion(Verdict.FAILED, MediumError(f"the target returned status {task.status:02x}h"))
 
 
-def _by_sense(data: bytes) -> Ending:
+def _interpret_sense(data: bytes) -> Completion:
     try:
         sense = read_sense(data)
     except BadResponse as error:
-        return Ending(Verdict.FAILED, MediumError(error.message))
+        return Completion(Verdict.FAILED, MediumError(error.message))
     match sense.key:
         case SenseKey.UNIT_ATTENTION if sense.code in _PREEMPTIONS:
-            return Ending(Verdict.PREEMPTED, Conflict(f"the target reported {sense.name}"), sense)
+            return Completion(
+                Verdict.PREEMPTED, Conflict(f"the target reported {sense.name}"), sense
+            )
         case SenseKey.UNIT_ATTENTION | SenseKey.ABORTED_COMMAND:
-            return Ending(Verdict.AGAIN, MediumError(f"the target reported {sense.name}"), sense)
+            return Completion(
+                Verdict.AGAIN, MediumError(f"the target reported {sense.name}"), sense
+            )
         case SenseKey.NO_SENSE | SenseKey.RECOVERED_ERROR:
-            return Ending(Verdict.FINE, None, sense)
+            return Completion(Verdict.FINE, None, sense)
         case SenseKey.NOT_READY:
-            return Ending(Verdict.LATER, MediumError(f"the target reported {sense.name}"), sense)
+            return Completion(
+                Verdict.LATER, MediumError(f"the target reported {sense.name}"), sense
+            )
         case _:
-            return Ending(Verdict.FAILED, _failure(sense), sense)
+            return Completion(Verdict.FAILED, _sense_error(sense), sense)
 
 
-def _failure(sense: Sense) -> DiskError:
-    words = f"the target reported {sense.name}"
+def _sense_error(sense: Sense) -> DiskError:
+    message = f"the target reported {sense.name}"
     if sense.code == SPACE_EXHAUSTED.code:
-        return NoSpace(words)
+        return NoSpace(message)
     if sense.code == LBA_OUT_OF_RANGE.code:
-        return OutOfRange(words)
+        return OutOfRange(message)
     if sense.code == UNIT_NOT_SUPPORTED.code:
         # The whole disk is gone, not just a block, so its owner must release it.
-        return PathLost(f"the disk no longer exists on this path: {words}")
-    return MediumError(words)
+        return PathLost(f"the disk no longer exists on this path: {message}")
+    return MediumError(message)

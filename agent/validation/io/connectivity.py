@@ -5,18 +5,18 @@ import socket
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from agent.membership.io.heartbeat_socket import Beats
-from protocol.messages.validations import Peer, WayTried
+from agent.membership.io.heartbeat_socket import HeartbeatSockets
+from protocol.messages.validations import PathProbe, Peer
 from protocol.names import NetworkName
 
 ECHOES = 10
-PAUSE_S = 0.02
-STRANGE_ECHOES = 2
+ECHO_INTERVAL_S = 0.02
+CROSS_NETWORK_ECHOES = 2
 """Echoes sent between different networks, where no route is required."""
 
 
 @dataclass(frozen=True, slots=True)
-class Ways:
+class ConnectivityProbe:
     """Probes peers from this node's `addresses`.
 
     A peer that does not respond within `timeout_s` is unreachable. Windows Server Failover
@@ -24,55 +24,61 @@ class Ways:
     """
 
     addresses: Mapping[NetworkName, str]
-    beats: Beats
-    within_s: float = 2.0
+    beats: HeartbeatSockets
+    timeout_s: float = 2.0
 
-    async def tried(self, peers: tuple[Peer, ...]) -> tuple[WayTried, ...]:
+    async def probe(self, peers: tuple[Peer, ...]) -> tuple[PathProbe, ...]:
         """Probe all paths concurrently, so that it takes little more than `timeout_s`."""
-        tries = [
-            self._try(network, peer, there)
+        probes = [
+            self._probe_path(network, peer, peer_network)
             for peer in peers
-            for there, _ in peer.endpoint.addresses
+            for peer_network, _ in peer.endpoint.addresses
             for network in self.addresses
         ]
-        return tuple(await asyncio.gather(*tries))
+        return tuple(await asyncio.gather(*probes))
 
-    async def _try(self, network: NetworkName, peer: Peer, there: NetworkName) -> WayTried:
-        endpoint, address = peer.endpoint, dict(peer.endpoint.addresses)[there]
-        doors = {"migrations": endpoint.migration_port, "volumes": endpoint.csv_port}
+    async def _probe_path(
+        self, network: NetworkName, peer: Peer, peer_network: NetworkName
+    ) -> PathProbe:
+        endpoint, address = peer.endpoint, dict(peer.endpoint.addresses)[peer_network]
+        ports = {"migrations": endpoint.migration_port, "volumes": endpoint.csv_port}
         count = ECHOES
-        if network != there:
-            doors, count = {}, STRANGE_ECHOES
+        if network != peer_network:
+            ports, count = {}, CROSS_NETWORK_ECHOES
         port = endpoint.heartbeat_port
-        delays, shut = await asyncio.gather(
-            asyncio.gather(*(self._echo(network, address, port, turn) for turn in range(count))),
-            self._shut(self.addresses[network], address, doors),
+        delays, closed = await asyncio.gather(
+            asyncio.gather(*(self._echo(network, address, port, index) for index in range(count))),
+            self._closed_ports(self.addresses[network], address, ports),
         )
-        heard = sorted(delay for delay in delays if delay is not None)
-        middle_s = heard[len(heard) // 2] if heard else 0.0
-        return WayTried(network, peer.node, there, count, len(heard), middle_s, shut)
+        replies = sorted(delay for delay in delays if delay is not None)
+        median_s = replies[len(replies) // 2] if replies else 0.0
+        return PathProbe(network, peer.node, peer_network, count, len(replies), median_s, closed)
 
-    async def _echo(self, network: NetworkName, address: str, port: int, turn: int) -> float | None:
-        await asyncio.sleep(turn * PAUSE_S)
-        return await self.beats.echo(network, address, port, self.within_s)
+    async def _echo(
+        self, network: NetworkName, address: str, port: int, index: int
+    ) -> float | None:
+        await asyncio.sleep(index * ECHO_INTERVAL_S)
+        return await self.beats.echo(network, address, port, self.timeout_s)
 
-    async def _shut(self, here: str, address: str, doors: Mapping[str, int]) -> tuple[str, ...]:
+    async def _closed_ports(
+        self, local_address: str, address: str, ports: Mapping[str, int]
+    ) -> tuple[str, ...]:
         """Describe each TCP port at `address` that cannot be connected to. Port 0 is skipped."""
-        found = []
-        for name, port in doors.items():
-            if port and (why := await self._why_shut(here, address, port)):
-                found.append(f"{name} at {address} TCP port {port}: {why}")
-        return tuple(found)
+        closed = []
+        for name, port in ports.items():
+            if port and (reason := await self._connect_error(local_address, address, port)):
+                closed.append(f"{name} at {address} TCP port {port}: {reason}")
+        return tuple(closed)
 
-    async def _why_shut(self, here: str, address: str, port: int) -> str:
+    async def _connect_error(self, local_address: str, address: str, port: int) -> str:
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as sock:
             sock.setblocking(False)
             try:
-                sock.bind((here, 0))
-                async with asyncio.timeout(self.within_s):
+                sock.bind((local_address, 0))
+                async with asyncio.timeout(self.timeout_s):
                     await asyncio.get_running_loop().sock_connect(sock, (address, port))
             except TimeoutError:
-                return f"no response within {self.within_s:g} s"
+                return f"no response within {self.timeout_s:g} s"
             except (OSError, ValueError, OverflowError) as error:
                 return getattr(error, "strerror", None) or str(error)
         return ""

@@ -17,90 +17,104 @@ from agent.io.clock import boottime
 from agent.storage.errors import DiskError
 from agent.storage.events import SeenDisk
 from agent.storage.io.disk_loop import DiskLoop
-from agent.storage.iscsi.exchange import Ask
-from agent.storage.iscsi.io.connection import Connection, Portal, connected
-from agent.storage.iscsi.io.single_session import LoneDisk, disks_behind
+from agent.storage.iscsi.exchange import Command
+from agent.storage.iscsi.io.connection import Connection, Portal, connect
+from agent.storage.iscsi.io.single_session import SessionDisk, discover_disks
 from agent.storage.iscsi.io.targets import Account
 from agent.storage.iscsi.login import Identity, random_isid
-from agent.storage.iscsi.session_states import Patience
+from agent.storage.iscsi.session_states import SessionTimeouts
 from agent.validation import disk_tests
 from protocol.disks import DiskId, validation_key
-from protocol.messages.validations import Deed, DiskLook, DiskSaid, Listing, Topic, Trial, Tried
+from protocol.messages.validations import (
+    DiskInventory,
+    DiskTest,
+    DiskTestOp,
+    DiskTestOutcome,
+    DiskTestResult,
+    InventorySection,
+    Topic,
+)
 from protocol.names import NodeName
 
-PATIENCE = Patience(login_s=2.0, quiet_s=2.0, answer_s=2.0, command_s=5.0)
-WITHIN_S = 8.0
-IDLE_S = 20.0
+SESSION_TIMEOUTS = SessionTimeouts(
+    login_s=2.0, ping_interval_s=2.0, ping_timeout_s=2.0, command_s=5.0
+)
+OPERATION_TIMEOUT_S = 8.0
+IDLE_TIMEOUT_S = 20.0
 """A validation's keys are removed after it has been idle for this long."""
 
-UNSEEN = "The disk is not visible through any portal."
+NOT_VISIBLE = "The disk is not visible through any portal."
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class _Disk:
-    lone: LoneDisk
+    session: SessionDisk
     blocks: int
 
 
-class TrialDisks:
+class DiskTester:
     """Tests the target's disks over one session to the first portal that responds."""
 
-    def __init__(self, thread: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
-        self._thread = thread
+    def __init__(self, disk_loop: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
+        self._disk_loop = disk_loop
         self._portals = tuple(portals)
         self._account = account
         self._connection: Connection | None = None
         self._disks: dict[DiskId, _Disk] = {}
-        self._entered: set[DiskId] = set()
-        self._turn = asyncio.Lock()
-        self._turns = 0
-        self._leaving: asyncio.Task[None] | None = None
+        self._registered: set[DiskId] = set()
+        self._lock = asyncio.Lock()
+        self._request_count = 0
+        self._cleanup_task: asyncio.Task[None] | None = None
 
     # ---- on the agent's loop
 
-    async def look(self, seen: Sequence[SeenDisk]) -> tuple[DiskLook, ...]:
-        return await self._thread.run(self._in_turn(lambda: self._look(seen)))
+    async def inspect(self, seen: Sequence[SeenDisk]) -> tuple[DiskInventory, ...]:
+        return await self._disk_loop.run(self._run_exclusive(lambda: self._inspect_all(seen)))
 
-    async def carry_out(self, node: NodeName, wanted: Sequence[Trial]) -> tuple[Tried, ...]:
-        return await self._thread.run(self._in_turn(lambda: self._carry_out(node, wanted)))
+    async def run_tests(
+        self, node: NodeName, requested: Sequence[DiskTest]
+    ) -> tuple[DiskTestResult, ...]:
+        return await self._disk_loop.run(
+            self._run_exclusive(lambda: self._run_tests(node, requested))
+        )
 
-    def listing(self) -> Listing:
+    def listing(self) -> InventorySection:
         """List the initiator and its portals."""
         portals = [
-            (f"{one.host}:{one.port}", f"from {one.local_host or 'any address'}")
-            for one in self._portals
+            (f"{item.host}:{item.port}", f"from {item.local_host or 'any address'}")
+            for item in self._portals
         ]
-        who = (self._account.initiator, f"initiator of {self._account.target}")
-        return Listing(Topic.ISCSI, (who, *portals))
+        initiator = (self._account.initiator, f"initiator of {self._account.target}")
+        return InventorySection(Topic.ISCSI, (initiator, *portals))
 
     # ---- on the disk loop
 
-    async def _in_turn(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
-        async with self._turn:
-            self._turns += 1
+    async def _run_exclusive(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
+        async with self._lock:
+            self._request_count += 1
             try:
                 return await work()
             finally:
-                wait_s = IDLE_S if self._entered else 0.0
-                asyncio.get_running_loop().call_later(wait_s, self._left_alone, self._turns)
+                wait_s = IDLE_TIMEOUT_S if self._registered else 0.0
+                asyncio.get_running_loop().call_later(wait_s, self._on_idle, self._request_count)
 
-    async def _look(self, seen: Sequence[SeenDisk]) -> tuple[DiskLook, ...]:
-        why = await self._reached()
-        return tuple([await self._looked(disk, why) for disk in seen])
+    async def _inspect_all(self, seen: Sequence[SeenDisk]) -> tuple[DiskInventory, ...]:
+        reason = await self._ensure_session()
+        return tuple([await self._inspect_disk(disk, reason) for disk in seen])
 
-    async def _looked(self, seen: SeenDisk, why: str) -> DiskLook:
+    async def _inspect_disk(self, seen: SeenDisk, reason: str) -> DiskInventory:
         found, keys, serial = self._disks.get(seen.disk), 0, ""
         if found is not None:
             try:
-                async with asyncio.timeout(WITHIN_S):
-                    serial = await found.lone.carry_out(disk_tests.serial())
-                    known = await found.lone.carry_out(disk_tests.keys())
-                keys = sum(not disk_tests.is_of_validation(key) for key in known)
+                async with asyncio.timeout(OPERATION_TIMEOUT_S):
+                    serial = await found.session.run(disk_tests.read_serial())
+                    known = await found.session.run(disk_tests.read_keys())
+                keys = sum(not disk_tests.is_validation_key(key) for key in known)
             except (DiskError, TimeoutError) as error:
-                why = _sentence(error)
-        return DiskLook(
+                reason = _error_message(error)
+        return DiskInventory(
             seen.disk,
             seen.product,
             serial,
@@ -110,58 +124,64 @@ class TrialDisks:
             seen.paths_up,
             seen.content,
             keys,
-            why or ("" if found is not None else UNSEEN),
+            reason or ("" if found is not None else NOT_VISIBLE),
         )
 
-    async def _carry_out(self, node: NodeName, wanted: Sequence[Trial]) -> tuple[Tried, ...]:
-        why = await self._reached()
-        return tuple(await asyncio.gather(*(self._try(node, one, why) for one in wanted)))
+    async def _run_tests(
+        self, node: NodeName, requested: Sequence[DiskTest]
+    ) -> tuple[DiskTestResult, ...]:
+        reason = await self._ensure_session()
+        return tuple(
+            await asyncio.gather(*(self._run_test(node, item, reason) for item in requested))
+        )
 
-    async def _try(self, node: NodeName, wanted: Trial, why: str) -> Tried:
-        disk, deed = wanted.disk, wanted.deed
+    async def _run_test(self, node: NodeName, requested: DiskTest, reason: str) -> DiskTestResult:
+        disk, operation = requested.disk, requested.operation
         found = self._disks.get(disk)
         if found is None:
-            return _failed(wanted, why or UNSEEN)
-        took: dict[bool, float] = {True: 0.0, False: 0.0}
+            return _failed_result(requested, reason or NOT_VISIBLE)
+        slowest: dict[bool, float] = {True: 0.0, False: 0.0}
 
-        def note(ask: Ask, seconds: float) -> None:
-            took[bool(ask.out)] = max(took[bool(ask.out)], seconds)
+        def record_timing(command: Command, seconds: float) -> None:
+            slowest[bool(command.out)] = max(slowest[bool(command.out)], seconds)
 
-        if deed is Deed.LEAVE:
-            self._entered.discard(disk)
+        if operation is DiskTestOp.LEAVE:
+            self._registered.discard(disk)
         else:
-            self._entered.add(disk)
-        keys = (_key(node), _key(wanted.victim))
-        talk = disk_tests.deed(deed, *keys, found.lone.block_bytes, found.blocks)
-        begun_s = boottime()
+            self._registered.add(disk)
+        keys = (_key(node), _key(requested.victim))
+        exchange = disk_tests.build_exchange(
+            operation, *keys, found.session.block_bytes, found.blocks
+        )
+        started_s = boottime()
         try:
-            async with asyncio.timeout(WITHIN_S):
-                end = await found.lone.carry_out(talk, note)
+            async with asyncio.timeout(OPERATION_TIMEOUT_S):
+                result = await found.session.run(exchange, record_timing)
         except (DiskError, TimeoutError) as error:
             if isinstance(error, TimeoutError) and self._connection is not None:
                 self._connection.abort("a validation disk operation timed out")
-            return _failed(wanted, _sentence(error))
-        figures = (boottime() - begun_s, took[False], took[True])
-        return Tried(disk, deed, end.said, *figures, end.digest)
+            return _failed_result(requested, _error_message(error))
+        timings = (boottime() - started_s, slowest[False], slowest[True])
+        return DiskTestResult(disk, operation, result.status, *timings, result.digest)
 
-    async def _reached(self) -> str:
+    async def _ensure_session(self) -> str:
         """Log in if necessary. Return the reason for a failure, or an empty string."""
         if self._connection is not None and self._connection.is_up:
             return ""
-        why = "No portal is configured."
+        reason = "No portal is configured."
         for portal in self._portals:
             try:
-                async with asyncio.timeout(WITHIN_S):
-                    connection = await connected(portal, self._identity(), PATIENCE)
+                async with asyncio.timeout(OPERATION_TIMEOUT_S):
+                    connection = await connect(portal, self._identity(), SESSION_TIMEOUTS)
                     self._connection = connection
                     self._disks = {
                         DiskId(unit.naa): _Disk(disk, unit.capacity.blocks)
-                        async for disk, unit in disks_behind(connection)
+                        async for disk, unit in discover_disks(connection)
                     }
                 return ""
             except (DiskError, TimeoutError) as error:
-                why = _sentence(error)
-        return why
+                reason = _error_message(error)
+        return reason
 
     def _identity(self) -> Identity:
         """Return an identity that is constant per node, so that a login ends any stale session."""
@@ -171,26 +191,26 @@ class TrialDisks:
 
     # ---- cleanup
 
-    def _left_alone(self, turns: int) -> None:
+    def _on_idle(self, request_count: int) -> None:
         """Start the cleanup, unless another request has run since."""
-        if turns == self._turns:
-            self._leaving = asyncio.get_running_loop().create_task(self.end(turns))
+        if request_count == self._request_count:
+            self._cleanup_task = asyncio.get_running_loop().create_task(self.close(request_count))
 
-    async def end(self, turns: int | None = None) -> None:
+    async def close(self, request_count: int | None = None) -> None:
         """Unregister this node's validation keys (best effort) and log out, on the disk loop."""
-        async with self._turn:
+        async with self._lock:
             connection = self._connection
-            if connection is None or turns not in (None, self._turns):
+            if connection is None or request_count not in (None, self._request_count):
                 return
             self._connection = None
             with contextlib.suppress(DiskError, TimeoutError):
-                async with asyncio.timeout(PATIENCE.answer_s):
-                    for disk in sorted(self._entered & self._disks.keys()):
-                        await self._disks[disk].lone.carry_out(
-                            disk_tests.deed(Deed.LEAVE, 0, 0, 0, 0)
+                async with asyncio.timeout(SESSION_TIMEOUTS.ping_timeout_s):
+                    for disk in sorted(self._registered & self._disks.keys()):
+                        await self._disks[disk].session.run(
+                            disk_tests.build_exchange(DiskTestOp.LEAVE, 0, 0, 0, 0)
                         )
-                    await connection.leave()
-            self._entered.clear()
+                    await connection.logout()
+            self._registered.clear()
             connection.abort("the validation has ended")
 
 
@@ -198,10 +218,16 @@ def _key(node: NodeName | None) -> int:
     return 0 if node is None else int.from_bytes(validation_key(node), "big")
 
 
-def _failed(wanted: Trial, reason: str) -> Tried:
-    return Tried(wanted.disk, wanted.deed, DiskSaid.FAILED, reason=reason)
+def _failed_result(requested: DiskTest, reason: str) -> DiskTestResult:
+    return DiskTestResult(
+        requested.disk, requested.operation, DiskTestOutcome.FAILED, reason=reason
+    )
 
 
-def _sentence(error: Exception) -> str:
-    said = error.message if isinstance(error, DiskError) else f"no response within {WITHIN_S:g} s"
-    return f"{said[:1].upper()}{said[1:]}."
+def _error_message(error: Exception) -> str:
+    message = (
+        error.message
+        if isinstance(error, DiskError)
+        else f"no response within {OPERATION_TIMEOUT_S:g} s"
+    )
+    return f"{message[:1].upper()}{message[1:]}."

@@ -17,21 +17,21 @@ from collections.abc import Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
-from protocol.messages.validations import Listing, Topic
+from protocol.messages.validations import InventorySection, Topic
 from protocol.names import NetworkName
 
 Rows = list[tuple[str, ...]]
 
 ROWS_MAX = 400
-WORD_CHARS_MAX = 200
+CELL_CHARS_MAX = 200
 _ADDRESS, _MASK, _MTU = 0x8915, 0x891B, 0x8921
 """SIOCGIFADDR, SIOCGIFNETMASK, SIOCGIFMTU."""
 
 
-def listings(addresses: Mapping[NetworkName, str]) -> tuple[Listing, ...]:
+def collect_inventory(addresses: Mapping[NetworkName, str]) -> tuple[InventorySection, ...]:
     """Return one listing per topic. Files that cannot be read are skipped."""
     found: dict[Topic, Rows] = {
-        Topic.BIOS: _identity("bios_vendor", "bios_version", "bios_date"),
+        Topic.BIOS: _dmi_fields("bios_vendor", "bios_version", "bios_date"),
         Topic.ENVIRONMENT: [(name,) for name in sorted(os.environ)],
         Topic.FIBRE_CHANNEL: _adapters("fc_host", "port_name"),
         Topic.SAS: _adapters("sas_host", "device"),
@@ -45,11 +45,11 @@ def listings(addresses: Mapping[NetworkName, str]) -> tuple[Listing, ...]:
         Topic.DUMPS: _dumps(),
         Topic.INTERFACES: _interfaces(addresses),
     }
-    return tuple(Listing(topic, _bounded(rows)) for topic, rows in found.items())
+    return tuple(InventorySection(topic, _truncate(rows)) for topic, rows in found.items())
 
 
-def _bounded(rows: Rows) -> tuple[tuple[str, ...], ...]:
-    return tuple(tuple(word[:WORD_CHARS_MAX] for word in row) for row in rows[:ROWS_MAX])
+def _truncate(rows: Rows) -> tuple[tuple[str, ...], ...]:
+    return tuple(tuple(cell[:CELL_CHARS_MAX] for cell in row) for row in rows[:ROWS_MAX])
 
 
 def _read(path: str | Path) -> str:
@@ -58,8 +58,8 @@ def _read(path: str | Path) -> str:
     return ""
 
 
-def _fields(path: str, between: str) -> dict[str, str]:
-    parts = (line.partition(between) for line in _read(path).splitlines())
+def _fields(path: str, separator: str) -> dict[str, str]:
+    parts = (line.partition(separator) for line in _read(path).splitlines())
     return {name.strip(): value.strip(' \t"') for name, sign, value in parts if sign}
 
 
@@ -69,12 +69,12 @@ def _entries(folder: str) -> list[Path]:
     return []
 
 
-def _identity(*names: str) -> Rows:
+def _dmi_fields(*names: str) -> Rows:
     return [(name, _read(f"/sys/class/dmi/id/{name}") or "not reported") for name in names]
 
 
-def _adapters(kind: str, told: str) -> Rows:
-    return [(host.name, _read(host / told)) for host in _entries(f"/sys/class/{kind}")]
+def _adapters(kind: str, attribute: str) -> Rows:
+    return [(host.name, _read(host / attribute)) for host in _entries(f"/sys/class/{kind}")]
 
 
 def _memory() -> Rows:
@@ -95,7 +95,7 @@ def _machine() -> Rows:
     processors = _fields("/proc/cpuinfo", ":")
     return [
         ("host", platform.node()),
-        *_identity("sys_vendor", "product_name"),
+        *_dmi_fields("sys_vendor", "product_name"),
         ("architecture", platform.machine()),
         ("processor", processors.get("model name", "not reported")),
         ("processors", str(os.cpu_count())),
@@ -107,8 +107,8 @@ def _devices() -> Rows:
     for device in _entries("/sys/bus/pci/devices"):
         driver = device / "driver"
         name = driver.resolve().name if driver.exists() else "no driver"
-        words = (_read(device / word).removeprefix("0x") for word in ("vendor", "device", "class"))
-        found.append((device.name, *words, name))
+        fields = (_read(device / cell).removeprefix("0x") for cell in ("vendor", "device", "class"))
+        found.append((device.name, *fields, name))
     return found
 
 
@@ -122,12 +122,12 @@ def _processes() -> Rows:
 
 def _software() -> Rows:
     packages = {
-        str(one.metadata["Name"]): one.version for one in importlib.metadata.distributions()
+        str(item.metadata["Name"]): item.version for item in importlib.metadata.distributions()
     }
-    return [("Python", platform.python_version()), *sorted(packages.items(), key=_caseless)]
+    return [("Python", platform.python_version()), *sorted(packages.items(), key=_sort_key)]
 
 
-def _caseless(package: tuple[str, str]) -> str:
+def _sort_key(package: tuple[str, str]) -> str:
     return package[0].casefold()
 
 
@@ -135,9 +135,9 @@ def _drivers() -> Rows:
     """List kernel modules. The last column has the taint flags; E means unsigned."""
     found: Rows = []
     for line in _read("/proc/modules").splitlines():
-        words = line.split()
-        taint = words[-1].strip("()") if words[-1].startswith("(") else ""
-        found.append((words[0], words[4], taint))
+        fields = line.split()
+        taint = fields[-1].strip("()") if fields[-1].startswith("(") else ""
+        found.append((fields[0], fields[4], taint))
     return sorted(found)
 
 
@@ -155,22 +155,23 @@ def _interfaces(addresses: Mapping[NetworkName, str]) -> Rows:
     devices = list(_devices_with_addresses())
     found: Rows = []
     for network, address in addresses.items():
-        fitting = [one for one in devices if IPv4Address(address) in one[1].network]
-        if not fitting:
+        matching = [item for item in devices if IPv4Address(address) in item[1].network]
+        if not matching:
             found.append((network, address, "unknown", ""))
             continue
-        name, own, mtu = max(fitting, key=lambda one: one[1].network.prefixlen)
-        found.append((network, f"{address}/{own.network.prefixlen}", name, str(mtu)))
+        name, interface, mtu = max(matching, key=lambda item: item[1].network.prefixlen)
+        found.append((network, f"{address}/{interface.network.prefixlen}", name, str(mtu)))
     return found
 
 
 def _devices_with_addresses() -> Iterator[tuple[str, IPv4Interface, int]]:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for _, name in socket.if_nameindex():
-            asked = struct.pack("16s24x", name.encode())
+            request = struct.pack("16s24x", name.encode())
             with contextlib.suppress(OSError):  # the interface has no address
                 address, mask = (
-                    IPv4Address(fcntl.ioctl(sock, what, asked)[20:24]) for what in (_ADDRESS, _MASK)
+                    IPv4Address(fcntl.ioctl(sock, request_code, request)[20:24])
+                    for request_code in (_ADDRESS, _MASK)
                 )
-                (mtu,) = struct.unpack_from("i", fcntl.ioctl(sock, _MTU, asked), 16)
+                (mtu,) = struct.unpack_from("i", fcntl.ioctl(sock, _MTU, request), 16)
                 yield name, IPv4Interface(f"{address}/{mask}"), mtu

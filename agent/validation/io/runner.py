@@ -4,64 +4,68 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-from agent.events import Answered, Event
-from agent.membership.io.heartbeat_socket import Beats
+from agent.events import Event, QueryAnswered
+from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from agent.validation import answers
-from agent.validation.actions import TakeMeasure
-from agent.validation.io.connectivity import Ways
+from agent.validation.actions import RunMeasurement
+from agent.validation.io.connectivity import ConnectivityProbe
 from protocol.messages.validations import (
-    DisksTried,
-    Found,
-    LookAround,
-    PeersReached,
-    ReachPeers,
-    Surroundings,
-    TryDisks,
+    CollectInventory,
+    DiskTestResults,
+    HostInventory,
+    PeerProbeResults,
+    ProbePeers,
+    RunDiskTests,
+    ValidationResult,
 )
 from protocol.names import NetworkName
 
 if TYPE_CHECKING:
-    from agent.validation.io.disk_tests import TrialDisks
+    from agent.validation.io.disk_tests import DiskTester
 
 
-class Measurer:
+class MeasurementRunner:
     """Dispatches measurement requests. `disks` is None on a node without a SAN."""
 
     def __init__(
         self,
         addresses: Mapping[NetworkName, str],
-        beats: Beats,
-        disks: "TrialDisks | None",
+        beats: HeartbeatSockets,
+        disks: "DiskTester | None",
     ) -> None:
         self._addresses = addresses
         self._beats = beats
         self._disks = disks
 
-    async def take(self, action: TakeMeasure, feed: Callable[[Event], None]) -> None:
+    async def run(self, action: RunMeasurement, feed: Callable[[Event], None]) -> None:
         """Run the measurement and feed its result to the core."""
-        found: Found
+        result: ValidationResult
         match action.order.task:
-            case LookAround():
-                found = await self._look(action)
-            case ReachPeers(peers):
-                found = PeersReached(await Ways(self._addresses, self._beats).tried(peers))
-            case TryDisks():
-                found = await self._try(action, action.order.task)
-        feed(Answered(answers.answer(action.order, found)))
+            case CollectInventory():
+                result = await self._collect_inventory(action)
+            case ProbePeers(peers):
+                result = PeerProbeResults(
+                    await ConnectivityProbe(self._addresses, self._beats).probe(peers)
+                )
+            case RunDiskTests():
+                result = await self._test_disks(action, action.order.task)
+        feed(QueryAnswered(answers.build_reply(action.order, result)))
 
-    async def _look(self, action: TakeMeasure) -> Surroundings:
+    async def _collect_inventory(self, action: RunMeasurement) -> HostInventory:
         from agent.validation.io import (
             inventory,  # imported lazily to keep agent startup fast
         )
 
-        machine = await asyncio.to_thread(inventory.listings, self._addresses)
+        machine = await asyncio.to_thread(inventory.collect_inventory, self._addresses)
         if self._disks is None:
-            return Surroundings((*machine, action.services))
-        disks = await self._disks.look(action.seen)
-        return Surroundings((*machine, action.services, self._disks.listing()), disks)
+            return HostInventory((*machine, action.services))
+        disks = await self._disks.inspect(action.seen)
+        return HostInventory((*machine, action.services, self._disks.listing()), disks)
 
-    async def _try(self, action: TakeMeasure, task: TryDisks) -> DisksTried:
-        kept_out = [answers.refused(action, trial) for trial in task.trials]
-        free = [t for t, why in zip(task.trials, kept_out, strict=True) if why is None]
-        tried = () if self._disks is None else await self._disks.carry_out(action.node, free)
-        return DisksTried((*tried, *(why for why in kept_out if why is not None)))
+    async def _test_disks(self, action: RunMeasurement, task: RunDiskTests) -> DiskTestResults:
+        refusals = [answers.refuse_if_in_use(action, trial) for trial in task.trials]
+        allowed = [t for t, refusal in zip(task.trials, refusals, strict=True) if refusal is None]
+        results = () if self._disks is None else await self._disks.run_tests(action.node, allowed)
+        return DiskTestResults(
+            (*results, *(refusal for refusal in refusals if refusal is not None))
+        )

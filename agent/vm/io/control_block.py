@@ -106,7 +106,7 @@ class ControlBlock(_SharedPage):
         word = self._words[_COMMAND]
         return Command(word >> 8, Hold(word & 0xFF))
 
-    def order(self, holds: Hold, epoch: Epoch) -> int:
+    def write_command(self, holds: Hold, epoch: Epoch) -> int:
         """Write a command and return its sequence number. The worker reads it between steps."""
         sequence = (self._words[_COMMAND] >> 8) + 1
         self._words[_GRANTED_EPOCH] = epoch
@@ -165,12 +165,12 @@ class ControlBlock(_SharedPage):
     def throttle(self) -> float:
         return self._words[_THROTTLE] / _THROTTLE_UNITS
 
-    def answer(self, sequence: int, state: WorkerState, epoch: Epoch, now_ns: int) -> None:
+    def write_reply(self, sequence: int, state: WorkerState, epoch: Epoch, now_ns: int) -> None:
         self._words[_EPOCH] = epoch
         self._words[_CHANGED] = now_ns
         self._words[_REPLY] = sequence << 8 | state.value
 
-    def beat(self, steps: int, bytes_written: int, now_ns: int) -> None:
+    def write_progress(self, steps: int, bytes_written: int, now_ns: int) -> None:
         self._words[_STEPS] = steps
         self._words[_WRITTEN] = bytes_written
         self._words[_BEAT] = now_ns
@@ -201,7 +201,7 @@ class LeasePage(_SharedPage):
         return cls(cls.new_fd("lease"), writable=True)
 
     @classmethod
-    def watched(cls, fd: int) -> "LeasePage":
+    def open_readonly(cls, fd: int) -> "LeasePage":
         """Map the agent's lease page read-only, in a worker."""
         return cls(fd, writable=False)
 

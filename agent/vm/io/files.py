@@ -17,9 +17,9 @@ from pathlib import Path
 from typing import Any
 
 from agent.storage.vdisk.io.interface import DiskThread, VhdFolder, VirtualDisk
-from agent.vm.configuration import configuration, configuration_path, is_made
+from agent.vm.configuration import configuration_path, format_configuration, is_provisioned
 from agent.vm.io.local_folder import LocalFolder
-from agent.vm.io.saved_memory import Standing, read_memory, write_memory
+from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
 from agent.vm.saved_state import state_folder
 from protocol.errors import Refused
 from protocol.names import Epoch, VmName, VmSpec
@@ -39,7 +39,7 @@ class OpenDisks:
             await disk.close()
 
 
-class Storage:
+class VmStorage:
     """Opens the files of this node's VMs. `volumes` is None on a node without shared storage."""
 
     def __init__(
@@ -49,7 +49,7 @@ class Storage:
         self.thread = disks
         self._folder = folder
         self._volumes = volumes
-        self._own = LocalFolder(folder)
+        self._local = LocalFolder(folder)
 
     # ---- disks
 
@@ -58,10 +58,10 @@ class Storage:
 
         With `boot`, the files of a new VM are created first.
         """
-        if wrong := check_workload_disks(
+        if problem := check_workload_disks(
             spec.workload, tuple(disk.size_bytes for disk in spec.disks)
         ):
-            raise Refused(wrong)
+            raise Refused(problem)
         if not spec.volumes:
             return OpenDisks(epoch)
         if self.thread is None or self._volumes is None:
@@ -75,7 +75,7 @@ class Storage:
         self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec, boot: bool
     ) -> OpenDisks:
         if boot:
-            await self._make(volumes, vm, spec)
+            await self._provision(volumes, vm, spec)
         opened: list[VirtualDisk] = []
         try:
             for disk in spec.disks:
@@ -90,31 +90,31 @@ class Storage:
             raise
         return OpenDisks(epoch, tuple(opened))
 
-    async def _make(self, volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
+    async def _provision(self, volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
         """Create the files on first boot only. A disk that disappears later is not recreated."""
-        if await _check_own(volumes, vm, spec):
+        if await _is_provisioned(volumes, vm, spec):
             return
-        await _make_disks(volumes, spec)
+        await _create_disks(volumes, spec)
         if spec.home:
-            await _configure(volumes, vm, spec)
+            await _write_configuration(volumes, vm, spec)
 
-    async def open_elsewhere(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> OpenDisks:
+    async def create_and_open(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> OpenDisks:
         """Create and open the VM's disks at the location in `spec`. Raises like `open`."""
         if self.thread is None or self._volumes is None:
             raise Refused(f"{vm} cannot be moved: this node has no shared storage.")
-        return await self.thread.run(self._open_elsewhere(self._volumes, vm, epoch, spec))
+        return await self.thread.run(self._create_and_open(self._volumes, vm, epoch, spec))
 
-    async def _open_elsewhere(
+    async def _create_and_open(
         self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec
     ) -> OpenDisks:
-        await _check_own(volumes, vm, spec)
-        await _make_disks(volumes, spec)
+        await _is_provisioned(volumes, vm, spec)
+        await _create_disks(volumes, spec)
         return await self._open(volumes, vm, epoch, spec, boot=False)
 
-    async def configure(self, vm: VmName, spec: VmSpec) -> None:
+    async def write_configuration(self, vm: VmName, spec: VmSpec) -> None:
         """Write the VM's configuration to the location in `spec`, once its disks are complete."""
         assert self._volumes is not None, "requires shared storage"
-        await self.run(_configure(self._volumes, vm, spec))
+        await self.run(_write_configuration(self._volumes, vm, spec))
 
     async def remove(self, vm: VmName, spec: VmSpec) -> None:
         """Remove the files of a deleted VM."""
@@ -133,32 +133,36 @@ class Storage:
 
     # ---- saved state
 
-    async def save(self, one: Standing) -> None:
+    async def save(self, paused: PausedVm) -> None:
         """Write the VM's memory to its folder. Raises ClusterError or OSError."""
-        await self.beside(one.spec, write_memory(self.folder_of(one.vm, one.spec), one))
+        await self.run_for(
+            paused.spec, write_memory(self.folder_for(paused.vm, paused.spec), paused)
+        )
 
-    async def restore(self, one: Standing) -> None:
+    async def restore(self, paused: PausedVm) -> None:
         """Read the VM's saved memory. Raises like `save`."""
-        await self.beside(one.spec, read_memory(self.folder_of(one.vm, one.spec), one))
+        await self.run_for(
+            paused.spec, read_memory(self.folder_for(paused.vm, paused.spec), paused)
+        )
 
-    async def forget(self, vm: VmName, spec: VmSpec) -> None:
+    async def delete_saved_state(self, vm: VmName, spec: VmSpec) -> None:
         """Delete a saved state that has been restored or discarded."""
-        folder = self.folder_of(vm, spec)
-        await self.beside(spec, folder.remove_folder(spec.home, state_folder(vm)))
+        folder = self.folder_for(vm, spec)
+        await self.run_for(spec, folder.remove_folder(spec.home, state_folder(vm)))
 
-    def folder_of(self, vm: VmName, spec: VmSpec) -> VhdFolder:
+    def folder_for(self, vm: VmName, spec: VmSpec) -> VhdFolder:
         """Return the VM's storage: the shared volumes, or a local folder if it has no home
         volume.
         """
         if not spec.home:
-            return self._own
+            return self._local
         if self._volumes is None:
             raise Refused(
                 f"{vm} has its files on {spec.home}, but this node has no shared storage."
             )
         return self._volumes
 
-    async def beside(self, spec: VmSpec, work: Coroutine[Any, Any, None]) -> None:
+    async def run_for(self, spec: VmSpec, work: Coroutine[Any, Any, None]) -> None:
         """Run `work` on the event loop that owns the VM's folder."""
         await (self.run(work) if spec.home else work)
 
@@ -167,13 +171,13 @@ class Storage:
     def register(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
         """Atomically record that the VM is on this node at `epoch`. Raises OSError."""
         self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        fresh = self._path(vm).with_suffix(".new")
-        fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        temporary = self._path(vm).with_suffix(".new")
+        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
-            os.write(fd, configuration(vm, spec, epoch).encode())
+            os.write(fd, format_configuration(vm, spec, epoch).encode())
         finally:
             os.close(fd)
-        fresh.replace(self._path(vm))
+        temporary.replace(self._path(vm))
 
     def unregister(self, vm: VmName) -> None:
         """Remove the node's copy of the configuration. Idempotent."""
@@ -184,16 +188,16 @@ class Storage:
         return self._folder / f"{vm}.json"
 
 
-async def _check_own(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> bool:
+async def _is_provisioned(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> bool:
     """Return whether the VM's files exist. Raises `Refused` if its folder is another VM's."""
-    found = await volumes.read_text(spec.home, configuration_path(vm)) if spec.home else None
-    return is_made(found, vm, spec)
+    text = await volumes.read_text(spec.home, configuration_path(vm)) if spec.home else None
+    return is_provisioned(text, vm, spec)
 
 
-async def _make_disks(volumes: VhdFolder, spec: VmSpec) -> None:
+async def _create_disks(volumes: VhdFolder, spec: VmSpec) -> None:
     for disk in spec.disks:
         await volumes.make_vhd(disk.volume, disk.path, disk.size_bytes)
 
 
-async def _configure(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
-    await volumes.write_text(spec.home, configuration_path(vm), configuration(vm, spec))
+async def _write_configuration(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
+    await volumes.write_text(spec.home, configuration_path(vm), format_configuration(vm, spec))

@@ -7,38 +7,38 @@ import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.guests import advanced, mixed
+from agent.guests import advance_state, splitmix64
 from agent.memory.io.guest_memory import VmMemory
 from protocol.names import Fill
 
 _CHUNK_BYTES = 8 << 20
-_MIXED_AT_ONCE_WORDS = 1 << 15
+_RANDOM_BATCH_WORDS = 1 << 15
 _FILE_SUFFIXES = (".py", ".so")
 
 
-def filled(memory: VmMemory, fill: Fill, seed: int) -> Iterator[int]:
+def fill_memory(memory: VmMemory, fill: Fill, seed: int) -> Iterator[int]:
     """Fill the memory in chunks, yielding the number of bytes filled so far.
 
     The result depends only on `fill`, `seed` and the size and, for file content, on the machine.
     """
     match fill:
         case Fill.RANDOM:
-            return _random(memory, seed)
+            return _fill_random(memory, seed)
         case Fill.FILES:
-            return _files(memory, seed, python_files())
+            return _fill_from_files(memory, seed, python_files())
         case Fill.TEXT:
-            return _files(memory, seed, python_sources())
+            return _fill_from_files(memory, seed, python_sources())
         case Fill.ZERO:
             return iter(())
 
 
-def _random(memory: VmMemory, seed: int) -> Iterator[int]:
+def _fill_random(memory: VmMemory, seed: int) -> Iterator[int]:
     words = memory.array.reshape(-1)
-    state = advanced(0, seed << 32)
+    state = advance_state(0, seed << 32)
     per_chunk = _CHUNK_BYTES // 8
-    for start in range(0, len(words), _MIXED_AT_ONCE_WORDS):
-        part = words[start : start + _MIXED_AT_ONCE_WORDS]
-        part[:] = mixed(advanced(state, start), len(part))
+    for start in range(0, len(words), _RANDOM_BATCH_WORDS):
+        part = words[start : start + _RANDOM_BATCH_WORDS]
+        part[:] = splitmix64(advance_state(state, start), len(part))
         done = start + len(part)
         if done % per_chunk == 0 or done == len(words):
             yield done * 8
@@ -62,7 +62,7 @@ def python_sources() -> list[str]:
     return [path for path in python_files() if path.endswith(".py")]
 
 
-def _files(memory: VmMemory, seed: int, paths: list[str]) -> Iterator[int]:
+def _fill_from_files(memory: VmMemory, seed: int, paths: list[str]) -> Iterator[int]:
     """Copy the files into memory in a cycle, starting at one chosen by the seed."""
     start = random.Random(seed).randrange(len(paths))
     position = reported = 0

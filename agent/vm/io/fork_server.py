@@ -28,12 +28,12 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, NoReturn
 
-from agent.memory.io.dirty_tracker import MarkMap
+from agent.memory.io.dirty_tracker import DirtyMap
 from agent.memory.io.guest_memory import VmMemory
-from agent.network.io.proxy_adapter import Cable
+from agent.network.io.proxy_adapter import TunnelConfig
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.io.control_block import ControlBlock, LeasePage
-from agent.vm.io.worker import EXIT_FAILED, Shared, Worker, WorkerOrder
+from agent.vm.io.worker import EXIT_FAILED, SharedResources, Worker, WorkerConfig
 from protocol.errors import ClusterError, NotReady
 from protocol.io.kernel import pidfd_open, pidfd_send_signal
 from protocol.names import Fill, VmDisk, VmSpec, Workload
@@ -43,55 +43,57 @@ _DATAGRAM_BYTES = 16384
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _DESCRIPTORS_MAX = 8
-CLOSE_PATIENCE_S = 2.0
+CLOSE_TIMEOUT_S = 2.0
 
-Exited = Callable[[str, int | None], None]
+ExitCallback = Callable[[str, int | None], None]
 """Receives a sentence fragment on how a worker ended, and its exit status (None if killed)."""
 
 
-class WarmParent:
+class ForkServer:
     """The agent's handle on the fork server. Call `fork` before any event loop exists."""
 
-    def __init__(self, pid: int, link: socket.socket, life_fd: int) -> None:
+    def __init__(self, pid: int, link: socket.socket, liveness_fd: int) -> None:
         self.pid = pid
         self._link = link
-        self._life_fd = life_fd
+        self._liveness_fd = liveness_fd
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._turn = asyncio.Lock()
-        self._asked: collections.deque[tuple[asyncio.Future[int], Exited]] = collections.deque()
-        self._exits: dict[int, Exited] = {}
+        self._spawn_lock = asyncio.Lock()
+        self._pending_spawns: collections.deque[tuple[asyncio.Future[int], ExitCallback]] = (
+            collections.deque()
+        )
+        self._exit_callbacks: dict[int, ExitCallback] = {}
         self._on_lost: Callable[[], None] | None = None
         self._is_lost = False
 
     @classmethod
-    def fork(cls) -> "WarmParent":
+    def fork(cls) -> "ForkServer":
         gc.collect()
         gc.freeze()  # keeps the children's GC from un-sharing copy-on-write pages
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        agent_fd, life_fd = os.pipe()
+        agent_fd, liveness_fd = os.pipe()
         agent_pid = os.getpid()
         sys.stdout.flush()
         sys.stderr.flush()
         pid = os.fork()
         if pid == 0:
-            _become_warm_parent(theirs, agent_fd, agent_pid)
+            _server_main(theirs, agent_fd, agent_pid)
         theirs.close()
         os.close(agent_fd)
         ours.setblocking(False)
-        return cls(pid, ours, life_fd)
+        return cls(pid, ours, liveness_fd)
 
-    async def spawn(self, order: WorkerOrder, fds: Sequence[int], exited: Exited) -> int:
+    async def spawn(self, config: WorkerConfig, fds: Sequence[int], exited: ExitCallback) -> int:
         """Start a worker and return its pid. `exited` is called when it ends for any reason."""
-        async with self._turn:
+        async with self._spawn_lock:
             loop = self._listen()
-            answer: asyncio.Future[int] = loop.create_future()
-            spawn = json.dumps({"spawn": dataclasses.asdict(order)}, default=lambda f: f.value)
+            result: asyncio.Future[int] = loop.create_future()
+            spawn = json.dumps({"spawn": dataclasses.asdict(config)}, default=lambda f: f.value)
             try:
                 socket.send_fds(self._link, [spawn.encode()], list(fds))
             except OSError as error:
                 raise NotReady(f"Cannot reach the fork server: {error.strerror}.") from error
-            self._asked.append((answer, exited))
-            return await answer
+            self._pending_spawns.append((result, exited))
+            return await result
 
     def watch(self, on_lost: Callable[[], None]) -> None:
         """Register `on_lost` for an unexpected exit of the server. Needs a running event loop."""
@@ -100,21 +102,21 @@ class WarmParent:
 
     def kill(self, pid: int) -> None:
         """Kill a worker through the server, which as its parent is safe from pid reuse."""
-        if pid in self._exits:
+        if pid in self._exit_callbacks:
             with contextlib.suppress(ConnectionError):  # the server and its workers are gone
                 self._link.send(json.dumps({"kill": pid}).encode())
 
     def close(self) -> None:
         """Stop the server and its workers, and wait for the server to exit."""
-        if self._life_fd < 0:
+        if self._liveness_fd < 0:
             return
-        os.close(self._life_fd)
-        self._life_fd = -1
-        self._end_within(CLOSE_PATIENCE_S)
-        self._lost()
+        os.close(self._liveness_fd)
+        self._liveness_fd = -1
+        self._wait_or_kill(CLOSE_TIMEOUT_S)
+        self._on_server_exit()
         self._link.close()
 
-    def _end_within(self, seconds: float) -> None:
+    def _wait_or_kill(self, seconds: float) -> None:
         """Wait for the server to exit on its closed pipe. Kill it on timeout, e.g. if stopped."""
         if self._is_lost:
             return
@@ -128,10 +130,10 @@ class WarmParent:
     def _listen(self) -> asyncio.AbstractEventLoop:
         if self._loop is None:
             self._loop = asyncio.get_running_loop()
-            self._loop.add_reader(self._link, self._hear)
+            self._loop.add_reader(self._link, self._on_readable)
         return self._loop
 
-    def _hear(self) -> None:
+    def _on_readable(self) -> None:
         try:
             datagram = self._link.recv(_DATAGRAM_BYTES)
         except BlockingIOError:
@@ -139,31 +141,31 @@ class WarmParent:
         except ConnectionError:
             datagram = b""
         if not datagram:
-            self._lost()
+            self._on_server_exit()
             if self._on_lost is not None:
                 self._on_lost()
             return
         match json.loads(datagram):
             case {"spawned": int(pid)}:
-                answer, self._exits[pid] = self._asked.popleft()
-                if answer.cancelled():  # the caller no longer needs this worker
-                    self._exits[pid] = _ignore
+                result, self._exit_callbacks[pid] = self._pending_spawns.popleft()
+                if result.cancelled():  # the caller no longer needs this worker
+                    self._exit_callbacks[pid] = _ignore_exit
                     self.kill(pid)
                 else:
-                    answer.set_result(pid)
-            case {"failed": str(why)}:
-                self._fail(f"Cannot start a VM worker: {why}.")
+                    result.set_result(pid)
+            case {"failed": str(reason)}:
+                self._fail_next_spawn(f"Cannot start a VM worker: {reason}.")
             case {"exited": int(pid), "status": int(status)}:
                 code = os.waitstatus_to_exitcode(status)
-                how = f"exited with status {code}" if code >= 0 else _killed_by(-code)
-                self._exits.pop(pid)(how, code if code >= 0 else None)
+                how = f"exited with status {code}" if code >= 0 else _describe_signal(-code)
+                self._exit_callbacks.pop(pid)(how, code if code >= 0 else None)
 
-    def _fail(self, why: str) -> None:
-        answer, _ = self._asked.popleft()
-        if not answer.cancelled():
-            answer.set_exception(NotReady(why))
+    def _fail_next_spawn(self, reason: str) -> None:
+        result, _ = self._pending_spawns.popleft()
+        if not result.cancelled():
+            result.set_exception(NotReady(reason))
 
-    def _lost(self) -> None:
+    def _on_server_exit(self) -> None:
         """Reap the server and fail all workers. The kernel kills them before it can be reaped."""
         if self._is_lost:
             return
@@ -171,39 +173,39 @@ class WarmParent:
         if self._loop is not None and not self._loop.is_closed():
             self._loop.remove_reader(self._link)
         os.waitpid(self.pid, 0)
-        while self._asked:
-            self._fail("The fork server for VM workers has exited.")
-        exits, self._exits = self._exits, {}
+        while self._pending_spawns:
+            self._fail_next_spawn("The fork server for VM workers has exited.")
+        exits, self._exit_callbacks = self._exit_callbacks, {}
         for exited in exits.values():
             exited("was killed because the fork server exited", None)
 
 
-def _ignore(how: str, status: int | None) -> None:
+def _ignore_exit(how: str, status: int | None) -> None:
     """Ignore the exit of a worker that is no longer needed."""
 
 
-def _killed_by(number: int) -> str:
+def _describe_signal(number: int) -> str:
     return f"was killed by {signal.Signals(number).name}"
 
 
 # The code below runs in the fork server and its children.
 
 
-def _become_warm_parent(link: socket.socket, agent_fd: int, agent_pid: int) -> NoReturn:
+def _server_main(link: socket.socket, agent_fd: int, agent_pid: int) -> NoReturn:
     """Run the server in the forked child, after closing the agent's other descriptors."""
     status = EXIT_FAILED
     try:
-        _die_with(agent_pid)
-        _name("hvlab-warm")
-        _default_signals()
+        _die_with_parent(agent_pid)
+        _set_process_name("hvlab-warm")
+        _reset_signals()
         null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
         kept = {0, 1, 2, link.fileno(), agent_fd, null}
-        _close_all_but(kept | _plugged(null, kept))
+        _close_all_but(kept | _neutralize_pipes(null, kept))
         os.dup2(null, 0)
         os.dup2(2, 1)  # keep stray prints out of the agent's stdout
         os.close(null)
         gc.freeze()
-        _Nursery(link, agent_fd).serve()
+        _ServerLoop(link, agent_fd).serve()
         status = 0
     except BaseException:
         traceback.print_exc()
@@ -211,7 +213,7 @@ def _become_warm_parent(link: socket.socket, agent_fd: int, agent_pid: int) -> N
         os._exit(status)
 
 
-class _Nursery:
+class _ServerLoop:
     """Forks workers on request and reports their exits to the agent."""
 
     def __init__(self, link: socket.socket, agent_fd: int) -> None:
@@ -229,34 +231,34 @@ class _Nursery:
                     return
                 if fd in self._pids:
                     self._reap(fd)
-                elif not self._obey():
+                elif not self._handle_request():
                     return
 
-    def _obey(self) -> bool:
+    def _handle_request(self) -> bool:
         datagram, fds, _, _ = socket.recv_fds(self._link, _DATAGRAM_BYTES, _DESCRIPTORS_MAX)
         if not datagram:
             return False
         match json.loads(datagram):
-            case {"spawn": order}:
-                self._spawn(order, fds)
+            case {"spawn": config}:
+                self._spawn(config, fds)
             case {"kill": int(pid)}:
                 for pidfd in [pidfd for pidfd, known in self._pids.items() if known == pid]:
                     pidfd_send_signal(pidfd, signal.SIGKILL)
         return True
 
-    def _spawn(self, order: dict[str, Any], fds: list[int]) -> None:
+    def _spawn(self, config: dict[str, Any], fds: list[int]) -> None:
         parent_pid = os.getpid()
         try:
             pid = os.fork()
         except OSError as error:
-            self._tell({"failed": error.strerror})
+            self._send({"failed": error.strerror})
         else:
             if pid == 0:
-                _become_worker(order, fds, self._agent_fd, parent_pid)
+                _worker_main(config, fds, self._agent_fd, parent_pid)
             pidfd = pidfd_open(pid)
             self._pids[pidfd] = pid
             self._poll.register(pidfd, select.POLLIN)
-            self._tell({"spawned": pid})
+            self._send({"spawned": pid})
         finally:
             for fd in fds:
                 os.close(fd)
@@ -266,80 +268,80 @@ class _Nursery:
         self._poll.unregister(pidfd)
         os.close(pidfd)
         _, status = os.waitpid(pid, 0)
-        self._tell({"exited": pid, "status": status})
+        self._send({"exited": pid, "status": status})
 
-    def _tell(self, news: dict[str, Any]) -> None:
-        self._link.send(json.dumps(news).encode())
+    def _send(self, message: dict[str, Any]) -> None:
+        self._link.send(json.dumps(message).encode())
 
 
-def _become_worker(
-    order: dict[str, Any], fds: list[int], agent_fd: int, parent_pid: int
+def _worker_main(
+    config: dict[str, Any], fds: list[int], agent_fd: int, parent_pid: int
 ) -> NoReturn:
     """Run one VM's worker in the forked child, then exit."""
     status = EXIT_FAILED
     try:
-        _die_with(parent_pid)
-        _name("hvlab-vm")
+        _die_with_parent(parent_pid)
+        _set_process_name("hvlab-vm")
         _close_all_but({0, 1, 2, agent_fd, *fds})
-        status = _run_worker(_order_of(order), fds, agent_fd)
+        status = _run_worker(_parse_config(config), fds, agent_fd)
     except BaseException:
         traceback.print_exc()
     finally:
         os._exit(status)
 
 
-def _run_worker(order: WorkerOrder, fds: list[int], agent_fd: int) -> int:
+def _run_worker(config: WorkerConfig, fds: list[int], agent_fd: int) -> int:
     memory_fd, control_fd, lease_fd, command_fd, reply_fd, *others = fds
-    watch_fd = others.pop() if order.may_miss else -1
-    disk_fds = [others.pop() for _ in range(2)] if order.disk_bytes else []
-    shared = Shared(
-        memory=VmMemory(memory_fd, order.spec.memory_bytes),
+    watch_fd = others.pop() if config.may_miss else -1
+    disk_fds = [others.pop() for _ in range(2)] if config.disk_bytes else []
+    shared = SharedResources(
+        memory=VmMemory(memory_fd, config.spec.memory_bytes),
         control=ControlBlock(control_fd),
-        lease=LeasePage.watched(lease_fd),
+        lease=LeasePage.open_readonly(lease_fd),
         command_fd=command_fd,
         reply_fd=reply_fd,
         agent_fd=agent_fd,
-        marks=MarkMap(others[0], order.spec.pages) if others else None,
+        marks=DirtyMap(others[0], config.spec.pages) if others else None,
         ring=Ring(disk_fds[1]) if disk_fds else None,
         asked_fd=disk_fds[0] if disk_fds else -1,
         watch_fd=watch_fd,
     )
     try:
-        worker = Worker(order, shared)
+        worker = Worker(config, shared)
     except ClusterError as error:
         shared.control.set_reason(str(error))
         return EXIT_FAILED
     return worker.run()
 
 
-def _order_of(order: dict[str, Any]) -> WorkerOrder:
-    spec = order["spec"]
+def _parse_config(config: dict[str, Any]) -> WorkerConfig:
+    spec = config["spec"]
     fields = spec | {
         "workload": Workload(**spec["workload"]),
         "fill": Fill(spec["fill"]),
         "disks": tuple(VmDisk(**disk) for disk in spec["disks"]),
     }
-    if made := spec["processor"]:
-        features = tuple(made["features"])
+    if processor := spec["processor"]:
+        features = tuple(processor["features"])
         fields["processor"] = Processor(
-            **{**made, "maker": Maker(made["maker"]), "features": features}
+            **{**processor, "maker": Maker(processor["maker"]), "features": features}
         )
-    cable = Cable(**order["cable"]) if order["cable"] else None
-    return WorkerOrder(**{**order, "spec": VmSpec(**fields), "cable": cable})
+    tunnel = TunnelConfig(**config["cable"]) if config["cable"] else None
+    return WorkerConfig(**{**config, "spec": VmSpec(**fields), "cable": tunnel})
 
 
-def _die_with(parent_pid: int) -> None:
+def _die_with_parent(parent_pid: int) -> None:
     """Have the kernel kill this process when its parent dies, as a backup for the pipe."""
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
     if os.getppid() != parent_pid:
         os._exit(EXIT_FAILED)  # the parent died before prctl took effect
 
 
-def _name(name: str) -> None:
+def _set_process_name(name: str) -> None:
     ctypes.CDLL(None).prctl(_PR_SET_NAME, name.encode())
 
 
-def _default_signals() -> None:
+def _reset_signals() -> None:
     signal.set_wakeup_fd(-1)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGCHLD, signal.SIGUSR1, signal.SIGUSR2):
@@ -348,7 +350,7 @@ def _default_signals() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
 
 
-def _plugged(null: int, kept: set[int]) -> set[int]:
+def _neutralize_pipes(null: int, kept: set[int]) -> set[int]:
     """Replace inherited pipes with /dev/null, and return their descriptor numbers.
 
     Once a libuv loop has existed, libuv closes two pipes by number after every fork. Those numbers

@@ -8,49 +8,49 @@ from agent.io.clock import boottime
 from agent.memory.image_cache import Hashes
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import PageMap, Runs
-from agent.vm.io.disk_attachment import DiskOfVm
+from agent.vm.io.disk_attachment import DiskAttachment
 from agent.vm.io.worker_handle import VmWorker
 from protocol.names import Hold, Verify, VmSpec
 
 
 @dataclass(slots=True, eq=False)
-class Watch:
+class SamplerHandle:
     """A handle on a running write sampler: set `stop`, then wait for `finished`."""
 
     stop: asyncio.Event = field(default_factory=asyncio.Event)
-    over: asyncio.Event = field(default_factory=asyncio.Event)
+    finished: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 @dataclass(slots=True)
-class Vm:
+class VmInstance:
     """One local or incoming VM. Its memory stays mapped until all jobs in `uses` are done."""
 
     spec: VmSpec
     memory: VmMemory | None = None
     worker: VmWorker | None = None
-    disk: DiskOfVm | None = None
+    disk: DiskAttachment | None = None
     holds: Hold = Hold.NONE
-    watching: asyncio.Task[None] | None = None
-    making: asyncio.Task[None] | None = None
+    state_task: asyncio.Task[None] | None = None
+    create_task: asyncio.Task[None] | None = None
     uses: set[asyncio.Future[Any]] = field(default_factory=set)
-    watches: set[Watch] = field(default_factory=set)
+    samplers: set[SamplerHandle] = field(default_factory=set)
     """Running write samplers, which use the VM's dirty tracker."""
 
-    look: asyncio.Future[Runs] | None = None
+    final_scan: asyncio.Future[Runs] | None = None
     """The final dirty scan. The worker must stay alive until it completes."""
 
     is_ending: bool = False
-    lacks_pages: bool = False
+    has_missing_pages: bool = False
     """Post-copy pages are missing. Reading one in this process would turn it into a zero page."""
 
-    is_unwanted: bool = False
+    is_destroy_requested: bool = False
     is_moved: bool = False
     image: Hashes | None = None
     """Page hashes of a cached memory image, until they are sent to the source or not needed."""
 
-    has_old_pages: bool = False
-    seen_at_s: float = 0.0
-    seen_bytes: int = 0
+    has_cached_image: bool = False
+    rate_start_s: float = 0.0
+    rate_start_bytes: int = 0
 
     def is_wanted(self) -> bool:
         """Return whether long-running work on its memory should continue. Thread-safe."""
@@ -61,27 +61,27 @@ class Vm:
         self.uses.add(job)
         job.add_done_callback(self.uses.discard)
 
-    async def end_watches(self) -> None:
+    async def stop_samplers(self) -> None:
         """Stop all samplers. A dirty scan consumes dirty bits, so only one user may run scans."""
-        watches = list(self.watches)
-        for watch in watches:
-            watch.stop.set()
-        for watch in watches:
-            await watch.over.wait()
+        samplers = list(self.samplers)
+        for sampler in samplers:
+            sampler.stop.set()
+        for sampler in samplers:
+            await sampler.finished.wait()
 
-    def keep_worker(self, spawned: asyncio.Task[VmWorker]) -> None:
+    def on_worker_spawned(self, spawned: asyncio.Task[VmWorker]) -> None:
         if not spawned.cancelled() and spawned.exception() is None:
             self.worker = spawned.result()
 
     async def digest(self, verify: Verify, missing: PageMap | None = None) -> bytes:
         """Hash all pages except `missing` in a thread, keeping the memory mapped meanwhile."""
         assert self.memory is not None, "the VM has no memory"
-        assert missing is not None or not self.lacks_pages, "cannot hash missing pages"
+        assert missing is not None or not self.has_missing_pages, "cannot hash missing pages"
         sampled = verify is Verify.SAMPLED
         job = asyncio.create_task(asyncio.to_thread(self.memory.digest, sampled, missing))
         self.use(job)
         return await asyncio.shield(job)
 
-    def look_from_now(self, written_bytes: int) -> None:
+    def reset_rate(self, written_bytes: int) -> None:
         """Start a new interval for measuring the guest's write rate."""
-        self.seen_at_s, self.seen_bytes = boottime(), written_bytes
+        self.rate_start_s, self.rate_start_bytes = boottime(), written_bytes

@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Sequence
 from pathlib import Path
 
-from agent.storage.csv.vhd import FOOTER_BYTES, footer, parse
+from agent.storage.csv.vhd import FOOTER_BYTES, build_footer, parse_footer
 from protocol.errors import Refused
 from protocol.names import Epoch, VmName, VolumeName
 
@@ -34,10 +34,10 @@ class LocalDisk:
 
     async def write(self, offset: int, buffers: Sequence[memoryview], fua: bool = False) -> None:
         for buffer in buffers:
-            left = memoryview(buffer)
-            while left:
-                written = await asyncio.to_thread(os.pwrite, self._fd, left, offset)
-                left, offset = left[written:], offset + written
+            remaining = memoryview(buffer)
+            while remaining:
+                written = await asyncio.to_thread(os.pwrite, self._fd, remaining, offset)
+                remaining, offset = remaining[written:], offset + written
         if fua:
             await self.flush()
 
@@ -54,19 +54,20 @@ class LocalFolder:
     def __init__(self, root: Path) -> None:
         self.root = root
 
-    def _at(self, path: str) -> Path:
+    def _resolve(self, path: str) -> Path:
         return self.root / path.lstrip("/")
 
     async def open_vhd(self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch) -> LocalDisk:
-        fd = os.open(self._at(path), os.O_RDWR | os.O_CLOEXEC)
+        fd = os.open(self._resolve(path), os.O_RDWR | os.O_CLOEXEC)
         try:
             size_bytes = os.fstat(fd).st_size - FOOTER_BYTES
             if size_bytes < 0:
-                raise Refused(f"{self._at(path)} is too short to be a virtual disk.")
-            named = parse(os.pread(fd, FOOTER_BYTES, size_bytes)).size_bytes
-            if named != size_bytes:
+                raise Refused(f"{self._resolve(path)} is too short to be a virtual disk.")
+            footer_bytes = parse_footer(os.pread(fd, FOOTER_BYTES, size_bytes)).size_bytes
+            if footer_bytes != size_bytes:
                 raise Refused(
-                    f"{self._at(path)} has {size_bytes} bytes, but its footer says {named}."
+                    f"{self._resolve(path)} has {size_bytes} bytes, but its footer says "
+                    f"{footer_bytes}."
                 )
         except BaseException:
             os.close(fd)
@@ -74,30 +75,30 @@ class LocalFolder:
         return LocalDisk(fd, size_bytes)
 
     async def make_vhd(self, volume: VolumeName, path: str, size_bytes: int) -> None:
-        where = self._at(path)
-        where.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        fd = os.open(where, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        full_path = self._resolve(path)
+        full_path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        fd = os.open(full_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         try:
-            os.pwrite(fd, footer(size_bytes, uuid.uuid4().bytes, time.time()), size_bytes)
+            os.pwrite(fd, build_footer(size_bytes, uuid.uuid4().bytes, time.time()), size_bytes)
         finally:
             os.close(fd)
 
     async def read_text(self, volume: VolumeName, path: str) -> str | None:
-        where = self._at(path)
-        return where.read_text() if where.exists() else None
+        full_path = self._resolve(path)
+        return full_path.read_text() if full_path.exists() else None
 
     async def write_text(self, volume: VolumeName, path: str, text: str) -> None:
-        where = self._at(path)
-        where.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        fresh = where.with_suffix(".new")
-        fd = os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+        full_path = self._resolve(path)
+        full_path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        temporary = full_path.with_suffix(".new")
+        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             os.write(fd, text.encode())
             os.fsync(fd)
         finally:
             os.close(fd)
-        fresh.replace(where)
+        temporary.replace(full_path)
 
     async def remove_folder(self, volume: VolumeName, path: str) -> None:
-        if self._at(path).exists():
-            await asyncio.to_thread(shutil.rmtree, self._at(path))
+        if self._resolve(path).exists():
+            await asyncio.to_thread(shutil.rmtree, self._resolve(path))

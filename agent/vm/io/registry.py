@@ -9,10 +9,10 @@ from typing import Any, TypeVar
 from agent.actions import MirrorStorage
 from agent.events import (
     Event,
+    GuestIoDrained,
     GuestObserved,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     MirrorFailed,
     VmCreated,
     VmDestroyed,
@@ -21,15 +21,15 @@ from agent.events import (
 from agent.io.clock import boottime
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.image_cache import KeptImages, hash_image
-from agent.network.io.proxy_adapter import Cable, cable_of
+from agent.memory.io.image_cache import ImageCache, hash_image
+from agent.network.io.proxy_adapter import TunnelConfig, find_tunnel
 from agent.vm.io.control_block import LeasePage, WorkerState
-from agent.vm.io.disk_attachment import DiskOfVm
-from agent.vm.io.files import Storage
-from agent.vm.io.fork_server import WarmParent
-from agent.vm.io.instance import Vm
-from agent.vm.io.saved_memory import Standing
-from agent.vm.io.worker import WorkerOrder
+from agent.vm.io.disk_attachment import DiskAttachment
+from agent.vm.io.files import VmStorage
+from agent.vm.io.fork_server import ForkServer
+from agent.vm.io.instance import VmInstance
+from agent.vm.io.saved_memory import PausedVm
+from agent.vm.io.worker import WorkerConfig
 from agent.vm.io.worker_handle import VmWorker, WorkerDied
 from agent.vm.save_events import StateNotWritten, StateWritten
 from protocol.errors import ClusterError
@@ -45,60 +45,60 @@ Tearing down its page table takes CPU time, which a target on the same machine n
 """
 
 
-class Vms:
+class VmManager:
     """Creates, pauses, monitors and destroys VMs, and reports the results as events."""
 
     def __init__(
         self,
-        warm: WarmParent,
+        fork_server: ForkServer,
         lease: LeasePage,
         tracker: str,
-        storage: Storage,
+        storage: VmStorage,
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
         *,
-        kept: KeptImages | None = None,
-        cables: Sequence[Cable] = (),
+        kept: ImageCache | None = None,
+        tunnels: Sequence[TunnelConfig] = (),
     ) -> None:
-        self._kept = KeptImages() if kept is None else kept
-        self._cables = cables
-        self._warm = warm
+        self._image_cache = ImageCache() if kept is None else kept
+        self._tunnels = tunnels
+        self._fork_server = fork_server
         self._lease = lease
         self._tracker = tracker
         self._storage = storage
         self._feed = feed
         self._spawn = spawn
-        self._vms: dict[VmName, Vm] = {}
+        self._vms: dict[VmName, VmInstance] = {}
 
-    def __getitem__(self, name: VmName) -> Vm:
+    def __getitem__(self, name: VmName) -> VmInstance:
         return self._vms[name]
 
-    def get(self, name: VmName) -> Vm | None:
+    def get(self, name: VmName) -> VmInstance | None:
         return self._vms.get(name)
 
     # ---- creating and destroying
 
     def create(self, name: VmName, epoch: Epoch, spec: VmSpec, holds: Hold) -> None:
         """Create a VM. Completes with `VmCreated` or `VmFailed`."""
-        vm = self._vms[name] = Vm(spec, holds=holds)
-        vm.making = self._spawn(self._create(name, vm, epoch))
+        vm = self._vms[name] = VmInstance(spec, holds=holds)
+        vm.create_task = self._spawn(self._create(name, vm, epoch))
 
-    async def _create(self, name: VmName, vm: Vm, epoch: Epoch) -> None:
+    async def _create(self, name: VmName, vm: VmInstance, epoch: Epoch) -> None:
         try:
-            await self.make(name, vm, epoch, boot=vm.spec.saved is None)
+            await self.provision(name, vm, epoch, boot=vm.spec.saved is None)
         except (ClusterError, OSError) as error:
             await self.discard(name, vm)
             self._feed(VmFailed(name, str(error)))
         else:
-            vm.making = None
+            vm.create_task = None
             self._feed(VmCreated(name))
 
-    def reserve(self, name: VmName, spec: VmSpec, holds: Hold) -> Vm:
+    def reserve(self, name: VmName, spec: VmSpec, holds: Hold) -> VmInstance:
         """Register an incoming VM. Follow up with `provision(boot=False)`."""
-        vm = self._vms[name] = Vm(spec, holds=holds)
+        vm = self._vms[name] = VmInstance(spec, holds=holds)
         return vm
 
-    async def make(self, name: VmName, vm: Vm, epoch: Epoch, *, boot: bool) -> None:
+    async def provision(self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool) -> None:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         Memory is populated up front so that copying does not wait for page faults, unless it will
@@ -107,69 +107,71 @@ class Vms:
         is_saved = vm.spec.saved is not None
         if boot or is_saved:
             await self.open_disk(name, vm, epoch, boot=boot)
-            await self._kept.drop(name)
-        memory = vm.memory = await self._memory(name, vm)
+            await self._image_cache.drop(name)
+        memory = vm.memory = await self._allocate_memory(name, vm)
         if not (boot and vm.spec.stays_empty):
             await self._in_thread(vm, memory.populate, lambda _done_bytes: not vm.is_ending)
         if is_saved:
-            reading = self._storage.restore(Standing(name, epoch, vm.spec, memory, vm.is_wanted))
-            await self._using(vm, reading)
-        elif vm.has_old_pages:
+            reading = self._storage.restore(PausedVm(name, epoch, vm.spec, memory, vm.is_wanted))
+            await self._run_pinned(vm, reading)
+        elif vm.has_cached_image:
             vm.image = await self._in_thread(vm, hash_image, memory)
         spawning = asyncio.create_task(
             VmWorker.spawn(
-                self._warm,
+                self._fork_server,
                 vm.memory,
                 self._lease,
-                WorkerOrder(
+                WorkerConfig(
                     vm.spec,
                     boot,
                     self._tracker,
                     disk_bytes(vm.spec),
                     may_miss=not (boot or is_saved) and self._tracker == KERNEL,
-                    cable=cable_of(self._cables, vm.spec.address),
+                    cable=find_tunnel(self._tunnels, vm.spec.address),
                 ),
                 epoch=epoch,
                 holds=vm.holds,
-                died=lambda reason: self._died(name, vm, reason),
+                died=lambda reason: self._on_worker_died(name, vm, reason),
             )
         )
         # Let the spawn finish even on cancellation, or the worker would be leaked.
-        spawning.add_done_callback(vm.keep_worker)
+        spawning.add_done_callback(vm.on_worker_spawned)
         vm.use(spawning)
         worker = await asyncio.shield(spawning)
         if vm.disk is not None:
             await vm.disk.serve(worker)
-        await worker.ready()
+        await worker.wait_ready()
         worker.set_holds(vm.holds, epoch)
-        vm.look_from_now(worker.bytes_written)
+        vm.reset_rate(worker.bytes_written)
 
-    async def open_disk(self, name: VmName, vm: Vm, epoch: Epoch, *, boot: bool = False) -> None:
+    async def open_disk(
+        self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool = False
+    ) -> None:
         """Open the VM's disks at `epoch`, and serve them if its worker exists."""
         if vm.is_ending or not (vm.spec.volumes or vm.spec.workload.name in DISK_WORKLOADS):
             return
-        disk = vm.disk = DiskOfVm(name, vm.spec, self._storage, self._feed)
+        disk = vm.disk = DiskAttachment(name, vm.spec, self._storage, self._feed)
         await disk.open(epoch, boot=boot)
         if vm.worker is not None:
             await disk.serve(vm.worker)
 
-    async def _memory(self, name: VmName, vm: Vm) -> VmMemory:
+    async def _allocate_memory(self, name: VmName, vm: VmInstance) -> VmMemory:
         """Return the VM's cached memory image, or new zero-filled memory."""
-        kept = self._kept.take(name, vm.spec.memory_bytes)
-        vm.has_old_pages = kept is not None
+        kept = self._image_cache.take(name, vm.spec.memory_bytes)
+        vm.has_cached_image = kept is not None
         if kept is not None:
             return kept
-        await self._kept.make_room(vm.spec.memory_bytes, self._used_beside(vm))
+        await self._image_cache.make_room(vm.spec.memory_bytes, self._memory_of_others(vm))
         return VmMemory.create(name, vm.spec.memory_bytes)
 
-    def _used_beside(self, vm: Vm) -> int:
+    def _memory_of_others(self, vm: VmInstance) -> int:
         """Return the memory in bytes of all other VMs, including incoming ones."""
         return sum(other.spec.memory_bytes for other in self._vms.values() if other is not vm)
 
-    async def _in_thread(self, vm: Vm, work: Callable[..., T], *args: object) -> T:
-        return await self._using(vm, asyncio.to_thread(work, *args))
+    async def _in_thread(self, vm: VmInstance, work: Callable[..., T], *args: object) -> T:
+        return await self._run_pinned(vm, asyncio.to_thread(work, *args))
 
-    async def _using(self, vm: Vm, work: Coroutine[Any, Any, T]) -> T:
+    async def _run_pinned(self, vm: VmInstance, work: Coroutine[Any, Any, T]) -> T:
         """Run `work`, keeping the VM's memory mapped until it is done."""
         job = asyncio.create_task(work)
         vm.use(job)
@@ -179,64 +181,66 @@ class Vms:
         """Destroy a VM. Completes with `VmDestroyed`, even if it does not exist."""
         vm = self._vms.get(name)
         if vm is not None:
-            vm.is_unwanted, vm.is_moved = True, moved
-            await self._end(name, vm)
+            vm.is_destroy_requested, vm.is_moved = True, moved
+            await self._teardown(name, vm)
         self._feed(VmDestroyed(name))
 
-    async def discard(self, name: VmName, vm: Vm) -> None:
+    async def discard(self, name: VmName, vm: VmInstance) -> None:
         """Release the VM's resources and forget it, e.g. after `provision` has failed."""
-        await self._give_back(name, vm)
+        await self._release(name, vm)
         self._forget(name, vm)
 
-    async def end_all(self) -> None:
+    async def destroy_all(self) -> None:
         """Destroy all VMs without notifying the core, when the incarnation ends."""
-        await asyncio.gather(*(self._end(name, vm) for name, vm in sorted(self._vms.items())))
+        await asyncio.gather(*(self._teardown(name, vm) for name, vm in sorted(self._vms.items())))
 
     def abandon(self) -> None:
         """Forget all VMs at process exit. Their workers exit with the agent."""
         self._vms.clear()
 
-    async def _end(self, name: VmName, vm: Vm) -> None:
+    async def _teardown(self, name: VmName, vm: VmInstance) -> None:
         vm.is_ending = True
-        for task in (vm.making, vm.watching):
+        for task in (vm.create_task, vm.state_task):
             if task is not None:
                 task.cancel()
                 await asyncio.gather(task, return_exceptions=True)
-        await vm.end_watches()
+        await vm.stop_samplers()
         if vm.worker is not None:
             vm.worker.destroy()
         if vm.uses:
             await asyncio.gather(*vm.uses, return_exceptions=True)
         await self.discard(name, vm)
 
-    async def _give_back(self, name: VmName, vm: Vm) -> None:
+    async def _release(self, name: VmName, vm: VmInstance) -> None:
         vm.is_ending = True  # excludes the VM from monitoring
         if vm.worker is not None:
             vm.worker.destroy()
         if vm.disk is not None:  # before the ring is closed and the stop is reported
-            await vm.disk.end()
+            await vm.disk.close()
         if vm.worker is not None:
-            await vm.worker.destroyed()
+            await vm.worker.wait_destroyed()
         if vm.memory is not None and vm.is_moved:
-            await self._kept.keep(name, vm.memory, self._used_beside(vm))
+            await self._image_cache.put(name, vm.memory, self._memory_of_others(vm))
         elif vm.memory is not None:
             await asyncio.to_thread(vm.memory.close)
         # Drop the references now; waiting for the cycle collector would keep the mapping alive.
         vm.worker = vm.memory = vm.disk = None
 
-    def _forget(self, name: VmName, vm: Vm) -> None:
+    def _forget(self, name: VmName, vm: VmInstance) -> None:
         if self._vms.get(name) is vm:
             del self._vms[name]
             self._storage.unregister(name)
 
-    def _died(self, name: VmName, vm: Vm, reason: str) -> None:
+    def _on_worker_died(self, name: VmName, vm: VmInstance, reason: str) -> None:
         """Handle an unexpected worker exit. During creation, `provision` handles it instead."""
-        if vm.making is None and self._vms.get(name) is vm:
-            self._spawn(self._bury(name, vm, reason))
+        if vm.create_task is None and self._vms.get(name) is vm:
+            self._spawn(self._clean_up_failed(name, vm, reason))
 
-    async def _bury(self, name: VmName, vm: Vm, reason: str) -> None:
-        await self._end(name, vm)
-        if not vm.is_unwanted:  # else VmDestroyed reports it, and the name may have been reused
+    async def _clean_up_failed(self, name: VmName, vm: VmInstance, reason: str) -> None:
+        await self._teardown(name, vm)
+        if (
+            not vm.is_destroy_requested
+        ):  # else VmDestroyed reports it, and the name may have been reused
             self._feed(VmFailed(name, reason))
 
     # ---- saving
@@ -247,10 +251,10 @@ class Vms:
         if vm is not None and vm.memory is not None and not vm.is_ending:
             self._spawn(self._save(name, vm, epoch, vm.memory))
 
-    async def _save(self, name: VmName, vm: Vm, epoch: Epoch, memory: VmMemory) -> None:
-        writing = self._storage.save(Standing(name, epoch, vm.spec, memory, vm.is_wanted))
+    async def _save(self, name: VmName, vm: VmInstance, epoch: Epoch, memory: VmMemory) -> None:
+        writing = self._storage.save(PausedVm(name, epoch, vm.spec, memory, vm.is_wanted))
         try:
-            await self._using(vm, writing)
+            await self._run_pinned(vm, writing)
         except (ClusterError, OSError) as error:
             self._feed(StateNotWritten(name, str(error)))
         else:
@@ -259,7 +263,7 @@ class Vms:
     async def remove_state(self, name: VmName, spec: VmSpec) -> None:
         """Delete a saved state, ignoring errors: the next save replaces any leftover."""
         with contextlib.suppress(ClusterError, OSError):
-            await self._storage.forget(name, spec)
+            await self._storage.delete_saved_state(name, spec)
 
     # ---- storage migration
 
@@ -296,20 +300,20 @@ class Vms:
         if Hold.ATTEMPT in holds & ~vm.holds:
             os.sched_yield()  # without a boost, lets the peer read the pause notice first
         ordered_s = boottime()
-        was, vm.holds = vm.holds, holds
+        previous, vm.holds = vm.holds, holds
         if vm.disk is not None:
-            vm.disk.live_by(epoch)
+            vm.disk.set_epoch(epoch)
             if Hold.ATTEMPT not in holds:
-                vm.disk.shut(False)
+                vm.disk.set_blocked(False)
         vm.worker.set_holds(holds, epoch)
-        if not holds and Hold.ATTEMPT in was:
+        if not holds and Hold.ATTEMPT in previous:
             os.sched_yield()  # lets a worker that was woken on this CPU run at once
-        asked_anew = bool(holds & ~was & (Hold.ATTEMPT | Hold.OPERATOR))
-        if bool(was) == bool(holds) and not asked_anew:
+        has_new_hold = bool(holds & ~previous & (Hold.ATTEMPT | Hold.OPERATOR))
+        if bool(previous) == bool(holds) and not has_new_hold:
             return
-        if vm.watching is not None:
-            vm.watching.cancel()
-        vm.watching = self._spawn(self._watch(name, vm, vm.worker, ordered_s))
+        if vm.state_task is not None:
+            vm.state_task.cancel()
+        vm.state_task = self._spawn(self._report_state_change(name, vm, vm.worker, ordered_s))
 
     def set_throttle(self, name: VmName, share: float) -> None:
         """Set the fraction of CPU time taken from the guest.
@@ -320,41 +324,43 @@ class Vms:
         if vm is not None and vm.worker is not None and not vm.is_ending:
             vm.worker.set_throttle(share)
 
-    async def _watch(self, name: VmName, vm: Vm, worker: VmWorker, ordered_s: float) -> None:
+    async def _report_state_change(
+        self, name: VmName, vm: VmInstance, worker: VmWorker, ordered_s: float
+    ) -> None:
         try:
             if vm.holds:
-                await worker.paused()
-                left = worker.unanswered
-                self._feed(GuestPaused(name, worker.steps, boottime() - ordered_s, left))
-                await worker.settled()
+                await worker.wait_paused()
+                pending = worker.pending_requests
+                self._feed(GuestPaused(name, worker.steps, boottime() - ordered_s, pending))
+                await worker.wait_quiesced()
                 if vm.disk is not None and Hold.ATTEMPT in vm.holds:
-                    vm.disk.shut(True)
-                if left:
-                    self._feed(GuestSettled(name))
+                    vm.disk.set_blocked(True)
+                if pending:
+                    self._feed(GuestIoDrained(name))
             else:
-                await worker.resumed()
-                vm.look_from_now(worker.bytes_written)
+                await worker.wait_resumed()
+                vm.reset_rate(worker.bytes_written)
                 ago_s = boottime() - worker.changed_ns / 1e9 if worker.has_guest else 0.0
                 self._feed(GuestResumed(name, ago_s))
         except WorkerDied:
             return  # reported as VmFailed
 
-    def end_guest(self, name: VmName) -> None:
+    def stop_guest(self, name: VmName) -> None:
         """Kill the worker and close the disks of a VM that has moved away, but keep its memory."""
         vm = self._vms.get(name)
         if vm is None or vm.is_ending:
             return
-        if vm.watching is not None:
-            vm.watching.cancel()
+        if vm.state_task is not None:
+            vm.state_task.cancel()
         worker = vm.worker
-        if worker is not None and vm.look is not None:
+        if worker is not None and vm.final_scan is not None:
             later = asyncio.get_running_loop().call_later
-            vm.look.add_done_callback(lambda _: later(LINGER_S, worker.destroy))
+            vm.final_scan.add_done_callback(lambda _: later(LINGER_S, worker.destroy))
         elif worker is not None:
             worker.destroy()
         if vm.disk is not None:
             disk, vm.disk = vm.disk, None
-            ending = asyncio.create_task(disk.end())
+            ending = asyncio.create_task(disk.close())
             vm.use(ending)
 
     def wake_all(self) -> None:
@@ -367,11 +373,11 @@ class Vms:
         """Yield the status of every guest, with its write rate since the previous call."""
         for name, vm in sorted(self._vms.items()):
             worker = vm.worker
-            if worker is None or vm.making is not None or vm.is_ending:
+            if worker is None or vm.create_task is not None or vm.is_ending:
                 continue
             now_s, written = boottime(), worker.bytes_written
-            since_s = max(now_s - vm.seen_at_s, 1e-3)
-            rate = max(0.0, (written - vm.seen_bytes) / since_s)
-            vm.look_from_now(written)
+            since_s = max(now_s - vm.rate_start_s, 1e-3)
+            rate = max(0.0, (written - vm.rate_start_bytes) / since_s)
+            vm.reset_rate(written)
             running = worker.state is WorkerState.RUNNING
             yield GuestObserved(name, running, worker.steps, rate)

@@ -6,15 +6,21 @@ from dataclasses import dataclass
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.storage.vdisk.io.interface import VhdFolder
-from agent.vm.saved_state import description, description_path, digest_in, memory_path, state_folder
+from agent.vm.saved_state import (
+    expected_digest,
+    format_metadata,
+    memory_path,
+    metadata_path,
+    state_folder,
+)
 from protocol.errors import Refused
 from protocol.names import PAGE_BYTES, Epoch, VmName, VmSpec
 
-AT_ONCE_BYTES = 4 << 20
+CHUNK_BYTES = 4 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class Standing:
+class PausedVm:
     """A paused VM. Long-running work on its memory is aborted once `is_wanted` returns False."""
 
     vm: VmName
@@ -23,48 +29,48 @@ class Standing:
     memory: VmMemory
     is_wanted: Callable[[], bool]
 
-    def check(self) -> None:
+    def raise_if_cancelled(self) -> None:
         if not self.is_wanted():
             raise Refused(f"{self.vm} is being stopped.")
 
 
-async def write_memory(folder: VhdFolder, one: Standing) -> None:
+async def write_memory(folder: VhdFolder, paused: PausedVm) -> None:
     """Write all pages, skipping zero chunks, then the metadata that marks the state complete.
 
     Raises ClusterError or OSError on failure or cancellation.
     """
-    vm, epoch, spec, memory = one.vm, one.epoch, one.spec, one.memory
+    vm, epoch, spec, memory = paused.vm, paused.epoch, paused.spec, paused.memory
     await folder.remove_folder(spec.home, state_folder(vm))
     await folder.make_vhd(spec.home, memory_path(vm), memory.memory_bytes)
     disk = await folder.open_vhd(spec.home, memory_path(vm), vm, epoch)
     try:
-        for start in range(0, memory.memory_bytes, AT_ONCE_BYTES):
-            one.check()
-            end = min(start + AT_ONCE_BYTES, memory.memory_bytes)
+        for start in range(0, memory.memory_bytes, CHUNK_BYTES):
+            paused.raise_if_cancelled()
+            end = min(start + CHUNK_BYTES, memory.memory_bytes)
             if memory.array[start // PAGE_BYTES : end // PAGE_BYTES].any():
                 await disk.write(start, [memory.view[start:end]])
         await disk.flush()
     finally:
         await disk.close()
     digest = await asyncio.to_thread(memory.digest, False)
-    await folder.write_text(spec.home, description_path(vm), description(spec, epoch, digest))
+    await folder.write_text(spec.home, metadata_path(vm), format_metadata(spec, epoch, digest))
 
 
-async def read_memory(folder: VhdFolder, one: Standing) -> None:
+async def read_memory(folder: VhdFolder, paused: PausedVm) -> None:
     """Restore all pages and verify their digest.
 
     Raises like `write_memory`, and `Refused` if the saved state is damaged.
     """
-    vm, epoch, spec, memory = one.vm, one.epoch, one.spec, one.memory
-    told = await folder.read_text(spec.home, description_path(vm))
-    digest = digest_in(told, vm, spec)
+    vm, epoch, spec, memory = paused.vm, paused.epoch, paused.spec, paused.memory
+    metadata = await folder.read_text(spec.home, metadata_path(vm))
+    digest = expected_digest(metadata, vm, spec)
     disk = await folder.open_vhd(spec.home, memory_path(vm), vm, epoch)
     try:
         if disk.size_bytes != memory.memory_bytes:
             raise Refused(f"The saved state of {vm} has the wrong size: {disk.size_bytes} bytes.")
-        for start in range(0, memory.memory_bytes, AT_ONCE_BYTES):
-            one.check()
-            end = min(start + AT_ONCE_BYTES, memory.memory_bytes)
+        for start in range(0, memory.memory_bytes, CHUNK_BYTES):
+            paused.raise_if_cancelled()
+            end = min(start + CHUNK_BYTES, memory.memory_bytes)
             await disk.read_into(start, memory.view[start:end])
     finally:
         await disk.close()

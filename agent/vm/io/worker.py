@@ -9,24 +9,24 @@ import os
 import select
 from dataclasses import dataclass
 
-from agent.guests import Guest, guest_of, rate_bytes_per_s, unit_bytes
+from agent.guests import Guest, create_guest, rate_bytes_per_s, unit_bytes
 from agent.guests.disk_queue import DiskQueue
 from agent.guests.service import ConnectionPages
 from agent.io.clock import boottime_ns
 from agent.memory.io import uffd_missing
-from agent.memory.io.dirty_tracker import KERNEL, MarkMap
+from agent.memory.io.dirty_tracker import KERNEL, DirtyMap
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.uffd_write_protect import track_writes, watch_missing
+from agent.memory.io.uffd_write_protect import track_writes, track_writes_and_missing
 from agent.network.io.adapter import Adapter
-from agent.network.io.proxy_adapter import Cable, ProxiedAdapter
+from agent.network.io.proxy_adapter import ProxiedAdapter, TunnelConfig
 from agent.storage.vdisk.io.device import DiskDevice
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.holds import may_run
 from agent.vm.io.control_block import Command, ControlBlock, LeasePage, WorkerState
-from agent.vm.io.fill import filled
-from agent.vm.throttle import Turns
+from agent.vm.io.fill import fill_memory
+from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError
-from protocol.io.realtime import THIS_THREAD, ease
+from protocol.io.realtime import THIS_THREAD, unboost
 from protocol.names import Hold, VmSpec
 from protocol.workload import block_bytes
 
@@ -34,8 +34,8 @@ EXIT_DONE = 0
 EXIT_FAILED = 1
 EXIT_AGENT_GONE = 3
 
-_REST_MIN_S = 0.001
-_REST_MAX_S = 0.01
+_SLEEP_MIN_S = 0.001
+_SLEEP_MAX_S = 0.01
 """Maximum sleep between progress updates when no event will wake the worker."""
 
 _DEBT_MAX_S = 0.02
@@ -43,7 +43,7 @@ _DEBT_MAX_S = 0.02
 
 
 @dataclass(frozen=True, slots=True)
-class WorkerOrder:
+class WorkerConfig:
     """The configuration of a worker.
 
     - `boot`: fill the memory and boot the guest. Otherwise it continues from its registers once
@@ -59,11 +59,11 @@ class WorkerOrder:
     tracker: str
     disk_bytes: int = 0
     may_miss: bool = False
-    cable: Cable | None = None
+    cable: TunnelConfig | None = None
 
 
 @dataclass(frozen=True, slots=True)
-class Shared:
+class SharedResources:
     """The memory and descriptors that a worker shares with its agent.
 
     `marks` is set only with the `map` tracker, `ring` only with a disk, and `watch_fd` (a socket)
@@ -76,7 +76,7 @@ class Shared:
     command_fd: int
     reply_fd: int
     agent_fd: int
-    marks: MarkMap | None
+    marks: DirtyMap | None
     ring: Ring | None = None
     asked_fd: int = -1
     watch_fd: int = -1
@@ -89,27 +89,27 @@ class AgentGone(Exception):
 class Worker:
     """Runs one guest until the agent exits or kills it."""
 
-    def __init__(self, order: WorkerOrder, shared: Shared) -> None:
-        self._order = order
+    def __init__(self, config: WorkerConfig, shared: SharedResources) -> None:
+        self._config = config
         self._shared = shared
         self._control = shared.control
         self._written_bytes = 0
-        self._has_answered = False
+        self._has_replied = False
         self._uffd = -1
-        workload = order.spec.workload
+        workload = config.spec.workload
         marks = shared.marks.marks if shared.marks else None
         memory = shared.memory.array
-        self._adapter = self._adapter_of(order) if workload.name == "service" else None
-        self._guest: Guest = guest_of(
-            workload, memory, marks, order.disk_bytes, self._adapter, order.spec.processor
+        self._adapter = self._create_adapter(config) if workload.name == "service" else None
+        self._guest: Guest = create_guest(
+            workload, memory, marks, config.disk_bytes, self._adapter, config.spec.processor
         )
         self._connections = None if self._adapter is None else ConnectionPages(memory, marks)
         self._unit_bytes = unit_bytes(workload)
         self._units_per_s = rate_bytes_per_s(workload) / self._unit_bytes
         self._disk: DiskDevice | None = None
         if shared.ring is not None:
-            asked = (DiskQueue(memory, marks), shared.ring, shared.asked_fd)
-            self._disk = DiskDevice(*asked, order.disk_bytes, block_bytes(workload))
+            queue_args = (DiskQueue(memory, marks), shared.ring, shared.asked_fd)
+            self._disk = DiskDevice(*queue_args, config.disk_bytes, block_bytes(workload))
         self._poll, self._poll_open = select.poll(), select.poll()
         for poll in (self._poll, self._poll_open):
             poll.register(shared.command_fd, select.POLLIN)
@@ -117,118 +117,120 @@ class Worker:
         if self._adapter is not None:
             self._poll_open.register(self._adapter.fd, select.POLLIN)
 
-    def _adapter_of(self, order: WorkerOrder) -> Adapter | ProxiedAdapter:
-        if order.cable is None:
-            return Adapter(order.spec.address)
+    def _create_adapter(self, config: WorkerConfig) -> Adapter | ProxiedAdapter:
+        if config.cable is None:
+            return Adapter(config.spec.address)
         control = self._control
-        return ProxiedAdapter(order.spec.address, order.cable, lambda: control.granted_epoch)
+        return ProxiedAdapter(config.spec.address, config.cable, lambda: control.granted_epoch)
 
     def run(self) -> int:
         """Run the guest, and return the exit status of the process."""
         try:
-            if self._order.boot:
+            if self._config.boot:
                 self._fill()
-            if self._order.spec.workload.name == "idle":
-                return self._end(EXIT_DONE, "The memory is filled; an idle guest needs no worker.")
+            if self._config.spec.workload.name == "idle":
+                return self._report_exit(
+                    EXIT_DONE, "The memory is filled; an idle guest needs no worker."
+                )
             if self._adapter is not None:
-                self._adapter.make()
-            self._track()
+                self._adapter.create()
+            self._start_tracking()
             while True:
-                command = self._stand()
-                self._plug_in()
-                self._go(command)
-                self._pull_out()
+                command = self._wait_until_runnable()
+                self._connect_adapter()
+                self._run_until_paused(command)
+                self._disconnect_adapter()
         except AgentGone:
             return EXIT_AGENT_GONE
         except (ClusterError, OSError) as error:
-            return self._end(EXIT_FAILED, str(error))
+            return self._report_exit(EXIT_FAILED, str(error))
 
     def _fill(self) -> None:
-        spec = self._order.spec
-        for done_bytes in filled(self._shared.memory, spec.fill, spec.seed):
+        spec = self._config.spec
+        for done_bytes in fill_memory(self._shared.memory, spec.fill, spec.seed):
             self._control.set_filled(done_bytes)
-            self._rest(0)
+            self._wait(0)
         self._guest.boot(spec.seed)
 
-    def _plug_in(self) -> None:
+    def _connect_adapter(self) -> None:
         """Connect the network adapter, for as long as the guest may run."""
         if self._adapter is not None and self._connections is not None:
-            ease(THIS_THREAD)  # restoring many connections can exceed the boost limit
+            unboost(THIS_THREAD)  # restoring many connections can exceed the boost limit
             left_s = self._shared.lease.end_s - boottime_ns() / 1e9
-            self._adapter.plug_in(self._connections.stored, left_s)
+            self._adapter.connect(self._connections.load, left_s)
 
-    def _pull_out(self) -> None:
+    def _disconnect_adapter(self) -> None:
         """Disconnect the adapter and save its connections to memory, before reporting a pause."""
         if self._adapter is not None and self._connections is not None:
-            ease(THIS_THREAD)  # as in `_connect_adapter`
-            self._adapter.pull_out(self._connections.store, self._connections.room_bytes)
+            unboost(THIS_THREAD)  # as in `_connect_adapter`
+            self._adapter.disconnect(self._connections.store, self._connections.room_bytes)
 
-    def _track(self) -> None:
+    def _start_tracking(self) -> None:
         """Map all pages, then start dirty tracking, so that first writes do not fault pages in."""
         memory = self._shared.memory
-        memory.map_populated(self._go_on_populating)
-        if self._order.tracker == KERNEL:
-            self._uffd = self._watch(memory)  # stays open until exit
+        memory.map_populated(self._on_populate_progress)
+        if self._config.tracker == KERNEL:
+            self._uffd = self._open_userfaultfd(memory)  # stays open until exit
         self._control.set_address(memory.address)
 
-    def _watch(self, memory: VmMemory) -> int:
-        if self._order.may_miss:
+    def _open_userfaultfd(self, memory: VmMemory) -> int:
+        if self._config.may_miss:
             try:
-                uffd = watch_missing(memory.address, memory.memory_bytes)
+                uffd = track_writes_and_missing(memory.address, memory.memory_bytes)
             except OSError:
                 pass  # older kernel: the agent notices that it gets no descriptor
             else:
-                uffd_missing.hand_over(self._shared.watch_fd, uffd)
+                uffd_missing.send_uffd(self._shared.watch_fd, uffd)
                 return uffd
         return track_writes(memory.address, memory.memory_bytes)
 
-    def _go_on_populating(self, _done_bytes: int) -> bool:
-        self._rest(0)
+    def _on_populate_progress(self, _done_bytes: int) -> bool:
+        self._wait(0)
         return True
 
-    def _stand(self) -> Command:
+    def _wait_until_runnable(self) -> Command:
         """Stay paused until the guest may run, and return the command that allows it."""
-        answered = None
+        acked_sequence = None
         while True:
-            self._settle()
+            self._complete_disk_io()
             command, now_ns = self._control.command, boottime_ns()
             if may_run(command.holds, self._shared.lease.end_s, now_ns / 1e9):
                 return command
-            self._control.beat(self._guest.steps, self._written_bytes, now_ns)
-            if command.sequence != answered:
-                self._answer(command, WorkerState.PAUSED, now_ns)
-                answered = command.sequence
+            self._control.write_progress(self._guest.steps, self._written_bytes, now_ns)
+            if command.sequence != acked_sequence:
+                self._reply(command, WorkerState.PAUSED, now_ns)
+                acked_sequence = command.sequence
             # A command wakes the worker, but a lease renewal does not, so poll for that.
-            self._rest(None if command.holds else _REST_MAX_S)
+            self._wait(None if command.holds else _SLEEP_MAX_S)
 
-    def _go(self, command: Command) -> None:
+    def _run_until_paused(self, command: Command) -> None:
         """Step the guest at its workload's rate until it must pause.
 
         Throttled time does not accrue work, so the guest does not catch up on it.
         """
         control, lease, guest = self._control, self._shared.lease, self._guest
-        answered, turns, owed = None, Turns(boottime_ns()), 1.0
+        acked_sequence, throttle, budget = None, CpuThrottle(boottime_ns()), 1.0
         while True:
             now_ns = boottime_ns()
             if not may_run(command.holds, lease.end_s, now_ns / 1e9):
                 return
             if self._adapter is not None:
-                self._adapter.live(lease.end_s - now_ns / 1e9)
-            if command.sequence != answered:
-                self._answer(command, WorkerState.RUNNING, now_ns)
-                answered = command.sequence
-            owed += turns.passed(now_ns, control.throttle) * self._units_per_s
-            owed = min(owed, 1 + _DEBT_MAX_S * self._units_per_s)
-            if turns.is_open:
-                done = self._step(int(owed))
-                owed -= done
+                self._adapter.renew(lease.end_s - now_ns / 1e9)
+            if command.sequence != acked_sequence:
+                self._reply(command, WorkerState.RUNNING, now_ns)
+                acked_sequence = command.sequence
+            budget += throttle.advance(now_ns, control.throttle) * self._units_per_s
+            budget = min(budget, 1 + _DEBT_MAX_S * self._units_per_s)
+            if throttle.is_open:
+                done = self._step(int(budget))
+                budget -= done
                 self._written_bytes += done * self._unit_bytes
-                rest_s = self._until_owed_s(owed, done)
+                sleep_s = self._next_step_delay_s(budget, done)
             else:
-                self._settle()
-                rest_s = min(turns.opens_in_s, _REST_MAX_S)
-            control.beat(guest.steps, self._written_bytes, now_ns)
-            self._rest(rest_s, is_open=turns.is_open and owed >= 1)
+                self._complete_disk_io()
+                sleep_s = min(throttle.opens_in_s, _SLEEP_MAX_S)
+            control.write_progress(guest.steps, self._written_bytes, now_ns)
+            self._wait(sleep_s, is_open=throttle.is_open and budget >= 1)
             command = control.command
 
     def _step(self, budget: int) -> int:
@@ -238,47 +240,47 @@ class Worker:
         self._guest.epoch = epoch = self._control.epoch
         if self._disk is None:
             return self._guest.step(budget)
-        self._settle()
+        self._complete_disk_io()
         done = self._guest.step(budget)
         # A step can block for long on a missing page. Submit its requests only if the lease is
         # still valid; otherwise they go out with the next step.
         if may_run(Hold.NONE, self._shared.lease.end_s, boottime_ns() / 1e9):
-            self._disk.begin(epoch)
+            self._disk.submit_requests(epoch)
         return done
 
-    def _settle(self) -> None:
+    def _complete_disk_io(self) -> None:
         """Deliver disk completions, and notify the agent when none is outstanding."""
-        if self._disk is not None and self._disk.settle():
+        if self._disk is not None and self._disk.deliver_completions():
             os.eventfd_write(self._shared.reply_fd, 1)
 
-    def _until_owed_s(self, owed: float, done: int) -> float:
-        if owed >= 1:
+    def _next_step_delay_s(self, budget: float, done: int) -> float:
+        if budget >= 1:
             waits = self._disk is not None or self._adapter is not None
-            return _REST_MAX_S if waits and not done else 0.0  # waiting for the disk or a client
-        due_s = (1 - owed) / self._units_per_s
-        return min(max(due_s, _REST_MIN_S), _REST_MAX_S)
+            return _SLEEP_MAX_S if waits and not done else 0.0  # waiting for the disk or a client
+        due_s = (1 - budget) / self._units_per_s
+        return min(max(due_s, _SLEEP_MIN_S), _SLEEP_MAX_S)
 
-    def _rest(self, longest_s: float | None, *, is_open: bool = False) -> None:
+    def _wait(self, timeout_s: float | None, *, is_open: bool = False) -> None:
         """Wait for a command or, if `is_open`, a client.
 
         Raises AgentGone if the agent has exited.
         """
-        if self._has_answered:  # a boost for a command lasts only until it is answered
-            self._has_answered = False
-            ease(THIS_THREAD)
-        timeout_ms = None if longest_s is None else math.ceil(longest_s * 1000)
+        if self._has_replied:  # a boost for a command lasts only until it is answered
+            self._has_replied = False
+            unboost(THIS_THREAD)
+        timeout_ms = None if timeout_s is None else math.ceil(timeout_s * 1000)
         for fd, _ in (self._poll_open if is_open else self._poll).poll(timeout_ms):
             if fd == self._shared.agent_fd:
                 raise AgentGone
             if fd == self._shared.command_fd:
                 os.eventfd_read(fd)
 
-    def _answer(self, command: Command, state: WorkerState, now_ns: int) -> None:
-        self._control.answer(command.sequence, state, self._control.granted_epoch, now_ns)
+    def _reply(self, command: Command, state: WorkerState, now_ns: int) -> None:
+        self._control.write_reply(command.sequence, state, self._control.granted_epoch, now_ns)
         os.eventfd_write(self._shared.reply_fd, 1)
-        self._has_answered = True
+        self._has_replied = True
 
-    def _end(self, status: int, reason: str) -> int:
+    def _report_exit(self, status: int, reason: str) -> int:
         self._control.set_reason(reason)
-        self._answer(self._control.command, WorkerState.ENDED, boottime_ns())
+        self._reply(self._control.command, WorkerState.ENDED, boottime_ns())
         return status

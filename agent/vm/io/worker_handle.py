@@ -8,24 +8,24 @@ from collections.abc import Callable
 from agent.io.clock import boottime
 from agent.memory.io.dirty_tracker import (
     MAP,
+    DirtyMap,
     DirtyTracker,
     IdleTracker,
     KernelTracker,
     MapTracker,
-    MarkMap,
 )
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.uffd_missing import Faults, handed_over
+from agent.memory.io.uffd_missing import FaultHandler, receive_uffd
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.holds import may_run
 from agent.vm.io.control_block import ControlBlock, LeasePage, WorkerState
-from agent.vm.io.fork_server import WarmParent
-from agent.vm.io.worker import EXIT_DONE, WorkerOrder
+from agent.vm.io.fork_server import ForkServer
+from agent.vm.io.worker import EXIT_DONE, WorkerConfig
 from protocol.errors import NotReady
-from protocol.io.realtime import Precedence, hasten
+from protocol.io.realtime import BoostPriority, boost
 from protocol.names import Epoch, Hold
 
-Died = Callable[[str], None]
+DeathCallback = Callable[[str], None]
 """Called with a full sentence when a worker exits unexpectedly."""
 
 
@@ -40,55 +40,60 @@ class VmWorker:
     """
 
     def __init__(
-        self, warm: WarmParent, memory: VmMemory, lease: LeasePage, order: WorkerOrder, died: Died
+        self,
+        fork_server: ForkServer,
+        memory: VmMemory,
+        lease: LeasePage,
+        config: WorkerConfig,
+        died: DeathCallback,
     ) -> None:
         self.memory = memory
-        self.order = order
+        self.config = config
         self.pid: int | None = None
         self.holds = Hold.NONE
         self._throttle = 0.0
         self._epoch = Epoch(0)
-        self._warm = warm
+        self._fork_server = fork_server
         self._lease = lease
-        self._died = died
-        self._idle = order.spec.workload.name == "idle"
+        self._on_died = died
+        self._idle = config.spec.workload.name == "idle"
         self._control = ControlBlock.create("vm")
-        marked = order.tracker == MAP and not self._idle
-        self._marks = MarkMap.create("vm", memory.pages) if marked else None
-        self.ring = Ring.create("vm") if order.disk_bytes else None
+        marked = config.tracker == MAP and not self._idle
+        self._marks = DirtyMap.create("vm", memory.pages) if marked else None
+        self.ring = Ring.create("vm") if config.disk_bytes else None
         self.asked_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC) if self.ring else -1
-        pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) if order.may_miss else ()
-        self._watch: tuple[socket.socket, ...] = pair
+        pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) if config.may_miss else ()
+        self._uffd_sockets: tuple[socket.socket, ...] = pair
         self._command_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         self._reply_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         self._loop = asyncio.get_running_loop()
-        self._news = asyncio.Event()
+        self._changed = asyncio.Event()
         self._sequence = 0
-        self._is_whole = False  # idle guest with filled memory
-        self._ended: str | None = None
-        self._ordered_to_end = False
+        self._is_emulated = False  # idle guest with filled memory
+        self._exit_reason: str | None = None
+        self._is_kill_requested = False
 
     @classmethod
     async def spawn(
         cls,
-        warm: WarmParent,
+        fork_server: ForkServer,
         memory: VmMemory,
         lease: LeasePage,
-        order: WorkerOrder,
+        config: WorkerConfig,
         *,
         epoch: Epoch,
         holds: Hold = Hold.NONE,
-        died: Died,
+        died: DeathCallback,
     ) -> "VmWorker":
         """Start a worker, which fills or maps the memory. Await `wait_ready` before using it."""
-        worker = cls(warm, memory, lease, order, died)
+        worker = cls(fork_server, memory, lease, config, died)
         worker.set_holds(holds, epoch)
-        worker._loop.add_reader(worker._reply_fd, worker._heard)
-        if worker._idle and not order.boot:
-            worker._is_whole, worker._ended = True, "is not needed"
+        worker._loop.add_reader(worker._reply_fd, worker._on_reply)
+        if worker._idle and not config.boot:
+            worker._is_emulated, worker._exit_reason = True, "is not needed"
             return worker
         try:
-            worker.pid = await warm.spawn(order, worker._fds(), worker._exited)
+            worker.pid = await fork_server.spawn(config, worker._fds(), worker._on_exit)
         except BaseException:
             worker._close()
             raise
@@ -100,7 +105,7 @@ class VmWorker:
             fds.append(self._marks.fd)
         if self.ring:
             fds += [self.ring.fd, self.asked_fd]
-        return [*fds, self._watch[1].fileno()] if self._watch else fds
+        return [*fds, self._uffd_sockets[1].fileno()] if self._uffd_sockets else fds
 
     @property
     def command_fd(self) -> int:
@@ -108,9 +113,9 @@ class VmWorker:
         return self._command_fd
 
     @property
-    def unanswered(self) -> int:
+    def pending_requests(self) -> int:
         """Number of disk requests that are in flight or whose result is not in guest memory yet."""
-        return self.ring.unanswered if self.ring else 0
+        return self.ring.in_flight if self.ring else 0
 
     @property
     def steps(self) -> int:
@@ -141,20 +146,24 @@ class VmWorker:
 
     @property
     def state(self) -> WorkerState:
-        if not self._is_whole:
-            return WorkerState.ENDED if self._ended else self._control.reply.state
+        if not self._is_emulated:
+            return WorkerState.ENDED if self._exit_reason else self._control.reply.state
         runs = may_run(self.holds, self._lease.end_s, boottime())
         return WorkerState.RUNNING if runs else WorkerState.PAUSED
 
     def set_holds(self, holds: Hold, epoch: Epoch | None = None) -> None:
         """Replace the guest's holds. They take effect at the next step boundary."""
-        if Hold.ATTEMPT in self.holds ^ holds and self.pid is not None and self._ended is None:
-            hasten(self.pid, Precedence.WORKER)  # before the command, as its reply ends the boost
+        if (
+            Hold.ATTEMPT in self.holds ^ holds
+            and self.pid is not None
+            and self._exit_reason is None
+        ):
+            boost(self.pid, BoostPriority.WORKER)  # before the command, as its reply ends the boost
         self.holds = holds
         if epoch is not None:
             self._epoch = epoch
         if self._command_fd >= 0:
-            self._sequence = self._control.order(holds, self._epoch)
+            self._sequence = self._control.write_command(holds, self._epoch)
         self.wake()
 
     @property
@@ -171,24 +180,26 @@ class VmWorker:
 
     def wake(self) -> None:
         """Make the worker recheck its command and the lease immediately."""
-        if self._ended is None:
+        if self._exit_reason is None:
             os.eventfd_write(self._command_fd, 1)
 
-    async def ready(self) -> None:
+    async def wait_ready(self) -> None:
         """Wait until the memory is filled and tracked and the worker accepts commands."""
-        await self._until(self._obeys)
+        await self._wait_until(self._has_replied)
 
-    async def paused(self) -> None:
+    async def wait_paused(self) -> None:
         """Wait until the last `set_holds` is applied and the guest is paused."""
-        await self._until(lambda: self._is(WorkerState.PAUSED))
+        await self._wait_until(lambda: self._has_acked_state(WorkerState.PAUSED))
 
-    async def resumed(self) -> None:
+    async def wait_resumed(self) -> None:
         """Wait until the last `set_holds` is applied and the guest is running."""
-        await self._until(lambda: self._is(WorkerState.RUNNING))
+        await self._wait_until(lambda: self._has_acked_state(WorkerState.RUNNING))
 
-    async def settled(self) -> None:
+    async def wait_quiesced(self) -> None:
         """Wait until the guest is paused and has no outstanding disk requests."""
-        await self._until(lambda: self._is(WorkerState.PAUSED) and not self.unanswered)
+        await self._wait_until(
+            lambda: self._has_acked_state(WorkerState.PAUSED) and not self.pending_requests
+        )
 
     def tracker(self) -> DirtyTracker:
         """Return a dirty tracker for the guest's memory. The worker must be ready."""
@@ -200,19 +211,19 @@ class VmWorker:
         assert self._control.address, "the worker is not ready"
         return KernelTracker(self.pid, self._control.address, self.memory.pages)
 
-    def faults(self) -> Faults | None:
+    def faults(self) -> FaultHandler | None:
         """Return the guest's missing-page fault handle, or None if post-copy is unavailable.
 
         The worker must be ready. The caller must close the handle.
         """
-        fd = handed_over(self._watch[0]) if self._watch else None
-        return None if fd is None else Faults(fd, self._control.address, self.memory.pages)
+        fd = receive_uffd(self._uffd_sockets[0]) if self._uffd_sockets else None
+        return None if fd is None else FaultHandler(fd, self._control.address, self.memory.pages)
 
-    def leave_watch(self) -> None:
+    def close_uffd_sockets(self) -> None:
         """Close the userfaultfd handover socket once no missing pages will be served."""
-        for sock in self._watch:
+        for sock in self._uffd_sockets:
             sock.close()
-        self._watch = ()
+        self._uffd_sockets = ()
 
     @property
     def has_guest(self) -> bool:
@@ -221,17 +232,17 @@ class VmWorker:
 
     def destroy(self) -> None:
         """Kill the worker. The caller still owns the memory."""
-        self._ordered_to_end = True
-        if self._ended is None and self.pid is not None:
-            self._warm.kill(self.pid)
+        self._is_kill_requested = True
+        if self._exit_reason is None and self.pid is not None:
+            self._fork_server.kill(self.pid)
 
-    async def destroyed(self) -> None:
+    async def wait_destroyed(self) -> None:
         """Wait for the worker to exit, then release the handle's resources."""
-        while self._ended is None:
-            await self._next_news()
+        while self._exit_reason is None:
+            await self._wait_for_change()
         self._close()
 
-    def _obeys(self) -> bool:
+    def _has_replied(self) -> bool:
         """Return whether the worker has replied.
 
         ENDED does not count: it means that setup failed.
@@ -239,39 +250,39 @@ class VmWorker:
         reply = self._control.reply
         return reply.sequence > 0 and reply.state is not WorkerState.ENDED
 
-    def _is(self, state: WorkerState) -> bool:
+    def _has_acked_state(self, state: WorkerState) -> bool:
         reply = self._control.reply
         return reply.sequence == self._sequence and reply.state is state
 
-    async def _until(self, done: Callable[[], bool]) -> None:
-        while not self._is_whole:
-            if self._ended is not None:
-                raise WorkerDied(f"The VM's worker {self.pid} {self._ended}.")
+    async def _wait_until(self, done: Callable[[], bool]) -> None:
+        while not self._is_emulated:
+            if self._exit_reason is not None:
+                raise WorkerDied(f"The VM's worker {self.pid} {self._exit_reason}.")
             if done():
                 return
-            await self._next_news()
+            await self._wait_for_change()
 
-    async def _next_news(self) -> None:
-        self._news.clear()
-        await self._news.wait()
+    async def _wait_for_change(self) -> None:
+        self._changed.clear()
+        await self._changed.wait()
 
-    def _heard(self) -> None:
+    def _on_reply(self) -> None:
         os.eventfd_read(self._reply_fd)
-        self._news.set()
+        self._changed.set()
 
-    def _exited(self, how: str, status: int | None) -> None:
-        self._is_whole = self._idle and status == EXIT_DONE
-        said = "" if self._is_whole else self._control.reason
-        self._ended = f"{how}: {said.rstrip('.')}" if said else how
-        self._news.set()
-        if not self._is_whole and not self._ordered_to_end:
-            self._died(f"The VM's worker {self.pid} {self._ended}.")
+    def _on_exit(self, how: str, status: int | None) -> None:
+        self._is_emulated = self._idle and status == EXIT_DONE
+        reason = "" if self._is_emulated else self._control.reason
+        self._exit_reason = f"{how}: {reason.rstrip('.')}" if reason else how
+        self._changed.set()
+        if not self._is_emulated and not self._is_kill_requested:
+            self._on_died(f"The VM's worker {self.pid} {self._exit_reason}.")
 
     def _close(self) -> None:
         if self._command_fd < 0:
             return
         self._loop.remove_reader(self._reply_fd)
-        self.leave_watch()
+        self.close_uffd_sockets()
         os.close(self._command_fd)
         os.close(self._reply_fd)
         self._command_fd = -1

@@ -8,18 +8,18 @@ from typing import Generic, Protocol, TypeVar
 from protocol.names import Witness
 
 
-class OfWitness(Protocol):
+class HasWitness(Protocol):
     """An operation that names its witness."""
 
     @property
     def witness(self) -> Witness: ...
 
 
-Order = TypeVar("Order", bound=OfWitness)
+Operation = TypeVar("Operation", bound=HasWitness)
 Event = TypeVar("Event")
 
 
-class Door(Generic[Order, Event]):
+class BlockingRunner(Generic[Operation, Event]):
     """Runs operations in a thread, so that a hung share or SAN delays nothing else.
 
     While one operation hangs, all others fail at once. The thread is a daemon, because it cannot be
@@ -29,11 +29,11 @@ class Door(Generic[Order, Event]):
     def __init__(
         self,
         feed: Callable[[Event], None],
-        later: Callable[[float, Callable[[], None]], object],
-        soon: Callable[[Callable[[], None]], object],
-        carry_out: Callable[[Order], Event],
-        failed: Callable[[Order, str], Event],
-        answer_max_s: float,
+        call_later: Callable[[float, Callable[[], None]], object],
+        call_soon: Callable[[Callable[[], None]], object],
+        execute: Callable[[Operation], Event],
+        make_failure: Callable[[Operation, str], Event],
+        timeout_s: float,
         name: str,
     ) -> None:
         """Set the callbacks.
@@ -42,46 +42,48 @@ class Door(Generic[Order, Event]):
         any thread. `execute` runs in a thread named `name` and must not raise.
         """
         self._feed = feed
-        self._later = later
-        self._soon = soon
-        self._carry_out = carry_out
-        self._failed = failed
-        self._answer_max_s = answer_max_s
+        self._call_later = call_later
+        self._call_soon = call_soon
+        self._execute = execute
+        self._make_failure = make_failure
+        self._timeout_s = timeout_s
         self._name = name
-        self._under_way: Order | None = None
-        self._is_given_up = False
+        self._in_flight: Operation | None = None
+        self._has_timed_out = False
 
-    def go(self, order: Order) -> None:
+    def submit(self, operation: Operation) -> None:
         """Start an operation. Its result is fed later, exactly once."""
-        if self._under_way is not None:
-            hangs = (
-                f"witness {self._under_way.witness.path} has not responded to the previous request"
+        if self._in_flight is not None:
+            reason = (
+                f"witness {self._in_flight.witness.path} has not responded to the previous request"
             )
-            self._soon(lambda: self._feed(self._failed(order, hangs)))
+            self._call_soon(lambda: self._feed(self._make_failure(operation, reason)))
             return
-        hand = threading.Thread(target=self._work, args=(order,), name=self._name, daemon=True)
-        self._under_way, self._is_given_up = order, False
-        self._later(self._answer_max_s, lambda: self._give_up(order))
+        thread = threading.Thread(
+            target=self._run_thread, args=(operation,), name=self._name, daemon=True
+        )
+        self._in_flight, self._has_timed_out = operation, False
+        self._call_later(self._timeout_s, lambda: self._on_timeout(operation))
         try:
-            hand.start()
+            thread.start()
         except RuntimeError as error:
-            event = self._failed(order, f"cannot start a thread ({error})")
-            self._soon(lambda: self._answered(event))
+            event = self._make_failure(operation, f"cannot start a thread ({error})")
+            self._call_soon(lambda: self._on_result(event))
 
-    def _give_up(self, order: Order) -> None:
-        if self._under_way is order and not self._is_given_up:
-            self._is_given_up = True
-            wait_s = self._answer_max_s
-            hangs = f"witness {order.witness.path} did not respond within {wait_s:g} s"
-            self._feed(self._failed(order, hangs))
+    def _on_timeout(self, operation: Operation) -> None:
+        if self._in_flight is operation and not self._has_timed_out:
+            self._has_timed_out = True
+            timeout_s = self._timeout_s
+            reason = f"witness {operation.witness.path} did not respond within {timeout_s:g} s"
+            self._feed(self._make_failure(operation, reason))
 
-    def _work(self, order: Order) -> None:
-        event = self._carry_out(order)
+    def _run_thread(self, operation: Operation) -> None:
+        event = self._execute(operation)
         with contextlib.suppress(RuntimeError):  # the loop has closed
-            self._soon(lambda: self._answered(event))
+            self._call_soon(lambda: self._on_result(event))
 
-    def _answered(self, event: Event) -> None:
+    def _on_result(self, event: Event) -> None:
         """Feed the result, unless the operation has already been reported as timed out."""
-        self._under_way = None
-        if not self._is_given_up:
+        self._in_flight = None
+        if not self._has_timed_out:
             self._feed(event)

@@ -3,25 +3,25 @@
 from pathlib import Path
 from typing import Protocol
 
-from agent.witness.db_copy_record import CopyPort
+from agent.witness.db_copy_record import CopyStore
 from agent.witness.io.folder import WitnessFolder
 from agent.witness.io.folder_db_copy import CopyFolder
-from agent.witness.record import WitnessPort
+from agent.witness.record import WitnessStore
 from protocol.disks import DiskId, witness_disk
 from protocol.errors import NotReady
 
 
-class DiskPort(WitnessPort, CopyPort, Protocol):
+class DiskStore(WitnessStore, CopyStore, Protocol):
     """A witness disk, which stores both the record and the database copies."""
 
 
 class Disks(Protocol):
     """The node's access to witness disks on the SAN."""
 
-    def at(self, disk: DiskId) -> DiskPort: ...
+    def at(self, disk: DiskId) -> DiskStore: ...
 
 
-class WitnessPlaces:
+class WitnessLocator:
     """Returns the store for a witness path. Called from threads.
 
     `disks` is None on a node without a SAN, which can use only folders.
@@ -30,15 +30,15 @@ class WitnessPlaces:
     def __init__(self, disks: Disks | None) -> None:
         self._disks = disks
 
-    def records(self, path: Path) -> WitnessPort:
+    def records(self, path: Path) -> WitnessStore:
         disk = witness_disk(str(path))
         return WitnessFolder(path) if disk is None else self._disk(disk)
 
-    def copies(self, path: Path) -> CopyPort:
+    def copies(self, path: Path) -> CopyStore:
         disk = witness_disk(str(path))
         return CopyFolder(path) if disk is None else self._disk(disk)
 
-    def _disk(self, disk: DiskId) -> DiskPort:
+    def _disk(self, disk: DiskId) -> DiskStore:
         if self._disks is None:
             raise NotReady(
                 f"the witness is on disk {disk}, but this node has no access to a SAN: start its "

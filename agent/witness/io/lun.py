@@ -14,12 +14,12 @@ import xxhash
 
 from agent.storage.io.disk_loop import DiskLoop
 from agent.storage.iscsi.errors import LoginRefused, SessionBroken
-from agent.storage.iscsi.exchange import Talk
-from agent.storage.iscsi.io.connection import Connection, Portal, connected
-from agent.storage.iscsi.io.single_session import LoneDisk, disks_behind
+from agent.storage.iscsi.exchange import Exchange
+from agent.storage.iscsi.io.connection import Connection, Portal, connect
+from agent.storage.iscsi.io.single_session import SessionDisk, discover_disks
 from agent.storage.iscsi.io.targets import Account
 from agent.storage.iscsi.login import Identity, random_isid
-from agent.storage.iscsi.session_states import Patience
+from agent.storage.iscsi.session_states import SessionTimeouts
 from agent.witness import lun_db_copy
 from agent.witness.db_copy_record import DatabaseCopy
 from agent.witness.lun_register import WitnessRegister
@@ -28,13 +28,15 @@ from protocol.disks import WITNESS_BYTES_MIN, DiskId
 from protocol.errors import NotReady, PeerUnreachable
 from protocol.names import Incarnation
 
-PATIENCE = Patience(login_s=1.0, quiet_s=1.0, answer_s=1.0, command_s=3.0)
-CONNECT_S = 1.0
-RECORD_S = 3.5
+SESSION_TIMEOUTS = SessionTimeouts(
+    login_s=1.0, ping_interval_s=1.0, ping_timeout_s=1.0, command_s=3.0
+)
+CONNECT_TIMEOUT_S = 1.0
+RECORD_TIMEOUT_S = 3.5
 """Timeout of a read or write. It is shorter than the agent's, so that the thread is freed first."""
 
-COPY_S = 9.0
-LEAVE_S = 1.0
+COPY_TIMEOUT_S = 9.0
+LOGOUT_TIMEOUT_S = 1.0
 T = TypeVar("T")
 
 
@@ -48,117 +50,129 @@ class WitnessLun:
         self,
         me: Incarnation,
         disk: DiskId,
-        thread: DiskLoop,
+        disk_loop: DiskLoop,
         portals: Sequence[Portal],
         account: Account,
     ) -> None:
         self.disk = disk
         self._me = me
-        self._thread = thread
+        self._disk_loop = disk_loop
         self._portals = tuple(portals)
         self._account = account
-        self._first = 0
+        self._first_portal = 0
         """The portal that is tried first."""
 
-        self._session: LoneDisk | None = None
+        self._session: SessionDisk | None = None
         self._register: WitnessRegister | None = None
-        self._logging_in = asyncio.Lock()
-        self._records = asyncio.Lock()
-        self._copies = asyncio.Lock()
-        self._is_over = False
+        self._login_lock = asyncio.Lock()
+        self._record_lock = asyncio.Lock()
+        self._copy_lock = asyncio.Lock()
+        self._is_closed = False
 
     # ---- store methods
 
     def read(self) -> tuple[int, WitnessRecord | None]:
-        return self._wait(self._talk(self._records, lambda r: r.read()), RECORD_S)
+        return self._run_blocking(
+            self._run_exchange(self._record_lock, lambda r: r.read()), RECORD_TIMEOUT_S
+        )
 
     def write_if(self, version: int, record: WitnessRecord) -> bool:
-        talk = self._talk(self._records, lambda r: r.write_if(version, record))
-        return self._wait(talk, RECORD_S)
+        operation = self._run_exchange(self._record_lock, lambda r: r.write_if(version, record))
+        return self._run_blocking(operation, RECORD_TIMEOUT_S)
 
     def keep(self, copy: DatabaseCopy) -> None:
-        self._wait(self._talk(self._copies, lambda r: lun_db_copy.keep(r, copy)), COPY_S)
+        self._run_blocking(
+            self._run_exchange(self._copy_lock, lambda r: lun_db_copy.keep(r, copy)), COPY_TIMEOUT_S
+        )
 
     def newest(self) -> DatabaseCopy | None:
-        return self._wait(self._talk(self._copies, lun_db_copy.newest), COPY_S)
+        return self._run_blocking(
+            self._run_exchange(self._copy_lock, lun_db_copy.newest), COPY_TIMEOUT_S
+        )
 
-    def _wait(self, work: Coroutine[Any, Any, T], within_s: float) -> T:
+    def _run_blocking(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
         try:
             waiter = asyncio.run_coroutine_threadsafe(
-                self._in_time(work, within_s), self._thread.loop
+                self._with_timeout(work, timeout_s), self._disk_loop.loop
             )
         except RuntimeError:
             work.close()
             raise NotReady("this node is shutting down") from None
         try:
-            return waiter.result(within_s + 0.2)
+            return waiter.result(timeout_s + 0.2)
         except NotInTime:
             waiter.cancel()
-            raise self._hangs(within_s) from None
+            raise self._timeout_error(timeout_s) from None
 
     # ---- on the disk loop
 
-    async def _in_time(self, work: Coroutine[Any, Any, T], within_s: float) -> T:
+    async def _with_timeout(self, work: Coroutine[Any, Any, T], timeout_s: float) -> T:
         """Run `work` with a timeout, and abort the session if it times out or is cancelled.
 
         None of its commands can then take effect later, because the target makes the next login
         wait for them to end.
         """
         try:
-            async with asyncio.timeout(within_s):
+            async with asyncio.timeout(timeout_s):
                 return await work
         except TimeoutError:
-            self._cut("the disk witness timed out")
-            raise self._hangs(within_s) from None
+            self._abort_session("the disk witness timed out")
+            raise self._timeout_error(timeout_s) from None
         except (SessionBroken, LoginRefused) as error:
-            self._cut(error.message)
+            self._abort_session(error.message)
             raise PeerUnreachable(
                 f"the disk witness {self.disk} is unreachable: {error.message}"
             ) from error
         except asyncio.CancelledError:
-            self._cut("the disk witness operation was cancelled")
+            self._abort_session("the disk witness operation was cancelled")
             raise
 
-    def _hangs(self, within_s: float) -> PeerUnreachable:
+    def _timeout_error(self, timeout_s: float) -> PeerUnreachable:
         return PeerUnreachable(
-            f"the disk witness {self.disk} did not respond within {within_s:g} s"
+            f"the disk witness {self.disk} did not respond within {timeout_s:g} s"
         )
 
-    async def _talk(self, turn: asyncio.Lock, begin: Callable[[WitnessRegister], Talk[T]]) -> T:
+    async def _run_exchange(
+        self, turn: asyncio.Lock, make_exchange: Callable[[WitnessRegister], Exchange[T]]
+    ) -> T:
         async with turn:
-            session = await self._reached()
+            session = await self._ensure_session()
             if self._register is None:
                 self._register = WitnessRegister(self._me, session.block_bytes)
-            return await session.carry_out(begin(self._register))
+            return await session.run(make_exchange(self._register))
 
-    async def _reached(self) -> LoneDisk:
-        async with self._logging_in:
-            if self._is_over:
+    async def _ensure_session(self) -> SessionDisk:
+        async with self._login_lock:
+            if self._is_closed:
                 raise NotReady("this incarnation of the node has ended")
             session = self._session
             if session is None or not session.connection.is_up:
                 session = self._session = await self._login()
             return session
 
-    async def _login(self) -> LoneDisk:
-        why: SessionBroken | LoginRefused | None = None
+    async def _login(self) -> SessionDisk:
+        last_error: SessionBroken | LoginRefused | None = None
         for turn in range(len(self._portals)):
-            number = (self._first + turn) % len(self._portals)
+            number = (self._first_portal + turn) % len(self._portals)
             try:
-                connection = await connected(
-                    self._portals[number], self._identity(), PATIENCE, None, CONNECT_S
+                connection = await connect(
+                    self._portals[number],
+                    self._identity(),
+                    SESSION_TIMEOUTS,
+                    None,
+                    CONNECT_TIMEOUT_S,
                 )
             except (SessionBroken, LoginRefused) as error:
-                why = error
+                last_error = error
                 continue
             try:
-                found = await self._found(connection)
+                found = await self._find_disk(connection)
             except BaseException:
                 connection.abort("the witness disk was not found on this session")
                 raise
-            self._first = number
+            self._first_portal = number
             return found
-        raise why or SessionBroken("no portal is configured")
+        raise last_error or SessionBroken("no portal is configured")
 
     def _identity(self) -> Identity:
         """Return a login identity that is constant for this node and disk.
@@ -166,13 +180,13 @@ class WitnessLun:
         Each incarnation thereby replaces its predecessor's session and inherits its registration.
         """
         account = self._account
-        words = f"witness {account.initiator} {self.disk}".encode()
-        isid = random_isid(xxhash.xxh64_digest(words)[:5])
+        seed = f"witness {account.initiator} {self.disk}".encode()
+        isid = random_isid(xxhash.xxh64_digest(seed)[:5])
         return Identity(account.initiator, account.target, isid, account.credentials)
 
-    async def _found(self, connection: Connection) -> LoneDisk:
+    async def _find_disk(self, connection: Connection) -> SessionDisk:
         """Find the disk by its id. This also clears the new session's unit attentions."""
-        async with contextlib.aclosing(disks_behind(connection)) as found:
+        async with contextlib.aclosing(discover_disks(connection)) as found:
             async for disk, unit in found:
                 if unit.naa != self.disk:
                     continue
@@ -185,46 +199,46 @@ class WitnessLun:
                 return disk
         raise NotReady(f"the SAN does not present the witness disk {self.disk} to this node")
 
-    def _cut(self, reason: str) -> None:
+    def _abort_session(self, reason: str) -> None:
         session, self._session = self._session, None
         if session is not None:
             session.connection.abort(reason)
-        self._first += 1  # try another portal next
+        self._first_portal += 1  # try another portal next
 
-    async def end(self) -> None:
+    async def close(self) -> None:
         """Log out. Nothing is sent to the disk afterwards."""
-        self._is_over = True
+        self._is_closed = True
         session, self._session = self._session, None
         if session is not None:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LEAVE_S):
-                    await session.connection.leave()
+                async with asyncio.timeout(LOGOUT_TIMEOUT_S):
+                    await session.connection.logout()
             session.connection.abort("this incarnation of the node has ended")
 
 
 class WitnessDisks:
     """Creates a `WitnessLun` per disk for the node's current incarnation."""
 
-    def __init__(self, thread: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
-        self._thread = thread
+    def __init__(self, disk_loop: DiskLoop, portals: Sequence[Portal], account: Account) -> None:
+        self._disk_loop = disk_loop
         self._portals = portals
         self._account = account
         self._me: Incarnation | None = None
         self._luns: dict[DiskId, WitnessLun] = {}
 
-    def begin(self, me: Incarnation) -> None:
+    def start(self, me: Incarnation) -> None:
         self._me = me
 
     def at(self, disk: DiskId) -> WitnessLun:
         """Return the disk's `WitnessLun`. Safe to call from several threads at once."""
         if self._me is None:
             raise NotReady("this node has no running incarnation that could use a disk witness")
-        new = WitnessLun(self._me, disk, self._thread, self._portals, self._account)
+        new = WitnessLun(self._me, disk, self._disk_loop, self._portals, self._account)
         return self._luns.setdefault(disk, new)
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         """Close all witness sessions of this incarnation. Call it on the disk loop."""
         self._me = None
         luns, self._luns = self._luns, {}
         for lun in luns.values():
-            await lun.end()
+            await lun.close()

@@ -7,13 +7,23 @@ from typing import Annotated
 
 import typer
 
-from cli.commands.csv import switched
+from cli.commands.csv import parse_on_off
 from cli.commands.vm import save, storage, transfer
-from cli.errors import DONE, BadWords, Declined
+from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
 from cli.render import tables
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
-from cli.waiting import until_vm
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.waiting import wait_for_vm
 from protocol.names import Fill
 from protocol.units import parse_size
 from protocol.workload import WORKLOADS, parse_workload
@@ -31,7 +41,7 @@ Compatible = Annotated[
 vm = typer.Typer(no_args_is_help=True, help="Create and manage virtual machines.")
 
 
-def wanted(
+def request_body(
     name: str,
     memory: str,
     *,
@@ -53,13 +63,13 @@ def wanted(
         parse_workload(workload)
         sizes = [parse_size(size) for size in disks or ()]
     except ValueError as exc:
-        raise BadWords(str(exc)) from exc
+        raise UsageError(str(exc)) from exc
     if local and (sizes or volume is not None):
-        raise BadWords(
+        raise UsageError(
             "--local cannot be combined with --volume or --disk, which need shared storage"
         )
     if disk_resource is not None and (local or volume is not None):
-        raise BadWords("--disk-resource cannot be combined with --volume or --local")
+        raise UsageError("--disk-resource cannot be combined with --volume or --local")
     body = {
         "name": name,
         "volume": volume,
@@ -78,13 +88,13 @@ def wanted(
     return {key: value for key, value in body.items() if value is not None}
 
 
-async def answer(session: Session, name: str, state: str | None, done: str) -> int:
+async def report(session: Session, name: str, state: str | None, done: str) -> int:
     """Wait for `state`, if given, then print the VM's current state."""
-    row = await (until_vm(session, name, state) if state else session.api.get(path("vms", name)))
+    row = await (wait_for_vm(session, name, state) if state else session.api.get(path("vms", name)))
     where = f" on {row['node']}" if row.get("node") else ""
     files = f", with its files on {row['home']}" if row.get("home") else ""
     session.show(row, lambda: [f"{name} {done}: {row['state']}{where}{files}."])
-    return DONE
+    return EXIT_OK
 
 
 @vm.command(
@@ -157,7 +167,7 @@ def create(
     If the cluster has shared volumes, the VM's files go on one of them, because a VM outside shared
     storage is not highly available.
     """
-    body = wanted(
+    body = request_body(
         name,
         memory,
         node=node,
@@ -175,9 +185,9 @@ def create(
 
     async def command(session: Session) -> int:
         await session.api.post("/vms", body)
-        return await answer(session, name, None if off or no_wait else "Online", "was created")
+        return await report(session, name, None if off or no_wait else "Online", "was created")
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @vm.command("list", epilog=examples("hvlab vm list", "hvlab vm list --json"))
@@ -189,9 +199,9 @@ def list_all(
     async def command(session: Session) -> int:
         rows = await session.api.get("/vms")
         session.show(rows, lambda: [tables.vms(rows)] if rows else ["There are no VMs."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @vm.command(epilog=examples("hvlab vm show sql01", "hvlab vm show sql01 --json"))
@@ -203,9 +213,9 @@ def show(
     async def command(session: Session) -> int:
         row = await session.api.get(path("vms", name))
         session.show(row, lambda: [tables.vm(row)])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @vm.command(
@@ -232,25 +242,27 @@ def change(
     In compatibility mode, a VM can migrate to any processor from the same vendor. Otherwise it gets
     all features of the node on which it starts, and can migrate only to nodes that have them too.
     """
-    body = {"compatible": switched(compatible)}
+    body = {"compatible": parse_on_off(compatible)}
 
     async def command(session: Session) -> int:
         row = await session.api.patch(path("vms", name), body)
         session.show(row, lambda: [tables.vm(row)])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-async def turn(session: Session, name: str, word: str, already: str, state: str | None) -> int:
+async def start_or_stop(
+    session: Session, name: str, action: str, already_code: str, state: str | None
+) -> int:
     """Start or stop a VM. Idempotent: the error code `already_code` counts as success."""
     try:
-        await session.api.post(path("vms", name, word))
-    except Declined as exc:
-        if exc.code != already:
+        await session.api.post(path("vms", name, action))
+    except RequestRefused as exc:
+        if exc.code != already_code:
             raise
-        return await answer(session, name, state, f"is already {already.removeprefix('vm-')}")
-    return await answer(session, name, state, "was started" if word == "start" else "was stopped")
+        return await report(session, name, state, f"is already {already_code.removeprefix('vm-')}")
+    return await report(session, name, state, "was started" if action == "start" else "was stopped")
 
 
 @vm.command(epilog=examples("hvlab vm start sql01"))
@@ -265,9 +277,9 @@ def start(
     """Start a VM and wait until it is Online. Does nothing if it is already running."""
 
     async def command(session: Session) -> int:
-        return await turn(session, name, "start", "vm-on", None if no_wait else "Online")
+        return await start_or_stop(session, name, "start", "vm-on", None if no_wait else "Online")
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @vm.command(epilog=examples("hvlab vm stop sql01"))
@@ -282,9 +294,9 @@ def stop(
     """Turn a VM off and wait until it is Offline. Its memory contents are lost."""
 
     async def command(session: Session) -> int:
-        return await turn(session, name, "stop", "vm-off", None if no_wait else "Offline")
+        return await start_or_stop(session, name, "stop", "vm-off", None if no_wait else "Offline")
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 @vm.command(epilog=examples("hvlab vm delete sql01"))
@@ -296,9 +308,9 @@ def delete(
     async def command(session: Session) -> int:
         await session.api.delete(path("vms", name))
         session.show({"name": name, "deleted": True}, lambda: [f"{name} was deleted."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(app: typer.Typer) -> None:

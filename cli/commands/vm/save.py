@@ -4,13 +4,23 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.paths import path
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
-from cli.waiting import VmFailed, until_row
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.waiting import VmFailed, wait_for_row
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
-SAVE_S = 600.0
+SAVE_TIMEOUT_S = 600.0
 
 
 def save(
@@ -30,14 +40,16 @@ def save(
     async def command(session: Session) -> int:
         row: Data = await session.api.post(path("vms", name, "save"))
         if not no_wait:
-            row = await until_row(session, path("vms", name), _is_over, _so_far, SAVE_S)
+            row = await wait_for_row(
+                session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
+            )
             if row["state"] != "Offline":
                 raise VmFailed(f"{name} was not saved and is still running: see hvlab events")
-        word = "was saved" if row["saved"] else "is being saved" if no_wait else "was not saved"
-        session.show(row, lambda: [f"{name} {word}: {row['state']} on {row['node']}."])
-        return DONE
+        outcome = "was saved" if row["saved"] else "is being saved" if no_wait else "was not saved"
+        session.show(row, lambda: [f"{name} {outcome}: {row['state']} on {row['node']}."])
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def _is_over(row: Data) -> bool:
@@ -47,7 +59,7 @@ def _is_over(row: Data) -> bool:
     return bool(row["state"] == "Offline" or row["wish"] == "on")
 
 
-def _so_far(row: Data) -> str:
+def _describe_pending(row: Data) -> str:
     return f"{row['name']} is still being saved"
 
 
@@ -63,9 +75,9 @@ def discard(
     async def command(session: Session) -> int:
         row: Data = await session.api.post(path("vms", name, "discard-state"))
         session.show(row, lambda: [f"The saved state of {name} was discarded."])
-        return DONE
+        return EXIT_OK
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
 def add_to(vm: typer.Typer) -> None:

@@ -6,70 +6,80 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import DONE, FAILED, BadWords, Declined
+from cli.errors import EXIT_FAILED, EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
-from cli.session import ApiUrl, Call, Data, Json, Lab, NoWait, Session, examples, get_runner
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
 from cli.waiting import follow
 from protocol.units import exact_size
 
-FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
+MANIFEST_FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
 """The fields of an export's manifest that an import request passes on unchanged."""
 
 
-def _far(row: Data) -> str:
+def _format_progress(row: Data) -> str:
     copied, total = int(row["copied_bytes"]), int(row["total_bytes"])
     return f"{100 * copied // total} % of {exact_size(total)} copied" if total else "being copied"
 
 
-async def _ended(session: Session, name: str, number: int, what: str) -> Data:
+async def _follow_transfer(session: Session, name: str, number: int, kind: str) -> Data:
     """Show the progress of an export or import and return its final row.
 
     A failed import deletes its VM, so the reason then comes from the event log.
     """
-    said = ""
+    last_line = ""
 
     def is_over(vm: Data) -> bool:
-        nonlocal said
+        nonlocal last_line
         row = vm["transfer"]
         if row["transfer"] != number or row["outcome"] is not None:
             return True
-        if (far := _far(row)) != said and not session.call.as_json:
-            said = far
-            session.aloud.print(f"{name}: {far}", markup=False, highlight=False)
+        if (progress := _format_progress(row)) != last_line and not session.options.as_json:
+            last_line = progress
+            session.stderr.print(f"{name}: {progress}", markup=False, highlight=False)
         return False
 
-    where, stop = path("vms", name), path("vms", name, "cancel-transfer")
+    url_path, cancel_path = path("vms", name), path("vms", name, "cancel-transfer")
     try:
-        row: Data = await follow(session, where, is_over, stop, f"the {what} of {name}")
-    except Declined as exc:
+        row: Data = await follow(session, url_path, is_over, cancel_path, f"the {kind} of {name}")
+    except RequestRefused as exc:
         if exc.code != "unknown-vm":
             raise
         log = await session.api.get("/log", group=name, id=9039, limit=1)
         reason = log[-1]["text"] if log else f"{name} no longer exists."
-        return {"transfer": number, "kind": what, "outcome": "failed", "reason": reason}
+        return {"transfer": number, "kind": kind, "outcome": "failed", "reason": reason}
     ended: Data = row["transfer"]
     return ended
 
 
-def _told(name: str, row: Data) -> str:
+def _format_outcome(name: str, row: Data) -> str:
     if row["outcome"] == "completed":
         how = "exported to" if row["kind"] == "export" else "imported from"
         return f"{name} was {how} {row['folder']} in {row['seconds']:.1f} s."
     return f"The {row['kind']} of {name} {row['outcome']}: {row['reason'].rstrip('.')}."
 
 
-async def _show(session: Session, name: str, asked: Data, what: str, no_wait: bool) -> int:
+async def _show(session: Session, name: str, response: Data, kind: str, no_wait: bool) -> int:
     if no_wait:
-        session.show(asked, lambda: [f"Started the {what} of {name}."])
-        return DONE
-    row = await _ended(session, name, asked["transfer"], what)
-    session.show({"vm": name, **row}, lambda: [_told(name, row)])
-    return DONE if row["outcome"] == "completed" else FAILED
+        session.show(response, lambda: [f"Started the {kind} of {name}."])
+        return EXIT_OK
+    row = await _follow_transfer(session, name, response["transfer"], kind)
+    session.show({"vm": name, **row}, lambda: [_format_outcome(name, row)])
+    return EXIT_OK if row["outcome"] == "completed" else EXIT_FAILED
 
 
-def _whole(folder: str) -> str:
+def _absolute_path(folder: str) -> str:
     if not PurePath(folder).is_absolute() or ".." in PurePath(folder).parts:
-        raise BadWords(
+        raise UsageError(
             f"invalid folder {folder!r}: expected an absolute path without '..', such as "
             "/srv/backup"
         )
@@ -95,16 +105,16 @@ def export(
     container. The disks are fixed VHDs, which other programs can open. Ctrl-C cancels the export
     and removes the partial copy.
     """
-    body = {"folder": _whole(folder)}
+    body = {"folder": _absolute_path(folder)}
 
     async def command(session: Session) -> int:
-        asked = await session.api.post(path("vms", name, "export"), body)
-        return await _show(session, name, asked, "export", no_wait)
+        response = await session.api.post(path("vms", name, "export"), body)
+        return await _show(session, name, response, "export", no_wait)
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-def bring_in(
+def import_vm(
     ctx: typer.Context,
     folder: Annotated[
         str, typer.Argument(metavar="DIR", help="Absolute path of the exported VM's folder.")
@@ -128,38 +138,45 @@ def bring_in(
     The VM is off or saved, as it was when exported. A saved VM can resume only on a processor that
     has all the features it started with.
     """
-    folder = _whole(folder)
+    folder = _absolute_path(folder)
 
     async def command(session: Session) -> int:
         name = PurePath(folder).name
-        body = {"folder": folder, "node": node, "volume": volume, **_said(session, folder, name)}
-        asked = await session.api.post(
+        body = {
+            "folder": folder,
+            "node": node,
+            "volume": volume,
+            **_read_manifest(session, folder, name),
+        }
+        response = await session.api.post(
             "/imports", {key: value for key, value in body.items() if value is not None}
         )
-        return await _show(session, name, asked, "import", no_wait)
+        return await _show(session, name, response, "import", no_wait)
 
-    get_runner(ctx).run(Call(as_json, lab, api), command)
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-def _said(session: Session, folder: str, name: str) -> dict[str, Any]:
+def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
     """Read an export's manifest into request fields.
 
     Raises UsageError if `folder` is not an export.
     """
     file = f"{folder}/{name}.json"
     try:
-        told = json.loads(session.read(file))
-        body = {field: told[field] for field in FIELDS}
-        body |= {"name": told["name"], "memory": told["memory_bytes"]}
-        body["switch"] = told["switch"] or None
+        manifest = json.loads(session.read(file))
+        body = {field: manifest[field] for field in MANIFEST_FIELDS}
+        body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
+        body["switch"] = manifest["switch"] or None
     except (OSError, ValueError, KeyError, TypeError) as exc:
-        raise BadWords(f"{folder} is not an exported VM: cannot read {file} ({exc})") from exc
-    if told["name"] != name:
-        raise BadWords(f"{file} describes VM {told['name']!r}: the folder must have the same name")
+        raise UsageError(f"{folder} is not an exported VM: cannot read {file} ({exc})") from exc
+    if manifest["name"] != name:
+        raise UsageError(
+            f"{file} describes VM {manifest['name']!r}: the folder must have the same name"
+        )
     return body
 
 
 def add_to(vm: typer.Typer) -> None:
     vm.command("export", epilog=examples("hvlab vm export sql01 /srv/backup"))(export)
-    words = "hvlab vm import /srv/backup/sql01", "hvlab vm import /srv/backup/sql01 --node node2"
-    vm.command("import", epilog=examples(*words))(bring_in)
+    lines = "hvlab vm import /srv/backup/sql01", "hvlab vm import /srv/backup/sql01 --node node2"
+    vm.command("import", epilog=examples(*lines))(import_vm)

@@ -4,58 +4,60 @@ import asyncio
 from collections.abc import Iterable
 from http import HTTPStatus
 
-from coordinator.io.api.route import Reply, error, reply_to
-from coordinator.io.driver import Occupant
+from coordinator.io.api.route import Reply, error, to_reply
+from coordinator.io.driver import Backend
 from coordinator.requests import Request, Unknown
-from coordinator.status.snapshot import Data, Picture
-from protocol.suggestions import unknown
+from coordinator.status.snapshot import Data, StatusSnapshot
+from protocol.suggestions import unknown_name_message
 
-ASK_S = 60.0
+REQUEST_TIMEOUT_S = 60.0
 """How long a request waits for the store and for a view to commit.
 
 After that its outcome is reported as unknown.
 """
 
-NOT_YET = Unknown(
+TIMED_OUT = Unknown(
     "The request timed out and may still take effect. Check the state before you retry."
 )
 
 
-class Asker:
-    def __init__(self, driver: Occupant, ask_s: float = ASK_S) -> None:
-        self._driver = driver
-        self._ask_s = ask_s
+class CoreClient:
+    def __init__(self, backend: Backend, timeout_s: float = REQUEST_TIMEOUT_S) -> None:
+        self._backend = backend
+        self._timeout_s = timeout_s
 
     @property
-    def picture(self) -> Picture:
-        return self._driver.picture()
+    def snapshot(self) -> StatusSnapshot:
+        return self._backend.snapshot()
 
     async def ask(self, request: Request, status: int) -> Reply:
         try:
-            async with asyncio.timeout(self._ask_s):
-                return reply_to(await self._driver.ask(request), status)
+            async with asyncio.timeout(self._timeout_s):
+                return to_reply(await self._backend.ask(request), status)
         except TimeoutError:
-            return reply_to(NOT_YET, status)
+            return to_reply(TIMED_OUT, status)
 
     def unknown_attempt(self, number: str) -> Reply:
         message = f"There is no migration attempt {number!r}: check the attempt number."
-        return self.missing("unknown-attempt", message)
+        return self.not_found("unknown-attempt", message)
 
-    def unknown(
-        self, thing: str, name: str, rows: Iterable[Data], otherwise: str = "check the name"
+    def unknown_name(
+        self, kind: str, name: str, rows: Iterable[Data], hint: str = "check the name"
     ) -> Reply:
         """Return the error for a name that is not in `rows`, suggesting a similar one if there is
         any.
         """
-        message = unknown(thing, name, (row["name"] for row in rows if row["name"]), otherwise)
-        return self.missing(f"unknown-{thing.split()[-1].lower()}", message)
+        message = unknown_name_message(
+            kind, name, (row["name"] for row in rows if row["name"]), hint
+        )
+        return self.not_found(f"unknown-{kind.split()[-1].lower()}", message)
 
-    def missing(self, code: str, message: str) -> Reply:
+    def not_found(self, code: str, message: str) -> Reply:
         """Return 404, or 503 if this coordinator is not leading and so may have stale data."""
-        if waiting := self.picture.waiting:
+        if waiting := self.snapshot.waiting:
             return error(HTTPStatus.SERVICE_UNAVAILABLE, "no-quorum", waiting)
         return error(HTTPStatus.NOT_FOUND, code, message)
 
 
-def done(reply: Reply) -> bool:
+def is_success(reply: Reply) -> bool:
     return reply.status < HTTPStatus.BAD_REQUEST

@@ -20,19 +20,19 @@ from aiohttp_sse import EventSourceResponse
 from coordinator.io.api import log_query
 from coordinator.io.api.log_query import ALL, LogFilter
 from coordinator.io.api.schemas import from_status
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Store
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.names import AttemptId
 
-KEPT_EVENTS = 1000
+CACHED_EVENTS = 1000
 PAGE_EVENTS = 256
 SUBSCRIBERS_MAX = 64
-PULSE_S = 0.1
+UPDATE_INTERVAL_S = 0.1
 """The minimum interval between status updates, and between progress updates of one attempt."""
 
-REST_TIMES = 9
-REST_S_MAX = 1.0
+IDLE_FACTOR = 9
+IDLE_MAX_S = 1.0
 """A snapshot of a large cluster is slow to build.
 
 After each one the stream idles for `IDLE_FACTOR` times as long as it took, up to this limit.
@@ -45,7 +45,7 @@ SEND_TIMEOUT_S = 30.0
 STATE = "state"
 
 
-def words(data: Any) -> str:
+def to_json(data: Any) -> str:
     return json.dumps(data, separators=(",", ":"), ensure_ascii=False)
 
 
@@ -57,47 +57,47 @@ class _Subscriber:
     progress.
     """
 
-    at: int
-    news: dict[str | AttemptId, str] = field(default_factory=dict)
+    cursor: int
+    updates: dict[str | AttemptId, str] = field(default_factory=dict)
     wake: asyncio.Event = field(default_factory=asyncio.Event)
 
 
-class Feed:
+class EventStream:
     """Observes the driver and publishes to all subscribers. Start `run` alongside the driver."""
 
-    def __init__(self, store: Store, picture: Callable[[], Picture]) -> None:
+    def __init__(self, store: Store, snapshot: Callable[[], StatusSnapshot]) -> None:
         self._store = store
-        self.picture = picture
+        self.snapshot = snapshot
         self._log = structlog.get_logger(part="feed")
         self._subscribers: set[_Subscriber] = set()
-        self._kept: deque[dict[str, Any]] = deque(maxlen=KEPT_EVENTS)
-        self._longer = asyncio.Event()
-        self._moved = asyncio.Event()
+        self._recent: deque[dict[str, Any]] = deque(maxlen=CACHED_EVENTS)
+        self._log_grew = asyncio.Event()
+        self._state_changed = asyncio.Event()
         self._attempts: set[AttemptId] = set()
         self._state = ""
         self._closed = False
 
     # Observer callbacks. They must not block.
 
-    def changed(self) -> None:
+    def on_change(self) -> None:
         if self._subscribers:
-            self._moved.set()
+            self._state_changed.set()
 
-    def written(self) -> None:
+    def on_write(self) -> None:
         if self._subscribers:
-            self._longer.set()
+            self._log_grew.set()
 
-    def progressed(self, attempt: AttemptId) -> None:
+    def on_progress(self, attempt: AttemptId) -> None:
         if self._subscribers:
             self._attempts.add(attempt)
-            self._moved.set()
+            self._state_changed.set()
 
     # Publishing
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
-            group.create_task(self._tell_events())
-            group.create_task(self._tell_news())
+            group.create_task(self._publish_events())
+            group.create_task(self._publish_updates())
 
     def close(self) -> None:
         """End every stream."""
@@ -106,24 +106,24 @@ class Feed:
             subscriber.wake.set()
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         return len(self._subscribers) >= SUBSCRIBERS_MAX
 
-    async def newest(self) -> int:
+    async def newest_index(self) -> int:
         """Return the index of the newest event, or 0 if there is none."""
         return await log_query.newest_index(self._store)
 
-    async def after(self, index: int, limit: int = PAGE_EVENTS) -> list[dict[str, Any]]:
+    async def events_after(self, index: int, limit: int = PAGE_EVENTS) -> list[dict[str, Any]]:
         """Read the events after event `index` from the store, oldest first."""
-        return await log_query.following(self._store, index, limit)
+        return await log_query.read_after(self._store, index, limit)
 
     async def select(
-        self, after: int | None, limit: int, wanted: LogFilter = ALL
+        self, after: int | None, limit: int, log_filter: LogFilter = ALL
     ) -> list[dict[str, Any]]:
         """Return matching events, oldest first: those after index `after`, or else the newest."""
         if after is None:
-            return await log_query.newest(self._store, limit, wanted)
-        return await log_query.following(self._store, after, limit, wanted)
+            return await log_query.read_newest(self._store, limit, log_filter)
+        return await log_query.read_after(self._store, after, limit, log_filter)
 
     async def serve(self, request: web.Request, after: int | None) -> web.StreamResponse:
         """Stream events after index `after`, or from now on, until either side closes."""
@@ -131,23 +131,23 @@ class Feed:
         if last.isascii() and last.isdigit() and len(last) <= 12:
             after = int(last)
         stream = EventSourceResponse(send_timeout=SEND_TIMEOUT_S, ping_interval=KEEPALIVE_S)
-        with self._subscribed() as subscriber:
+        with self._subscribe() as subscriber:
             # Subscribe first, so that a concurrent write wakes this subscriber.
-            subscriber.at = await self.newest() if after is None else after
+            subscriber.cursor = await self.newest_index() if after is None else after
             await stream.prepare(request)
             with contextlib.suppress(ConnectionResetError, TimeoutError):
                 async with stream:
-                    await self._tell(stream, subscriber)
+                    await self._send_to(stream, subscriber)
         return stream
 
     @contextlib.contextmanager
-    def _subscribed(self) -> Iterator[_Subscriber]:
+    def _subscribe(self) -> Iterator[_Subscriber]:
         subscriber = _Subscriber(0)
         if not self._subscribers:
-            self._kept.clear()  # not updated while there were no subscribers
-            self._longer.set()
+            self._recent.clear()  # not updated while there were no subscribers
+            self._log_grew.set()
         self._state = ""  # forces the next update to send the status to everyone
-        self._moved.set()
+        self._state_changed.set()
         subscriber.wake.set()
         self._subscribers.add(subscriber)
         try:
@@ -155,71 +155,75 @@ class Feed:
         finally:
             self._subscribers.discard(subscriber)
 
-    async def _tell(self, stream: EventSourceResponse, to: _Subscriber) -> None:
+    async def _send_to(self, stream: EventSourceResponse, subscriber: _Subscriber) -> None:
         while not self._closed:
-            await to.wake.wait()
-            to.wake.clear()
+            await subscriber.wake.wait()
+            subscriber.wake.clear()
             try:
-                while events := await self._next(to.at):
+                while events := await self._next_events(subscriber.cursor):
                     for event in events:
-                        await stream.send(words(event), str(event["index"]), "event")
-                        to.at = event["index"]
+                        await stream.send(to_json(event), str(event["index"]), "event")
+                        subscriber.cursor = event["index"]
                     if self._closed:
                         return
             except (StoreError, StoreIndefinite) as exc:
                 self._log.error("store-failed", reason=str(exc))
-                await stream.send(words({"after": to.at}), event="gap")
+                await stream.send(to_json({"after": subscriber.cursor}), event="gap")
                 return
-            news, to.news = to.news, {}
-            for what, data in news.items():
-                await stream.send(data, event=STATE if what == STATE else "progress")
+            updates, subscriber.updates = subscriber.updates, {}
+            for key, data in updates.items():
+                await stream.send(data, event=STATE if key == STATE else "progress")
 
-    async def _next(self, index: int) -> list[dict[str, Any]]:
+    async def _next_events(self, index: int) -> list[dict[str, Any]]:
         """Return the next events, from the cache if it reaches back far enough."""
-        if not self._kept or self._kept[0]["index"] > index + 1:
-            return await self.after(index)
-        skipped = index + 1 - self._kept[0]["index"]
-        return [self._kept[i] for i in range(skipped, min(len(self._kept), skipped + PAGE_EVENTS))]
+        if not self._recent or self._recent[0]["index"] > index + 1:
+            return await self.events_after(index)
+        skipped = index + 1 - self._recent[0]["index"]
+        return [
+            self._recent[i] for i in range(skipped, min(len(self._recent), skipped + PAGE_EVENTS))
+        ]
 
-    async def _tell_events(self) -> None:
+    async def _publish_events(self) -> None:
         """Read new log events once for all subscribers, then wake them."""
         while True:
-            await self._longer.wait()
-            self._longer.clear()
+            await self._log_grew.wait()
+            self._log_grew.clear()
             try:
-                await self._keep_newest()
+                await self._refresh_cache()
             except (StoreError, StoreIndefinite) as exc:
                 self._log.error("store-failed", reason=str(exc))
             for subscriber in self._subscribers:
                 subscriber.wake.set()
 
-    async def _keep_newest(self) -> None:
-        if not self._kept:
-            self._kept.extend(await self.after(max(0, await self.newest() - PAGE_EVENTS)))
-        while self._kept and (page := await self.after(self._kept[-1]["index"])):
-            self._kept.extend(page)
+    async def _refresh_cache(self) -> None:
+        if not self._recent:
+            self._recent.extend(
+                await self.events_after(max(0, await self.newest_index() - PAGE_EVENTS))
+            )
+        while self._recent and (page := await self.events_after(self._recent[-1]["index"])):
+            self._recent.extend(page)
 
-    async def _tell_news(self) -> None:
+    async def _publish_updates(self) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            await self._moved.wait()
-            self._moved.clear()
+            await self._state_changed.wait()
+            self._state_changed.clear()
             began_s = loop.time()
-            news = self._news()
+            updates = self._collect_updates()
             for subscriber in self._subscribers:
-                subscriber.news.update(news)
+                subscriber.updates.update(updates)
                 subscriber.wake.set()
-            rest_s = min(REST_TIMES * (loop.time() - began_s), REST_S_MAX)
-            await asyncio.sleep(max(PULSE_S, rest_s))
+            idle_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_MAX_S)
+            await asyncio.sleep(max(UPDATE_INTERVAL_S, idle_s))
 
-    def _news(self) -> dict[str | AttemptId, str]:
-        picture = self.picture()
-        moved, self._attempts = self._attempts, set()
-        news: dict[str | AttemptId, str] = {}
-        for data in picture.attempts:
-            if data["attempt"] in moved:
-                news[AttemptId(data["attempt"])] = words(from_status.attempt(data))
-        state = words(from_status.status(picture))
+    def _collect_updates(self) -> dict[str | AttemptId, str]:
+        snapshot = self.snapshot()
+        progressed, self._attempts = self._attempts, set()
+        updates: dict[str | AttemptId, str] = {}
+        for data in snapshot.attempts:
+            if data["attempt"] in progressed:
+                updates[AttemptId(data["attempt"])] = to_json(from_status.attempt(data))
+        state = to_json(from_status.status(snapshot))
         if state != self._state:
-            self._state = news[STATE] = state
-        return news
+            self._state = updates[STATE] = state
+        return updates

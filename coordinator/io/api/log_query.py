@@ -25,11 +25,11 @@ class LogFilter:
     ids: tuple[int, ...] = ()
     group: str | None = None
 
-    def takes(self, event: Mapping[str, Any]) -> bool:
+    def matches(self, event: Mapping[str, Any]) -> bool:
         return (
             (self.since is None or event["at"] >= self.since)
             and (self.until is None or event["at"] <= self.until)
-            and (self.level is None or _gravity(event["level"]) >= _gravity(self.level))
+            and (self.level is None or _severity(event["level"]) >= _severity(self.level))
             and (self.node is None or event["node"] == self.node)
             and (not self.ids or event["id"] in self.ids)
             and (self.group is None or event["group"] == self.group)
@@ -39,7 +39,7 @@ class LogFilter:
 ALL = LogFilter()
 
 
-def _gravity(level: str) -> int:
+def _severity(level: str) -> int:
     return LEVELS.index(level) if level in LEVELS else 0
 
 
@@ -50,22 +50,24 @@ async def newest_index(store: Store) -> int:
     return cache.counter.events
 
 
-async def following(
-    store: Store, after: int, limit: int, wanted: LogFilter = ALL
+async def read_after(
+    store: Store, after: int, limit: int, log_filter: LogFilter = ALL
 ) -> list[dict[str, Any]]:
     """Return up to `limit` matching events after index `after`, oldest first."""
     found: list[dict[str, Any]] = []
-    page_rows = limit if wanted == ALL else max(limit, PAGE_ROWS)
+    page_rows = limit if log_filter == ALL else max(limit, PAGE_ROWS)
     while len(found) < limit:
         rows = await store.range(EVENTS, event_key(after), page_rows)
-        found += _taken(rows, wanted.takes)
+        found += _matching_events(rows, log_filter.matches)
         if len(rows) < page_rows:
             break
         after = from_status.event_index(rows[-1].key)
     return found[:limit]
 
 
-async def newest(store: Store, limit: int, wanted: LogFilter = ALL) -> list[dict[str, Any]]:
+async def read_newest(
+    store: Store, limit: int, log_filter: LogFilter = ALL
+) -> list[dict[str, Any]]:
     """Return the newest `limit` matching events, oldest first.
 
     Scans backwards and stops at the first page that lies entirely before `since`. This tolerates
@@ -73,20 +75,22 @@ async def newest(store: Store, limit: int, wanted: LogFilter = ALL) -> list[dict
     """
     found: list[dict[str, Any]] = []
     end = await newest_index(store)
-    page_rows = limit if wanted == ALL else max(limit, PAGE_ROWS)
+    page_rows = limit if log_filter == ALL else max(limit, PAGE_ROWS)
     while end > 0 and len(found) < limit:
         start = max(0, end - page_rows)
         rows = await store.range(EVENTS, event_key(start), end - start)
-        found = _taken(rows, wanted.takes) + found
-        if wanted.since is not None and all(_at(row) < wanted.since for row in rows):
+        found = _matching_events(rows, log_filter.matches) + found
+        if log_filter.since is not None and all(_timestamp(row) < log_filter.since for row in rows):
             break
         end = start
     return found[-limit:]
 
 
-def _taken(rows: Iterable[Row], takes: Callable[[Mapping[str, Any]], bool]) -> list[dict[str, Any]]:
-    return [from_status.event(row) for row in rows if row.value is not None and takes(row.value)]
+def _matching_events(
+    rows: Iterable[Row], matches: Callable[[Mapping[str, Any]], bool]
+) -> list[dict[str, Any]]:
+    return [from_status.event(row) for row in rows if row.value is not None and matches(row.value)]
 
 
-def _at(row: Row) -> float:
+def _timestamp(row: Row) -> float:
     return 0.0 if row.value is None else float(row.value["at"])

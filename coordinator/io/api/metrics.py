@@ -13,33 +13,33 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Histo
 from prometheus_client.metrics_core import Metric
 
 from coordinator.io.api.log_query import LEVELS
-from coordinator.status.snapshot import Data, Picture
+from coordinator.status.snapshot import Data, StatusSnapshot
 from protocol.names import PAGE_BYTES, NodeState, Outcome
 
-TOTAL_S = (0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0)
-BLACKOUT_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 60.0)
+DURATION_BUCKETS_S = (0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0)
+BLACKOUT_BUCKETS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 60.0)
 """Upper bounds of the histogram buckets. A final +Inf bucket is added."""
 
 Samples = Iterable[tuple[Sequence[str], float]]
 
 
-def families(picture: Picture, events: Mapping[str, int]) -> Iterator[Metric]:
+def collect_metrics(snapshot: StatusSnapshot, events: Mapping[str, int]) -> Iterator[Metric]:
     """Yield all metrics. `events` has the event counts by level.
 
     A follower reports only leadership and the term, so that a sum over all coordinators counts
     nothing twice.
     """
-    decides = "1 if this coordinator is the leader, else 0."
-    yield _gauge("hvlab_coordinator_leads", decides, picture.leads)
-    yield _gauge("hvlab_term", "Term of the current leader.", picture.status["term"])
-    if picture.status["followers"]:
+    leads_help = "1 if this coordinator is the leader, else 0."
+    yield _gauge("hvlab_coordinator_leads", leads_help, snapshot.leads)
+    yield _gauge("hvlab_term", "Term of the current leader.", snapshot.status["term"])
+    if snapshot.status["followers"]:
         return
-    yield from _of_quorum(picture)
-    yield from _of_nodes(picture.nodes)
-    yield from _of_vms(picture.vms)
-    yield from _of_volumes(picture.volumes)
-    yield from _of_migrations(picture.attempts)
-    yield from _under_way([one for one in picture.attempts if "since_s" in one])
+    yield from _quorum_metrics(snapshot)
+    yield from _node_metrics(snapshot.nodes)
+    yield from _vm_metrics(snapshot.vms)
+    yield from _volume_metrics(snapshot.volumes)
+    yield from _migration_metrics(snapshot.attempts)
+    yield from _active_migration_metrics([one for one in snapshot.attempts if "since_s" in one])
     yield _counter(
         "hvlab_events",
         "Events logged since the first scrape of this coordinator.",
@@ -48,8 +48,8 @@ def families(picture: Picture, events: Mapping[str, int]) -> Iterator[Metric]:
     )
 
 
-def _of_quorum(picture: Picture) -> Iterator[Metric]:
-    votes, view = picture.quorum, picture.view
+def _quorum_metrics(snapshot: StatusSnapshot) -> Iterator[Metric]:
+    votes, view = snapshot.quorum, snapshot.view
     yield _gauge("hvlab_quorum", "1 if the cluster has quorum, else 0.", votes["has_quorum"])
     yield _gauge("hvlab_votes", "Total votes in the cluster.", votes["votes"])
     yield _gauge("hvlab_votes_present", "Votes currently present.", votes["present"])
@@ -59,7 +59,7 @@ def _of_quorum(picture: Picture) -> Iterator[Metric]:
     )
 
 
-def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
+def _node_metrics(nodes: Sequence[Data]) -> Iterator[Metric]:
     states = Counter(node["state"] for node in nodes)
     yield _gauges(
         "hvlab_nodes",
@@ -67,8 +67,8 @@ def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
         ("state",),
         (([state.value], states[state.value]) for state in NodeState),
     )
-    heard = [node for node in nodes if node["silent_s"] is not None]
-    for name, meaning, key, of in (
+    connected = [node for node in nodes if node["silent_s"] is not None]
+    for name, help_text, key, rows in (
         ("hvlab_node_memory_bytes", "Total node memory for VMs.", "memory_bytes", nodes),
         (
             "hvlab_node_memory_free_bytes",
@@ -76,15 +76,15 @@ def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
             "memory_free_bytes",
             nodes,
         ),
-        ("hvlab_node_lease_seconds", "Time left on the node's lease.", "lease_s", heard),
+        ("hvlab_node_lease_seconds", "Time left on the node's lease.", "lease_s", connected),
         (
             "hvlab_node_silent_seconds",
             "Time since a connected node last reported.",
             "silent_s",
-            heard,
+            connected,
         ),
     ):
-        yield _gauges(name, meaning, ("node",), (([node["name"]], node[key]) for node in of))
+        yield _gauges(name, help_text, ("node",), (([node["name"]], node[key]) for node in rows))
     routes = Counter((route["network"], route["up"]) for node in nodes for route in node["routes"])
     networks = sorted({network for network, _ in routes})
     yield _gauges(
@@ -99,7 +99,7 @@ def _of_nodes(nodes: Sequence[Data]) -> Iterator[Metric]:
     )
 
 
-def _of_vms(vms: Sequence[Data]) -> Iterator[Metric]:
+def _vm_metrics(vms: Sequence[Data]) -> Iterator[Metric]:
     counted = Counter((vm["node"] or "", vm["state"]) for vm in vms)
     yield _gauges(
         "hvlab_vms", "Number of VMs by node and state.", ("node", "state"), counted.items()
@@ -125,22 +125,22 @@ def _of_vms(vms: Sequence[Data]) -> Iterator[Metric]:
     )
 
 
-def _of_volumes(volumes: Sequence[Data]) -> Iterator[Metric]:
+def _volume_metrics(volumes: Sequence[Data]) -> Iterator[Metric]:
     yield _gauges(
         "hvlab_volume_owner",
         "1 for the node that owns the shared volume.",
         ("volume", "node"),
         (([one["name"], one["owner"]], 1) for one in volumes if one["owner"] is not None),
     )
-    for name, meaning, key in (
+    for name, help_text, key in (
         ("hvlab_volume_size_bytes", "Size of the shared volume.", "size_bytes"),
         ("hvlab_volume_free_bytes", "Free space on the shared volume.", "free_bytes"),
     ):
-        told = (([one["name"]], one[key]) for one in volumes if one[key] is not None)
-        yield _gauges(name, meaning, ("volume",), told)
+        samples = (([one["name"]], one[key]) for one in volumes if one[key] is not None)
+        yield _gauges(name, help_text, ("volume",), samples)
 
 
-def _of_migrations(attempts: Sequence[Data]) -> Iterator[Metric]:
+def _migration_metrics(attempts: Sequence[Data]) -> Iterator[Metric]:
     outcomes = Counter(one["outcome"] for one in attempts)
     yield _counter(
         "hvlab_migrations",
@@ -155,67 +155,69 @@ def _of_migrations(attempts: Sequence[Data]) -> Iterator[Metric]:
         (),
         [((), wire_bytes)],
     )
-    done = [one for one in attempts if one["outcome"] == Outcome.COMPLETED.value]
+    completed = [one for one in attempts if one["outcome"] == Outcome.COMPLETED.value]
     yield _histogram(
         "hvlab_migration_seconds",
         "Duration of completed migrations, from request to end.",
-        TOTAL_S,
-        [one["total_s"] for one in done if one["total_s"] is not None],
+        DURATION_BUCKETS_S,
+        [one["total_s"] for one in completed if one["total_s"] is not None],
     )
     yield _histogram(
         "hvlab_migration_blackout_seconds",
         "Guest downtime of completed migrations.",
-        BLACKOUT_S,
-        [one["blackout_s"] for one in done if one["blackout_s"] is not None],
+        BLACKOUT_BUCKETS_S,
+        [one["blackout_s"] for one in completed if one["blackout_s"] is not None],
     )
 
 
-def _under_way(attempts: Sequence[Data]) -> Iterator[Metric]:
+def _active_migration_metrics(attempts: Sequence[Data]) -> Iterator[Metric]:
     """Yield the metrics of migrations in progress."""
     sent = [(one, float(one["pages_sent"] * PAGE_BYTES)) for one in attempts]
     labels = ("vm", "source", "target")
 
-    def told(values: Iterable[tuple[Data, float]]) -> Samples:
+    def samples(values: Iterable[tuple[Data, float]]) -> Samples:
         return (([one["vm"], one["source"], one["target"] or ""], value) for one, value in values)
 
     yield _gauges(
         "hvlab_migration_sent_bytes",
         "Memory sent so far by a migration in progress.",
         labels,
-        told(sent),
+        samples(sent),
     )
     yield _gauges(
         "hvlab_migration_sent_bytes_per_second",
         "Average send rate of a migration in progress.",
         labels,
-        told((one, n / one["since_s"]) for one, n in sent if one["since_s"] > 0),
+        samples((one, n / one["since_s"]) for one, n in sent if one["since_s"] > 0),
     )
 
 
-def _gauge(name: str, meaning: str, value: float) -> Metric:
-    return GaugeMetricFamily(name, meaning, value=float(value))
+def _gauge(name: str, help_text: str, value: float) -> Metric:
+    return GaugeMetricFamily(name, help_text, value=float(value))
 
 
-def _gauges(name: str, meaning: str, labels: Sequence[str], samples: Samples) -> Metric:
-    family = GaugeMetricFamily(name, meaning, labels=labels)
+def _gauges(name: str, help_text: str, labels: Sequence[str], samples: Samples) -> Metric:
+    family = GaugeMetricFamily(name, help_text, labels=labels)
     for values, value in samples:
         family.add_metric(values, float(value))
     return family
 
 
-def _counter(name: str, meaning: str, labels: Sequence[str], samples: Samples) -> Metric:
+def _counter(name: str, help_text: str, labels: Sequence[str], samples: Samples) -> Metric:
     """Build a counter, which is exposed as `name` plus `_total`."""
-    family = CounterMetricFamily(name, meaning, labels=labels)
+    family = CounterMetricFamily(name, help_text, labels=labels)
     for values, value in samples:
         family.add_metric(values, float(value))
     return family
 
 
-def _histogram(name: str, meaning: str, bounds: Sequence[float], values: Sequence[float]) -> Metric:
+def _histogram(
+    name: str, help_text: str, bounds: Sequence[float], values: Sequence[float]
+) -> Metric:
     """Build a histogram with inclusive upper bounds."""
     found = Counter(bisect_left(bounds, value) for value in values)
     below = accumulate(found[number] for number in range(len(bounds) + 1))
     ends = (*map(str, bounds), "+Inf")
     return HistogramMetricFamily(
-        name, meaning, buckets=list(zip(ends, below, strict=True)), sum_value=sum(values)
+        name, help_text, buckets=list(zip(ends, below, strict=True)), sum_value=sum(values)
     )

@@ -9,34 +9,34 @@ from prometheus_client.aiohttp import make_aiohttp_handler
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.metrics import families
+from coordinator.io.api.event_stream import EventStream
+from coordinator.io.api.metrics import collect_metrics
 
 
 class MetricsPage(Collector):
     """Computes the metrics on each scrape, after counting the events logged since the last one."""
 
-    def __init__(self, feed: Feed) -> None:
-        self._feed = feed
+    def __init__(self, stream: EventStream) -> None:
+        self._stream = stream
         self._events = Counter[str]()
         self._counted: int | None = None
         """The index of the last counted event, or None before the first scrape."""
 
-        self._one_by_one = asyncio.Lock()
+        self._lock = asyncio.Lock()
         # On a lab network, compression would cost more event loop time than it is worth.
-        self._exposed = make_aiohttp_handler(self, disable_compression=True)
+        self._handler = make_aiohttp_handler(self, disable_compression=True)
 
-    async def answer(self, request: web.Request) -> web.StreamResponse:
-        async with self._one_by_one:
+    async def handle(self, request: web.Request) -> web.StreamResponse:
+        async with self._lock:
             await self._count_events()
-        return await self._exposed(request)
+        return await self._handler(request)
 
     def collect(self) -> Iterable[Metric]:
-        return families(self._feed.picture(), self._events)
+        return collect_metrics(self._stream.snapshot(), self._events)
 
     async def _count_events(self) -> None:
         if self._counted is None:
-            self._counted = await self._feed.newest()
-        while page := await self._feed.after(self._counted):
+            self._counted = await self._stream.newest_index()
+        while page := await self._stream.events_after(self._counted):
             self._events.update(event["level"] for event in page)
             self._counted = page[-1]["index"]

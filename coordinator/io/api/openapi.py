@@ -13,19 +13,19 @@ from coordinator.io.api.schemas.requests import FeedQuery
 from coordinator.io.api.schemas.responses import Error
 
 REFS = "#/components/schemas/{model}"
-ALWAYS_POSSIBLE = (
+COMMON_ERRORS = (
     HTTPStatus.FORBIDDEN,
     HTTPStatus.UNPROCESSABLE_ENTITY,
     HTTPStatus.SERVICE_UNAVAILABLE,
 )
-CHANGES = (
+WRITE_ERRORS = (
     HTTPStatus.MISDIRECTED_REQUEST,
     HTTPStatus.REQUEST_ENTITY_TOO_LARGE,
     HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
     HTTPStatus.GATEWAY_TIMEOUT,
 )
 
-MEANINGS = {
+STATUS_DESCRIPTIONS = {
     HTTPStatus.OK: "Success",
     HTTPStatus.CREATED: "Created",
     HTTPStatus.ACCEPTED: "Accepted and stored; the change takes effect asynchronously",
@@ -40,7 +40,7 @@ MEANINGS = {
     HTTPStatus.GATEWAY_TIMEOUT: "The outcome is unknown: check the state before you retry",
 }
 
-ABOUT = (
+API_DESCRIPTION = (
     'Inspect and operate the cluster. Errors have the body {"error": {"code", "message"}}, '
     "where the code is stable and the message is for people. Responses may gain fields, but no "
     "field is renamed. Sizes are in bytes, durations in seconds, and `at` and `..._at` in "
@@ -48,7 +48,7 @@ ABOUT = (
     "another, as in /api/v1/clusters/C2/nodes."
 )
 
-FEED = (
+STREAM_DESCRIPTION = (
     "Server-sent events: `event` (an event log entry, with its index as the id), `progress` (an "
     "attempt with its live state, at most 10 per second), `state` (the status, when it changes) "
     "and `gap` (the stream ends; reconnect with the given `after`). Last-Event-ID or `after` "
@@ -62,65 +62,69 @@ def document(routes: Collection[Route]) -> dict[str, Any]:
     paths: dict[str, dict[str, Any]] = {}
     for route in routes:
         paths.setdefault(BASE + route.path, {})[route.method.lower()] = _operation(route)
-    paths[f"{BASE}/events"] = {"get": _feed()}
+    paths[f"{BASE}/events"] = {"get": _stream_operation()}
     return {
         "openapi": "3.1.0",
-        "info": {"title": "hvlab coordinator", "version": "1", "description": ABOUT},
+        "info": {"title": "hvlab coordinator", "version": "1", "description": API_DESCRIPTION},
         "paths": paths,
         "components": {"schemas": _schemas(routes)},
     }
 
 
 def _operation(route: Route) -> dict[str, Any]:
-    statuses = {*ALWAYS_POSSIBLE, *route.refusals, *(CHANGES if route.method != "GET" else ())}
-    described: dict[str, Any] = {
+    statuses = {
+        *COMMON_ERRORS,
+        *route.error_statuses,
+        *(WRITE_ERRORS if route.method != "GET" else ()),
+    }
+    operation: dict[str, Any] = {
         "operationId": route.name,
         "summary": route.summary,
-        "parameters": _in_path(route.path) + _in_query(route.query),
+        "parameters": _path_parameters(route.path) + _query_parameters(route.query),
         "responses": {
-            str(int(route.status)): _answer(route.status, _schema_of(route.answers)),
-            **{str(int(s)): _answer(s, _schema_of(Error)) for s in sorted(statuses)},
+            str(int(route.status)): _response(route.status, _schema_ref(route.response_type)),
+            **{str(int(s)): _response(s, _schema_ref(Error)) for s in sorted(statuses)},
         },
     }
     if route.body is not None:
-        described["requestBody"] = {
-            "required": not route.body_may_be_left_out,
-            "content": {"application/json": {"schema": _schema_of(route.body)}},
+        operation["requestBody"] = {
+            "required": not route.is_body_optional,
+            "content": {"application/json": {"schema": _schema_ref(route.body)}},
         }
-    return described
+    return operation
 
 
-def _feed() -> dict[str, Any]:
+def _stream_operation() -> dict[str, Any]:
     return {
         "operationId": "events",
         "summary": "Stream events, progress and status",
-        "description": FEED,
-        "parameters": _in_query(FeedQuery),
+        "description": STREAM_DESCRIPTION,
+        "parameters": _query_parameters(FeedQuery),
         "responses": {
             "200": {
                 "description": "The event stream",
                 "content": {EVENT_STREAM: {"schema": {"type": "string"}}},
             },
-            **{str(int(s)): _answer(s, _schema_of(Error)) for s in ALWAYS_POSSIBLE},
+            **{str(int(s)): _response(s, _schema_ref(Error)) for s in COMMON_ERRORS},
         },
     }
 
 
-def _answer(status: int, schema: dict[str, Any]) -> dict[str, Any]:
+def _response(status: int, schema: dict[str, Any]) -> dict[str, Any]:
     return {
-        "description": MEANINGS[HTTPStatus(status)],
+        "description": STATUS_DESCRIPTIONS[HTTPStatus(status)],
         "content": {"application/json": {"schema": schema}},
     }
 
 
-def _in_path(path: str) -> list[dict[str, Any]]:
+def _path_parameters(path: str) -> list[dict[str, Any]]:
     return [
         {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
         for name in re.findall(r"{(\w+)}", path)
     ]
 
 
-def _in_query(query: type[BaseModel] | None) -> list[dict[str, Any]]:
+def _query_parameters(query: type[BaseModel] | None) -> list[dict[str, Any]]:
     if query is None:
         return []
     return [
@@ -135,11 +139,11 @@ def _in_query(query: type[BaseModel] | None) -> list[dict[str, Any]]:
     ]
 
 
-def _schema_of(kind: Any) -> dict[str, Any]:
+def _schema_ref(kind: Any) -> dict[str, Any]:
     if isinstance(kind, type) and issubclass(kind, BaseModel):
         return {"$ref": REFS.format(model=kind.__name__)}
     (item,) = kind.__args__
-    return {"type": "array", "items": _schema_of(item)}
+    return {"type": "array", "items": _schema_ref(item)}
 
 
 def _schemas(routes: Collection[Route]) -> dict[str, Any]:
@@ -147,7 +151,7 @@ def _schemas(routes: Collection[Route]) -> dict[str, Any]:
     for route in routes:
         if route.body is not None:
             used[route.body, "validation"] = None
-        kind = route.answers
+        kind = route.response_type
         used[kind if isinstance(kind, type) else kind.__args__[0], "serialization"] = None
     _, schemas = models_json_schema(list(used), ref_template=REFS)
     defined: dict[str, Any] = schemas["$defs"]

@@ -20,7 +20,7 @@ EVENT_STREAM = "text/event-stream"
 class Call:
     """A validated request: path parameters, parsed body and parsed query."""
 
-    names: Mapping[str, str]
+    path_params: Mapping[str, str]
     body: Any = None
     query: Any = None
 
@@ -31,7 +31,7 @@ class Reply:
     data: Any
 
 
-Handle = Callable[[Call], Awaitable[Reply]]
+Handler = Callable[[Call], Awaitable[Reply]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,15 +45,15 @@ class Route:
     path: str
     name: str
     summary: str
-    answers: Any
-    handle: Handle
+    response_type: Any
+    handle: Handler
     status: int = HTTPStatus.OK
     body: type[BaseModel] | None = None
     query: type[BaseModel] | None = None
-    refusals: tuple[int, ...] = ()
+    error_statuses: tuple[int, ...] = ()
 
     @property
-    def body_may_be_left_out(self) -> bool:
+    def is_body_optional(self) -> bool:
         return self.body is None or not any(
             field.is_required() for field in self.body.model_fields.values()
         )
@@ -63,12 +63,12 @@ def error(status: int, code: str, message: str) -> Reply:
     return Reply(status, {"error": {"code": code, "message": message}})
 
 
-def reply_to(response: Response, status: int) -> Reply:
+def to_reply(response: Response, status: int) -> Reply:
     """Convert the core's response to an HTTP reply, with `status` on success."""
     match response:
         case Accepted(body):
             return Reply(status, body)
-        case Declined(refused, code, message):
-            return error(refused, code, message)
+        case Declined(error_status, code, message):
+            return error(error_status, code, message)
         case Unknown(message):
             return error(HTTPStatus.GATEWAY_TIMEOUT, "unknown-outcome", message)

@@ -18,12 +18,12 @@ from aiohttp import hdrs, web
 from pydantic import BaseModel, ValidationError
 
 from coordinator.io.api.docs_page import docs_page
-from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, Feed
+from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, EventStream
 from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.openapi import document
 from coordinator.io.api.route import BASE, Call, Reply, Route, error
 from coordinator.io.api.schemas import requests
-from coordinator.io.api.validation_errors import sentence_of
+from coordinator.io.api.validation_errors import describe_error
 from protocol.errors import StoreError, StoreIndefinite
 
 BODY_BYTES_MAX = 64 * 1024
@@ -37,11 +37,11 @@ HEADERS = {
     "Cross-Origin-Resource-Policy": "same-origin",
 }
 
-OF_ONE = BASE + "/clusters/{cluster}"
-Next = Callable[[web.Request], Awaitable[web.StreamResponse]]
+CLUSTER_BASE = BASE + "/clusters/{cluster}"
+NextHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
-class Refusal(Exception):
+class RequestRejected(Exception):
     """The request is rejected before it reaches its handler."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
@@ -49,79 +49,85 @@ class Refusal(Exception):
         self.reply = error(status, code, message)
 
 
-Tables = Callable[[str], tuple[Mapping[str, Route], Feed] | None]
+ClusterLookup = Callable[[str], tuple[Mapping[str, Route], EventStream] | None]
 """Looks up a cluster's routes (by operation id) and event stream; None for an unknown cluster."""
 
 
 def application(
     routes: Collection[Route],
-    feed: Feed,
+    stream: EventStream,
     allowed_names: Collection[str] = (),
-    clusters: Tables = lambda name: None,
+    clusters: ClusterLookup = lambda name: None,
 ) -> web.Application:
     """Build the application.
 
     `allowed_names` are the host names accepted in the Host header. Each route is also served under
     /clusters/NAME for the cluster that `clusters` returns.
     """
-    app = web.Application(client_max_size=BODY_BYTES_MAX, middlewares=[_answering(allowed_names)])
+    app = web.Application(
+        client_max_size=BODY_BYTES_MAX, middlewares=[_error_middleware(allowed_names)]
+    )
     for route in routes:
         app.router.add_route(route.method, BASE + route.path, _handler(route))
-        app.router.add_route(route.method, OF_ONE + route.path, _handler_of_one(route, clusters))
+        app.router.add_route(
+            route.method, CLUSTER_BASE + route.path, _cluster_handler(route, clusters)
+        )
 
     @functools.cache
-    def described() -> dict[str, Any]:
+    def cached_document() -> dict[str, Any]:
         """Build the document on first use, because it takes longer than the rest of startup."""
         return document(routes)
 
     async def openapi(request: web.Request) -> web.Response:
-        return _json(Reply(HTTPStatus.OK, await asyncio.to_thread(described)))
+        return _json_response(Reply(HTTPStatus.OK, await asyncio.to_thread(cached_document)))
 
     async def docs(request: web.Request) -> web.Response:
-        page = await asyncio.to_thread(lambda: docs_page(described()))
+        page = await asyncio.to_thread(lambda: docs_page(cached_document()))
         return web.Response(text=page, content_type="text/html")
 
     async def events(request: web.Request) -> web.StreamResponse:
-        return await _follow(request, feed)
+        return await _serve_events(request, stream)
 
-    async def events_of_one(request: web.Request) -> web.StreamResponse:
-        return await _follow(request, _of_one(request, clusters)[1])
+    async def cluster_events(request: web.Request) -> web.StreamResponse:
+        return await _serve_events(request, _find_cluster(request, clusters)[1])
 
     async def end_streams(app: web.Application) -> None:
-        feed.close()
+        stream.close()
 
     app.router.add_get(f"{BASE}/events", events)
-    app.router.add_get(f"{OF_ONE}/events", events_of_one)
+    app.router.add_get(f"{CLUSTER_BASE}/events", cluster_events)
     app.router.add_get("/api/openapi.json", openapi)
     app.router.add_get("/api/docs", docs)
-    app.router.add_get("/metrics", MetricsPage(feed).answer)
+    app.router.add_get("/metrics", MetricsPage(stream).handle)
     app.on_shutdown.append(end_streams)
     return app
 
 
-async def _follow(request: web.Request, feed: Feed) -> web.StreamResponse:
-    query = _checked(requests.FeedQuery, dict(request.query))
-    if feed.full:
+async def _serve_events(request: web.Request, stream: EventStream) -> web.StreamResponse:
+    query = _validate(requests.FeedQuery, dict(request.query))
+    if stream.is_full:
         message = f"The limit of {SUBSCRIBERS_MAX} event subscribers is reached: close one of them."
-        raise Refusal(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
-    return await feed.serve(request, query.after)
+        raise RequestRejected(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
+    return await stream.serve(request, query.after)
 
 
-def _of_one(request: web.Request, clusters: Tables) -> tuple[Mapping[str, Route], Feed]:
+def _find_cluster(
+    request: web.Request, clusters: ClusterLookup
+) -> tuple[Mapping[str, Route], EventStream]:
     name = request.match_info["cluster"]
     _check_name(name)
     found = clusters(name)
     if found is None:
         message = f"There is no cluster {name!r} on this coordinator: /clusters lists its clusters."
-        raise Refusal(HTTPStatus.NOT_FOUND, "unknown-cluster", message)
+        raise RequestRejected(HTTPStatus.NOT_FOUND, "unknown-cluster", message)
     return found
 
 
-def _handler_of_one(
-    route: Route, clusters: Tables
+def _cluster_handler(
+    route: Route, clusters: ClusterLookup
 ) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def handle(request: web.Request) -> web.Response:
-        table, _ = _of_one(request, clusters)
+        table, _ = _find_cluster(request, clusters)
         return await _handler(table[route.name])(request)
 
     return handle
@@ -133,15 +139,15 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
             _check_name(name)
         query = None
         if route.query is not None:
-            query = _checked(route.query, dict(request.query))
+            query = _validate(route.query, dict(request.query))
         elif request.query:
-            raise Refusal(
+            raise RequestRejected(
                 HTTPStatus.UNPROCESSABLE_ENTITY,
                 "bad-request",
                 f"{route.path} takes no query parameters: remove the query string.",
             )
-        body = await _body(request, route)
-        return _json(await route.handle(Call(dict(request.match_info), body, query)))
+        body = await _read_body(request, route)
+        return _json_response(await route.handle(Call(dict(request.match_info), body, query)))
 
     return handle
 
@@ -151,7 +157,7 @@ def _check_name(name: str) -> None:
     logs.
     """
     if len(name) > requests.NAME_CHARS_MAX or not name.isprintable():
-        raise Refusal(
+        raise RequestRejected(
             HTTPStatus.NOT_FOUND,
             "not-found",
             f"Invalid name {name[: requests.NAME_CHARS_MAX]!r}: names have 1 to "
@@ -159,55 +165,57 @@ def _check_name(name: str) -> None:
         )
 
 
-async def _body(request: web.Request, route: Route) -> BaseModel:
+async def _read_body(request: web.Request, route: Route) -> BaseModel:
     """Parse the body with the route's model. A route without one also accepts an empty object."""
     content = await request.read()
     if content and request.content_type != "application/json":
-        raise Refusal(
+        raise RequestRejected(
             HTTPStatus.UNSUPPORTED_MEDIA_TYPE,
             "not-json",
             f"Unsupported content type {request.content_type}: send application/json.",
         )
     model = route.body or requests.Body
-    if not content and route.body_may_be_left_out:
+    if not content and route.is_body_optional:
         content = b"{}"
-    checked: BaseModel = _checked(model, content)
+    checked: BaseModel = _validate(model, content)
     return checked
 
 
-def _checked(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
+def _validate(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
     try:
         if isinstance(given, bytes):
             return model.model_validate_json(given)
         return model.model_validate(given)
     except ValidationError as exc:
-        message = sentence_of(exc, model)
-        raise Refusal(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", message) from None
+        message = describe_error(exc, model)
+        raise RequestRejected(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", message) from None
 
 
-def _answering(allowed_names: Collection[str]) -> Any:
+def _error_middleware(allowed_names: Collection[str]) -> Any:
     """Return the middleware that checks each request's sender and turns failures into JSON
     errors.
     """
     log = structlog.get_logger(part="api")
 
     @web.middleware
-    async def answer(request: web.Request, handler: Next) -> web.StreamResponse:
+    async def answer(request: web.Request, handler: NextHandler) -> web.StreamResponse:
         try:
             _check_sender(request, allowed_names)
             response = await handler(request)
-        except Refusal as exc:
-            response = _json(exc.reply)
+        except RequestRejected as exc:
+            response = _json_response(exc.reply)
         except web.HTTPException as exc:
-            response = _json(_of_http(request, exc))
+            response = _json_response(_http_error_reply(request, exc))
             if hdrs.ALLOW in exc.headers:
                 response.headers[hdrs.ALLOW] = exc.headers[hdrs.ALLOW]
         except (StoreError, StoreIndefinite) as exc:
-            response = _json(error(HTTPStatus.SERVICE_UNAVAILABLE, "store-failed", str(exc)))
+            response = _json_response(
+                error(HTTPStatus.SERVICE_UNAVAILABLE, "store-failed", str(exc))
+            )
         except Exception:
             log.exception("request-failed", method=request.method, path=request.path)
             message = "Internal error. See the coordinator's log for details."
-            response = _json(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", message))
+            response = _json_response(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", message))
         if not response.prepared:
             response.headers.update(HEADERS)
         log.debug("request", method=request.method, path=request.path, status=response.status)
@@ -218,8 +226,8 @@ def _answering(allowed_names: Collection[str]) -> Any:
 
 def _check_sender(request: web.Request, allowed_names: Collection[str]) -> None:
     host = request.headers.get(hdrs.HOST, "")
-    if not _is_ours(_name_in(host), allowed_names):
-        raise Refusal(
+    if not _is_allowed_host(_host_name(host), allowed_names):
+        raise RequestRejected(
             HTTPStatus.FORBIDDEN,
             "foreign-host",
             f"Host {host[:100]!r} is not allowed: address this server by IP address or as "
@@ -227,21 +235,21 @@ def _check_sender(request: web.Request, allowed_names: Collection[str]) -> None:
         )
     origin = request.headers.get(hdrs.ORIGIN)
     if origin is not None and origin.lower() != f"{request.scheme}://{host}".lower():
-        raise Refusal(
+        raise RequestRejected(
             HTTPStatus.FORBIDDEN,
             "foreign-origin",
             "Cross-origin requests are not allowed: call the API from a program.",
         )
 
 
-def _name_in(host: str) -> str:
+def _host_name(host: str) -> str:
     """Return the host of a Host header, without the port or IPv6 brackets."""
     if host.startswith("["):
         return host[1:].partition("]")[0]
     return host.partition(":")[0].lower()
 
 
-def _is_ours(name: str, allowed_names: Collection[str]) -> bool:
+def _is_allowed_host(name: str, allowed_names: Collection[str]) -> bool:
     if name == "localhost" or name in allowed_names:
         return True
     try:
@@ -251,11 +259,11 @@ def _is_ours(name: str, allowed_names: Collection[str]) -> bool:
     return True
 
 
-def _of_http(request: web.Request, exc: web.HTTPException) -> Reply:
+def _http_error_reply(request: web.Request, exc: web.HTTPException) -> Reply:
     match exc:
         case web.HTTPMethodNotAllowed(allowed_methods=allowed):
-            right = ", ".join(sorted(allowed))
-            message = f"Method {request.method} is not allowed: {request.path} supports {right}."
+            methods = ", ".join(sorted(allowed))
+            message = f"Method {request.method} is not allowed: {request.path} supports {methods}."
             return error(exc.status, "method-not-allowed", message)
         case web.HTTPNotFound():
             message = f"Unknown path {request.path}: /api/docs lists the API's paths."
@@ -267,6 +275,6 @@ def _of_http(request: web.Request, exc: web.HTTPException) -> Reply:
             return error(exc.status, "bad-request", f"{exc.reason}.")
 
 
-def _json(reply: Reply) -> web.Response:
+def _json_response(reply: Reply) -> web.Response:
     text = json.dumps(reply.data, separators=(",", ":"))
     return web.Response(text=text, status=reply.status, content_type="application/json")

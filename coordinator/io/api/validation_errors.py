@@ -8,35 +8,38 @@ from pydantic.fields import FieldInfo
 from coordinator.io.api.schemas.requests import NAME_CHARS_MAX
 
 
-def sentence_of(error: ValidationError, model: type[BaseModel]) -> str:
+def describe_error(error: ValidationError, model: type[BaseModel]) -> str:
     """Describe the first validation error."""
     first = error.errors(include_url=False)[0]
-    where, kind = first["loc"], first["type"]
+    location, kind = first["loc"], first["type"]
     if kind == "json_invalid":
         return f"The body is not valid JSON: {first['ctx']['error']}."
-    if not where:
-        return f"The body must be a JSON object with {_known(model)}."
+    if not location:
+        return f"The body must be a JSON object with {_describe_fields(model)}."
     if issubclass(model, RootModel):
         return (
-            f"Invalid value for {_shown(str(where[0]))} ({_lower(first['msg'])}): expected an "
-            "integer or a string."
+            f"Invalid value for {_quote(str(location[0]))} ({_lower_first(first['msg'])}): "
+            "expected an integer or a string."
         )
-    names, inner, field = _found(model, where)
+    names, inner, field = _resolve_location(model, location)
     name = ".".join(names)
     if kind == "extra_forbidden":
-        return f"Unknown field {_shown(str(where[len(names)]))}: expected {_known(inner)}."
-    right = (field and field.description) or "a value as described in /api/docs"
+        return (
+            f"Unknown field {_quote(str(location[len(names)]))}: expected "
+            f"{_describe_fields(inner)}."
+        )
+    expected = (field and field.description) or "a value as described in /api/docs"
     if kind == "missing":
-        return f"Missing field {name!r}: expected {right}."
+        return f"Missing field {name!r}: expected {expected}."
     if kind == "value_error":
-        return f"Invalid field {name!r}: {first['ctx']['error']}; the field takes {right}."
-    at = where[len(names)] if len(where) > len(names) else None
+        return f"Invalid field {name!r}: {first['ctx']['error']}; the field takes {expected}."
+    at = location[len(names)] if len(location) > len(names) else None
     item = f", item {at}" if isinstance(at, int) else ""
-    return f"Invalid field {name!r}{item} ({_lower(first['msg'])}): expected {right}."
+    return f"Invalid field {name!r}{item} ({_lower_first(first['msg'])}): expected {expected}."
 
 
-def _found(
-    model: type[BaseModel], where: tuple[int | str, ...]
+def _resolve_location(
+    model: type[BaseModel], location: tuple[int | str, ...]
 ) -> tuple[list[str], type[BaseModel], FieldInfo | None]:
     """Follow an error location through known fields.
 
@@ -44,31 +47,31 @@ def _found(
     """
     names: list[str] = []
     field = None
-    for step in where:
+    for step in location:
         if step not in model.model_fields:
             break
         names.append(str(step))
         field = model.model_fields[str(step)]
         kinds = (field.annotation, *get_args(field.annotation))
-        within = [kind for kind in kinds if isinstance(kind, type) and issubclass(kind, BaseModel)]
-        if not within:
+        nested = [kind for kind in kinds if isinstance(kind, type) and issubclass(kind, BaseModel)]
+        if not nested:
             break
-        model = within[0]
+        model = nested[0]
     return names, model, field
 
 
-def _shown(name: str) -> str:
+def _quote(name: str) -> str:
     readable = name.isprintable() and len(name) <= NAME_CHARS_MAX
     return repr(name) if readable else repr(repr(name)[:80])
 
 
-def _known(model: type[BaseModel]) -> str:
+def _describe_fields(model: type[BaseModel]) -> str:
     if issubclass(model, RootModel):
         return "at least one name and its value"
     names = list(model.model_fields)
     return "no fields" if not names else ", ".join(names)
 
 
-def _lower(words: Any) -> str:
-    text = str(words)
+def _lower_first(message: Any) -> str:
+    text = str(message)
     return text[:1].lower() + text[1:]

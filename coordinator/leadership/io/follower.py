@@ -6,20 +6,20 @@ from contextlib import aclosing
 
 import structlog
 
-from coordinator.follower_core import MIRRORED, Following
-from coordinator.io.driver import Onlooker
-from coordinator.leadership.candidacy import Rival
+from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
+from coordinator.io.driver import Observer
+from coordinator.leadership.candidacy import Candidate
 from coordinator.requests import Request, Response
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Row
 from coordinator.store.io.etcd import EtcdStore
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.link import Link
-from protocol.messages import TurnedAway
+from protocol.messages import HelloRejected
 
-AGAIN_S = 0.5
-HELLO_WITHIN_S = 2.0
-ROWS_AT_ONCE = 1000
+RETRY_INTERVAL_S = 0.5
+HELLO_TIMEOUT_S = 2.0
+PAGE_ROWS = 1000
 
 
 class Follower:
@@ -27,14 +27,14 @@ class Follower:
 
     def __init__(
         self,
-        following: Following,
+        core: FollowerCore,
         store: EtcdStore,
-        onlooker: Onlooker,
+        observer: Observer,
         clock: Callable[[], float],
     ) -> None:
-        self._following = following
+        self._core = core
         self._store = store
-        self._onlooker = onlooker
+        self._observer = observer
         self._clock = clock
         self._log = structlog.get_logger(part="follower")
 
@@ -45,46 +45,46 @@ class Follower:
                 await self._mirror()
             except (StoreError, StoreIndefinite) as exc:
                 self._log.info("store-failed", reason=str(exc))
-            await asyncio.sleep(AGAIN_S)
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _mirror(self) -> None:
         revision = await self._store.revision()
-        self._following.begin(await self._all_rows())
-        self._onlooker.changed()
-        self._onlooker.written()
+        self._core.reset(await self._all_rows())
+        self._observer.on_change()
+        self._observer.on_write()
         async with aclosing(self._store.watch("", revision + 1)) as changes:
             async for row in changes:
-                self._following.learn(row)
-                self._onlooker.changed()
+                self._core.apply_row(row)
+                self._observer.on_change()
                 if row.key.startswith("event/"):
-                    self._onlooker.written()
+                    self._observer.on_write()
 
     async def _all_rows(self) -> tuple[Row, ...]:
         rows: list[Row] = []
-        for prefix in MIRRORED:
+        for prefix in MIRRORED_PREFIXES:
             last = ""
-            while page := await self._store.range(prefix, last, ROWS_AT_ONCE):
+            while page := await self._store.range(prefix, last, PAGE_ROWS):
                 rows += page
                 last = page[-1].key
-                if len(page) < ROWS_AT_ONCE:
+                if len(page) < PAGE_ROWS:
                     break
         return tuple(rows)
 
-    def seen(self, holder: Rival | None) -> None:
-        self._following.led_by(holder)
-        self._onlooker.changed()
+    def on_holder_observed(self, holder: Candidate | None) -> None:
+        self._core.set_election_holder(holder)
+        self._observer.on_change()
 
-    def picture(self) -> Picture:
-        return self._following.picture(self._clock())
+    def snapshot(self) -> StatusSnapshot:
+        return self._core.snapshot(self._clock())
 
     async def ask(self, request: Request) -> Response:
-        return self._following.refusal()
+        return self._core.refusal()
 
     async def serve(self, link: Link) -> None:
         """Wait for the agent's Hello, then reject it so that it tries another coordinator."""
         try:
-            async with asyncio.timeout(HELLO_WITHIN_S):
+            async with asyncio.timeout(HELLO_TIMEOUT_S):
                 await link.receive()
-            await link.send(TurnedAway(self._following.turned_away()))
+            await link.send(HelloRejected(self._core.rejection_reason()))
         except (PeerUnreachable, ProtocolError, TimeoutError) as exc:
             self._log.debug("agent-gone", peer=link.peer, reason=str(exc))

@@ -7,19 +7,19 @@ import structlog
 
 from coordinator.config import CoordinatorConfig
 from coordinator.core import CoordinatorCore
-from coordinator.follower_core import Following
-from coordinator.io.driver import Driver, Occupant, Onlooker
-from coordinator.leadership.candidacy import Decides, Deposed, Rival
+from coordinator.follower_core import FollowerCore
+from coordinator.io.driver import Backend, Driver, Observer
+from coordinator.leadership.candidacy import Candidate, Deposed, QuorumChanged
 from coordinator.leadership.io.election import Election
 from coordinator.leadership.io.follower import Follower
 from coordinator.requests import Request, Response
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.io.etcd import EtcdStore
 from protocol.io.link import Link
 from protocol.names import AttemptId
 
 
-class Seat:
+class RoleSwitch:
     """One of several coordinators. It follows, and leads with a fresh core whenever elected.
 
     It observes the driver to keep the election informed, and forwards the notifications.
@@ -33,30 +33,30 @@ class Seat:
     ) -> None:
         self._store, self._config, self._clock = store, config, clock
         self._log = structlog.get_logger(part="seat")
-        self._onlooker: Onlooker | None = None
-        self._to_lead = asyncio.Event()
+        self._observer: Observer | None = None
+        self._elected = asyncio.Event()
         self._stopped = asyncio.Event()
-        self._decides = False
+        self._has_quorum = False
         self._driver: Driver | None = None
-        self._follower = Follower(Following(config()), store, self, clock)
-        self._occupant: Occupant = self._follower
+        self._follower = Follower(FollowerCore(config()), store, self, clock)
+        self._backend: Backend = self._follower
         self._election: Election | None = None
 
-    def watched_by(self, onlooker: Onlooker) -> None:
-        self._onlooker = onlooker
+    def set_observer(self, observer: Observer) -> None:
+        self._observer = observer
 
     async def run(self, api: str) -> None:
         """Run until `stop`. `api` is the address to which followers redirect clients."""
         self._election = Election(
             self._store,
-            Rival(self._config().leader, api),
+            Candidate(self._config().leader, api),
             self._clock,
-            begin=self._begin,
-            end=self._end,
-            seen=self._follower.seen,
+            begin=self._on_elected,
+            end=self._on_step_down,
+            seen=self._follower.on_holder_observed,
         )
         async with asyncio.TaskGroup() as group:
-            lasting = [
+            tasks = [
                 group.create_task(self._follower.run()),
                 group.create_task(self._election.run()),
                 group.create_task(self._lead_when_elected()),
@@ -64,7 +64,7 @@ class Seat:
             await self._stopped.wait()
             if self._driver is not None:
                 self._driver.stop()
-            for task in lasting:
+            for task in tasks:
                 task.cancel()
 
     def stop(self) -> None:
@@ -72,64 +72,64 @@ class Seat:
 
     async def _lead_when_elected(self) -> None:
         while True:
-            await self._to_lead.wait()
+            await self._elected.wait()
             core = CoordinatorCore(self._config(), self._clock())
             driver = Driver(core, self._store, self._config().leader, self._clock)
-            driver.watched_by(self)
-            self._driver = self._occupant = driver
-            self._decides = False
+            driver.set_observer(self)
+            self._driver = self._backend = driver
+            self._has_quorum = False
             try:
                 await driver.run()
             finally:
-                self._step_back(driver)
+                self._become_follower(driver)
 
-    def _begin(self) -> None:
-        self._to_lead.set()
+    def _on_elected(self) -> None:
+        self._elected.set()
 
-    def _end(self, reason: str) -> None:
+    def _on_step_down(self, reason: str) -> None:
         """Stop leading immediately, even if the driver still has operations in flight."""
-        self._to_lead.clear()
+        self._elected.clear()
         if self._driver is not None:
-            self._step_back(self._driver)
+            self._become_follower(self._driver)
 
-    def _step_back(self, driver: Driver) -> None:
+    def _become_follower(self, driver: Driver) -> None:
         driver.stop()
         if self._driver is driver:
             self._driver = None
-            self._occupant = self._follower
-            self.changed()
+            self._backend = self._follower
+            self.on_change()
 
     # ---- Called by the API and the agent listener
 
-    def picture(self) -> Picture:
-        return self._occupant.picture()
+    def snapshot(self) -> StatusSnapshot:
+        return self._backend.snapshot()
 
     async def ask(self, request: Request) -> Response:
-        return await self._occupant.ask(request)
+        return await self._backend.ask(request)
 
     async def serve(self, link: Link) -> None:
-        await self._occupant.serve(link)
+        await self._backend.serve(link)
 
     # ---- Called by the driver
 
-    def changed(self) -> None:
+    def on_change(self) -> None:
         if self._driver is not None:
-            self._tell_election(self._driver.core)
-        if self._onlooker is not None:
-            self._onlooker.changed()
+            self._update_election(self._driver.core)
+        if self._observer is not None:
+            self._observer.on_change()
 
-    def _tell_election(self, core: CoordinatorCore) -> None:
+    def _update_election(self, core: CoordinatorCore) -> None:
         assert self._election is not None, "a driver runs only after an election"
         if core.deposed:
             self._election.feed(Deposed())
-        elif core.leads is not self._decides:
-            self._decides = core.leads
-            self._election.feed(Decides(core.leads))
+        elif core.leads is not self._has_quorum:
+            self._has_quorum = core.leads
+            self._election.feed(QuorumChanged(core.leads))
 
-    def written(self) -> None:
-        if self._onlooker is not None:
-            self._onlooker.written()
+    def on_write(self) -> None:
+        if self._observer is not None:
+            self._observer.on_write()
 
-    def progressed(self, attempt: AttemptId) -> None:
-        if self._onlooker is not None:
-            self._onlooker.progressed(attempt)
+    def on_progress(self, attempt: AttemptId) -> None:
+        if self._observer is not None:
+            self._observer.on_progress(attempt)

@@ -11,14 +11,23 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 
-from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.route import Call, Reply, Route, reply_to
-from coordinator.leadership.io.role import Seat
-from coordinator.multicluster.io.slot import LoneSeat, Neighbourhood, Room
-from coordinator.multicluster.neighbours import Neighbours, neighbours, nodes_wanted, reaches_out
-from coordinator.multicluster.routing import called, place_for_new, room_of
+from coordinator.io.api.event_stream import EventStream
+from coordinator.io.api.route import Call, Reply, Route, to_reply
+from coordinator.leadership.io.role import RoleSwitch
+from coordinator.multicluster.io.slot import ClusterSlot, SlotHost, StandaloneDriver
+from coordinator.multicluster.neighbours import (
+    Neighbours,
+    claims_shared_resources,
+    collect_neighbours,
+    requested_nodes,
+)
+from coordinator.multicluster.routing import (
+    nodes_to_reconnect,
+    route_connection,
+    slot_for_new_cluster,
+)
 from coordinator.requests import Declined, Request, Response, SetInstallation
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.cache import StoreCache
 from coordinator.store.interface import Store
 from coordinator.store.rows import CLUSTER, VIEW
@@ -28,60 +37,60 @@ from protocol.io.link import Link
 from protocol.messages import Hello
 from protocol.names import NodeName, Timing
 
-READY_WITHIN_S = 10.0
+READY_TIMEOUT_S = 10.0
 """Time allowed for an unclustered node to reconnect, or for a new slot to start leading."""
 
-LOOK_EVERY_S = 0.02
-SHARED = (CLUSTER, VIEW, "node/", "vm/", "disk/")
+POLL_INTERVAL_S = 0.02
+RESOURCE_PREFIXES = (CLUSTER, VIEW, "node/", "vm/", "disk/")
 """Key prefixes of the rows that show which resources a cluster holds."""
 
 ROWS_MAX = 10_000
 
-Furnish = Callable[[int], Awaitable[tuple[Store, Seat | LoneSeat]]]
+SlotFactory = Callable[[int], Awaitable[tuple[Store, RoleSwitch | StandaloneDriver]]]
 """Opens the store and the backend of the slot with the given number, counted from 1."""
 
 
-class Rooms(Neighbourhood):
+class ClusterHost(SlotHost):
     """All slots of one coordinator. Coordinators that share a store have only one."""
 
-    def __init__(self, furnish: Furnish, timing: Timing, *, grows: bool = True) -> None:
-        self._furnish, self._timing, self._grows = furnish, timing, grows
-        self._rooms: list[Room] = []
+    def __init__(self, open_slot: SlotFactory, timing: Timing, *, grows: bool = True) -> None:
+        self._open_slot, self._timing, self._grows = open_slot, timing, grows
+        self._slots: list[ClusterSlot] = []
         self._links: dict[NodeName, tuple[Link, int]] = {}
         self._wanted: dict[NodeName, int] = {}
-        self._reaching, self._forming = asyncio.Lock(), asyncio.Lock()
+        self._claim_lock, self._form_lock = asyncio.Lock(), asyncio.Lock()
         self._group = asyncio.TaskGroup()
-        self._begun, self._stopped = asyncio.Event(), asyncio.Event()
+        self._started, self._stopped = asyncio.Event(), asyncio.Event()
 
     # ---- Lifecycle
 
     @property
-    def first(self) -> Room:
-        return self._rooms[0]
+    def first(self) -> ClusterSlot:
+        return self._slots[0]
 
-    async def open(self, number: int) -> Room:
+    async def open(self, number: int) -> ClusterSlot:
         """Open the slot with this number, counted from 1. `run` starts it."""
-        store, seat = await self._furnish(number)
-        room = Room(store, seat, self._timing, self)
-        self._rooms.append(room)
-        return room
+        store, backend = await self._open_slot(number)
+        slot = ClusterSlot(store, backend, self._timing, self)
+        self._slots.append(slot)
+        return slot
 
     async def run(self, api: str) -> None:
         """Run all slots until `stop`. An exception in one core ends them all."""
         async with self._group:
-            for room in self._rooms:
-                self._group.create_task(room.run(api))
-            self._begun.set()
+            for slot in self._slots:
+                self._group.create_task(slot.run(api))
+            self._started.set()
             await self._stopped.wait()
 
     def stop(self) -> None:
         self._stopped.set()
-        for room in self._rooms:
-            room.seat.stop()
+        for slot in self._slots:
+            slot.backend.stop()
 
     async def close(self) -> None:
-        for room in self._rooms:
-            await room.store.close()
+        for slot in self._slots:
+            await slot.store.close()
 
     # ---- Connection routing
 
@@ -94,97 +103,99 @@ class Rooms(Neighbourhood):
             hello = await link.peek()
         if not isinstance(hello, Hello):
             return await self.first.serve(link)
-        rooms = self._rooms if len(self._rooms) > 1 else []
-        known = [await room.known(hello) for room in rooms]
-        place = room_of(hello, known, self._wanted.get(hello.node, 0))
-        self._links[hello.node] = here = link, place
+        slots = self._slots if len(self._slots) > 1 else []
+        known = [await slot.match_hello(hello) for slot in slots]
+        index = route_connection(hello, known, self._wanted.get(hello.node, 0))
+        self._links[hello.node] = entry = link, index
         try:
-            await self._rooms[place].serve(link)
+            await self._slots[index].serve(link)
         finally:
-            if self._links.get(hello.node) is here:
+            if self._links.get(hello.node) is entry:
                 del self._links[hello.node]
 
     # ---- API requests
 
-    def of(self, cluster: str) -> tuple[Mapping[str, Route], Feed] | None:
+    def of(self, cluster: str) -> tuple[Mapping[str, Route], EventStream] | None:
         """Return the routes and event stream of the named cluster, matched case-insensitively."""
-        for room in self._rooms:
-            name = room.seat.picture().status["cluster"]
+        for slot in self._slots:
+            name = slot.backend.snapshot().status["cluster"]
             if name is not None and name.lower() == cluster.lower():
-                return room.routes, room.feed
+                return slot.routes, slot.feed
         return None
 
-    def pictures(self) -> Sequence[Picture]:
-        return [room.seat.picture() for room in self._rooms]
+    def pictures(self) -> Sequence[StatusSnapshot]:
+        return [slot.backend.snapshot() for slot in self._slots]
 
-    def seen_from(self, room: Room) -> Picture:
+    def status_for(self, slot: ClusterSlot) -> StatusSnapshot:
         """Return the slot's status, with the free nodes and installations of all slots."""
-        own = room.seat.picture()
-        if len(self._rooms) == 1:
+        own = slot.backend.snapshot()
+        if len(self._slots) == 1:
             return own
         free = {node["name"]: node for one in self.pictures() for node in one.available}
-        set_up = {row["node"]: row for one in self.pictures() for row in one.installations}
+        installations = {row["node"]: row for one in self.pictures() for row in one.installations}
         return replace(
             own,
             available=tuple(free[name] for name in sorted(free)),
-            installations=tuple(set_up[name] for name in sorted(set_up)),
+            installations=tuple(installations[name] for name in sorted(installations)),
         )
 
-    async def ask(self, room: Room, request: Request) -> Response:
+    async def ask(self, slot: ClusterSlot, request: Request) -> Response:
         """Forward a request, serializing those that may claim shared resources.
 
         If the caller disconnects, the request continues and the next one still waits for it.
         """
         if isinstance(request, SetInstallation):
-            room = next((one for one in self._rooms if one.has(request.node)), room)
-        if len(self._rooms) == 1 or self._stopped.is_set() or not reaches_out(request):
-            return await room.seat.ask(request)
-        return await asyncio.shield(self._group.create_task(self._reach(room, request)))
+            slot = next((one for one in self._slots if one.is_connected(request.node)), slot)
+        if len(self._slots) == 1 or self._stopped.is_set() or not claims_shared_resources(request):
+            return await slot.backend.ask(request)
+        return await asyncio.shield(self._group.create_task(self._run_claim(slot, request)))
 
-    async def _reach(self, room: Room, request: Request) -> Response:
+    async def _run_claim(self, slot: ClusterSlot, request: Request) -> Response:
         """Run a claiming request under the lock.
 
         The lock is released as soon as the claim is stored. The response may come much later, after
         a view is committed.
         """
-        nodes = nodes_wanted(request)
-        async with self._reaching, self._fetched(nodes, room):
+        nodes = requested_nodes(request)
+        async with self._claim_lock, self._attract_nodes(nodes, slot):
             try:
-                around = await self._neighbours(room)
+                other_clusters = await self._neighbours(slot)
             except (StoreError, StoreIndefinite) as exc:
                 return Declined(503, "store-failed", str(exc))
-            assert isinstance(room.seat, LoneSeat), (
+            assert isinstance(slot.backend, StandaloneDriver), (
                 "coordinators that share a store have only one slot"
             )
-            await room.seat.meet(around)
-            answer = self._group.create_task(room.seat.ask(request))
-            await self._until(lambda: answer.done() or room.has_taken(nodes))
+            await slot.backend.update_neighbours(other_clusters)
+            answer = self._group.create_task(slot.backend.ask(request))
+            await self._until(lambda: answer.done() or slot.has_members(nodes))
         return await answer
 
-    async def _neighbours(self, room: Room) -> Neighbours:
+    async def _neighbours(self, slot: ClusterSlot) -> Neighbours:
         """Read the other slots' resources from their stores, as a new core may not have yet."""
-        books, judged = [], []
-        for other in (one for one in self._rooms if one is not room):
+        caches, validations = [], []
+        for other in (one for one in self._slots if one is not slot):
             cache = StoreCache()
-            for prefix in SHARED:
+            for prefix in RESOURCE_PREFIXES:
                 for row in await other.store.range(prefix, limit=ROWS_MAX):
                     cache.apply_row(row)
-            books.append(cache)
-            rows = other.seat.picture().validations
-            judged += [ValidationRow(data["validation"], data).judged for data in rows]
-        return neighbours(books, [one for one in judged if one is not None])
+            caches.append(cache)
+            rows = other.backend.snapshot().validations
+            validations += [ValidationRow(data["validation"], data).summary for data in rows]
+        return collect_neighbours(caches, [one for one in validations if one is not None])
 
     @contextlib.asynccontextmanager
-    async def _fetched(self, nodes: Collection[NodeName], room: Room) -> AsyncIterator[None]:
+    async def _attract_nodes(
+        self, nodes: Collection[NodeName], slot: ClusterSlot
+    ) -> AsyncIterator[None]:
         """Make unclustered nodes reconnect to this slot. Its core reports any other problem."""
-        links, place = dict(self._links), self._rooms.index(room)
-        free = {node: at for node, (_, at) in links.items() if node in self._rooms[at].free}
-        coming = called(nodes, free, place)
-        self._wanted = dict.fromkeys(nodes, place)
+        links, index = dict(self._links), self._slots.index(slot)
+        free = {node: at for node, (_, at) in links.items() if node in self._slots[at].free_nodes}
+        reconnecting = nodes_to_reconnect(nodes, free, index)
+        self._wanted = dict.fromkeys(nodes, index)
         try:
-            for node in coming:
+            for node in reconnecting:
                 await links[node][0].close()
-            await self._until(lambda: coming <= room.free)
+            await self._until(lambda: reconnecting <= slot.free_nodes)
             yield
         finally:
             self._wanted = {}
@@ -193,29 +204,29 @@ class Rooms(Neighbourhood):
 
     async def form(self, call: Call) -> Reply:
         """Form a cluster in the first vacant slot, or in a new one."""
-        async with self._forming:
-            place = place_for_new([_is_vacant(room) for room in self._rooms], self._grows)
-            if isinstance(place, Declined):
-                return reply_to(place, place.status)
-            room = self._rooms[place] if place < len(self._rooms) else await self._another()
-            return await room.operations.cluster.form(call)
+        async with self._form_lock:
+            index = slot_for_new_cluster([_is_vacant(slot) for slot in self._slots], self._grows)
+            if isinstance(index, Declined):
+                return to_reply(index, index.status)
+            slot = self._slots[index] if index < len(self._slots) else await self._add_slot()
+            return await slot.operations.cluster.form(call)
 
-    async def _another(self) -> Room:
-        await self._begun.wait()
-        room = await self.open(len(self._rooms) + 1)
-        self._group.create_task(room.run(""))
-        await self._until(lambda: room.seat.picture().leads)
-        return room
+    async def _add_slot(self) -> ClusterSlot:
+        await self._started.wait()
+        slot = await self.open(len(self._slots) + 1)
+        self._group.create_task(slot.run(""))
+        await self._until(lambda: slot.backend.snapshot().leads)
+        return slot
 
-    async def _until(self, true: Callable[[], bool]) -> None:
+    async def _until(self, condition: Callable[[], bool]) -> None:
         """Poll until the condition is true, the host stops, or `READY_TIMEOUT_S` passes."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(READY_WITHIN_S):
+            async with asyncio.timeout(READY_TIMEOUT_S):
                 # There is no event to wait on for these conditions.
-                while not (true() or self._stopped.is_set()):  # noqa: ASYNC110
-                    await asyncio.sleep(LOOK_EVERY_S)
+                while not (condition() or self._stopped.is_set()):  # noqa: ASYNC110
+                    await asyncio.sleep(POLL_INTERVAL_S)
 
 
-def _is_vacant(room: Room) -> bool:
+def _is_vacant(slot: ClusterSlot) -> bool:
     """Return whether the slot has no cluster. One that is still loading declines requests."""
-    return room.seat.picture().status["cluster"] is None
+    return slot.backend.snapshot().status["cluster"] is None

@@ -42,7 +42,7 @@ class Exempt(RequestPlan):
             return Declined(409, "oath-missing", message)
         kept = tuple(r for r in row.registrants if r.incarnation not in dead)
         freed = replace(row, registrants=kept)
-        log_entry = entries.forced(row.name, row.volume, dead)
+        log_entry = entries.fencing_overridden(row.name, row.volume, dead)
         return WriteSet(
             read_set=(VIEW,), puts=((disk_key(row.id), freed.data()),), log_entries=(log_entry,)
         )

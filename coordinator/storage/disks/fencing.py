@@ -9,7 +9,7 @@ from coordinator.store.disk_rows import DiskRow, Registrant, disk_key
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from protocol.disks import GENERATION_LAST, DiskId, FencedLife
+from protocol.disks import GENERATION_LAST, DiskId, FenceTarget
 from protocol.names import Incarnation
 
 STRANGERS_MAX = 64
@@ -18,32 +18,34 @@ STRANGERS_MAX = 64
 
 def members(state: CoreState) -> frozenset[Incarnation]:
     """The lives of the held view; none while no view holds."""
-    return frozenset(m.incarnation for m in (state.held.members if state.held else ()))
+    return frozenset(
+        m.incarnation for m in (state.committed_view.members if state.committed_view else ())
+    )
 
 
-def departed(state: CoreState, row: DiskRow) -> list[FencedLife]:
+def departed(state: CoreState, row: DiskRow) -> list[FenceTarget]:
     """Registrants whose keys must go: lives that the held view has not, and those that are marked.
 
     Nothing that is on the disk moves while there is one. Without a held view nobody is fenced, for
     then nobody is known to be out.
     """
-    if state.held is None:
+    if state.committed_view is None:
         return []
     inside, found = members(state), []
     for registrant in row.registrants:
         if registrant.incarnation not in inside:
-            found.append(FencedLife(registrant.incarnation, GENERATION_LAST))
+            found.append(FenceTarget(registrant.incarnation, GENERATION_LAST))
         elif registrant.fenced_to:
-            found.append(FencedLife(registrant.incarnation, registrant.fenced_to))
+            found.append(FenceTarget(registrant.incarnation, registrant.fenced_to))
     return found
 
 
 def may_move(state: CoreState, row: DiskRow) -> bool:
     """The disk and what is on it may be given to somebody: every registrant is a member."""
-    return state.held is not None and not departed(state, row)
+    return state.committed_view is not None and not departed(state, row)
 
 
-def order_for(state: CoreState, row: DiskRow) -> tuple[FencedLife, ...]:
+def order_for(state: CoreState, row: DiskRow) -> tuple[FenceTarget, ...]:
     """What a fencer is told: who has to go, and lives that left and may have registered."""
     wanted = departed(state, row)
     if not wanted:
@@ -52,7 +54,7 @@ def order_for(state: CoreState, row: DiskRow) -> tuple[FencedLife, ...]:
     left = () if state.cache.view is None else state.cache.view.left[-STRANGERS_MAX:]
     inside = members(state)
     more = [
-        FencedLife(incarnation)
+        FenceTarget(incarnation)
         for incarnation in left
         if incarnation not in named and incarnation not in inside
     ]
@@ -60,7 +62,7 @@ def order_for(state: CoreState, row: DiskRow) -> tuple[FencedLife, ...]:
 
 
 def fencer(
-    state: CoreState, row: DiskRow, lives: tuple[FencedLife, ...], turn: int = 0
+    state: CoreState, row: DiskRow, lives: tuple[FenceTarget, ...], turn: int = 0
 ) -> Agent | None:
     """A member with a path and a key of its own on the disk: its owner whenever it can.
 
@@ -122,7 +124,7 @@ class TakeFenced(InternalPlan):
     """A member has seen that no key of `lives` is left: they are registrants no more."""
 
     disk: DiskId
-    lives: tuple[FencedLife, ...]
+    lives: tuple[FenceTarget, ...]
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
@@ -144,7 +146,7 @@ class TakeFenced(InternalPlan):
             for r in row.registrants
             if r.incarnation not in gone or r.incarnation in alive
         )
-        log_entry = entries.fenced(row.name, tuple(gone))
+        log_entry = entries.disk_fenced(row.name, tuple(gone))
         fenced = replace(row, registrants=kept)
         return WriteSet(
             read_set=(VIEW,), puts=((disk_key(row.id), fenced.data()),), log_entries=(log_entry,)

@@ -5,7 +5,12 @@ from dataclasses import dataclass, field, replace
 
 from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
-from coordinator.networks.networks import conditions, csv_order, networks_of, with_all_addresses
+from coordinator.networks.networks import (
+    csv_order,
+    current_networks,
+    health_by_network,
+    with_all_addresses,
+)
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.vm import group_disks
 from coordinator.storage.volumes.settings import volumes_root
@@ -13,7 +18,7 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from protocol.disks import NO_KEY, DiskId, DiskRole, DiskStatus, DiskUse, VolumeMode
-from protocol.messages import GrantDisk, ToAgent, UseDisks, VolumeAt, VolumeGone
+from protocol.messages import GrantDisk, ToAgent, UseDisks, VolumeLocation, VolumeRemoved
 from protocol.names import Member, NetworkName
 
 ASK_AGAIN_S = 2.0
@@ -114,7 +119,7 @@ class Telling:
             # No folder, and no way through the owner: who has files open there waits.
             root, mode = "", VolumeMode.DIRECT
             owner = owner if owner is not None and owner.incarnation == agent.incarnation else None
-        message = VolumeAt(*head, row.id, row.volume, root, row.epoch, owner, mode, networks)
+        message = VolumeLocation(*head, row.id, row.volume, root, row.epoch, owner, mode, networks)
         access = queries.access_of(agent, row.id)
         about = ("volume", row.id)
         if access is None or (access.epoch, access.volume) != (row.epoch, row.volume):
@@ -129,15 +134,15 @@ class Telling:
             if access.disk not in here:
                 state = self._context.state
                 head = self._context.cluster, state.term, agent.incarnation
-                message = VolumeGone(*head, access.disk, access.volume)
+                message = VolumeRemoved(*head, access.disk, access.volume)
                 self._say(agent, ("gone", access.disk), message)
 
 
 def owner_of(state: CoreState, row: DiskRow) -> Member | None:
     """The owner as a member, with all its addresses; None while nobody has the disk."""
-    if not row.is_served or state.held is None:
+    if not row.is_served or state.committed_view is None:
         return None
-    for member in state.held.members:
+    for member in state.committed_view.members:
         if member.node == row.owner and member.incarnation == row.owner_incarnation:
             return with_all_addresses(state, member)
     return None
@@ -145,7 +150,7 @@ def owner_of(state: CoreState, row: DiskRow) -> Member | None:
 
 def networks_for_csv(state: CoreState) -> tuple[NetworkName, ...]:
     """What carries CSV now, and then the others in the order in which it would move to them."""
-    return csv_order(networks_of(state), conditions(state))
+    return csv_order(current_networks(state), health_by_network(state))
 
 
 def without_key(status: DiskStatus, disk: DiskId) -> DiskStatus:

@@ -13,9 +13,9 @@ from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import (
     DiskRow,
     DiskState,
-    GoneDiskRow,
+    DiskTombstone,
     disk_key,
-    gone_disk_key,
+    disk_tombstone_key,
 )
 from coordinator.store.rows import VIEW
 from coordinator.txn.state import CoreState
@@ -35,7 +35,7 @@ def given(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow
     if group_disks.is_private(row):
         node = group_disks.place(state, row, found)
     pending = moved(row, "give")
-    agent = None if node is None else state.agents.at(node)
+    agent = None if node is None else state.agents.by_node(node)
     if agent is None or pending is None:
         return None
     return replace(
@@ -170,7 +170,9 @@ class LoseOwner(InternalPlan):
         row = core_state.cache.disks.get(self.disk)
         if row is None or not row.is_served or row.owner_incarnation != self.incarnation:
             return None
-        if core_state.held is None or core_state.in_held_view(row.owner, self.incarnation):
+        if core_state.committed_view is None or core_state.in_committed_view(
+            row.owner, self.incarnation
+        ):
             return None
         free = moved(row, "lost")
         if free is None or row.owner is None:
@@ -187,9 +189,9 @@ def removed(row: DiskRow, cleared: bool) -> WriteSet:
     """The row goes. Unless its owner cleared the keys, who has one is remembered: they have to be
     fenced if the disk ever comes again.
     """
-    gone = GoneDiskRow(row.id, row.epoch, () if cleared else row.registrants)
+    gone = DiskTombstone(row.id, row.epoch, () if cleared else row.registrants)
     return WriteSet(
-        puts=((gone_disk_key(row.id), gone.data()),),
+        puts=((disk_tombstone_key(row.id), gone.data()),),
         deletes=(disk_key(row.id),),
         log_entries=(entries.disk_removed(row.name),),
     )

@@ -11,12 +11,7 @@ from coordinator.storage.disks import queries, quorum_disk
 from coordinator.storage.disks.owners import removed
 from coordinator.storage.disks.states import moved
 from coordinator.storage.vm import group_disks
-from coordinator.store.disk_rows import (
-    DiskRow,
-    DiskState,
-    disk_key,
-    gone_disk_key,
-)
+from coordinator.store.disk_rows import DiskRow, DiskState, disk_key, disk_tombstone_key
 from coordinator.store.rows import CLUSTER, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
@@ -54,7 +49,7 @@ class AddDisk(RequestPlan):
             message = f"A cluster has at most {DISKS_MAX} disks, each with a proper id."
             return Declined(409, "too-many-disks", message)
         row = queries.new_row(core_state, found)
-        gone = (gone_disk_key(self.disk),) if self.disk in cache.gone_disks else ()
+        gone = (disk_tombstone_key(self.disk),) if self.disk in cache.gone_disks else ()
         return WriteSet(
             read_set=(CLUSTER,),
             puts=((disk_key(row.id), row.data()),),
@@ -198,7 +193,7 @@ class SetMaintenance(RequestPlan):
         puts = [(disk_key(row.id), replace(row, maintenance=self.on).data())]
         for name in queries.users_of(core_state, row.volume) if self.on else ():
             vm = core_state.cache.vms[name]
-            if refusal := preconditions.check_at_rest(vm):
+            if refusal := preconditions.check_vm_idle(vm):
                 return refusal
             if vm.on:
                 puts.append((vm_key(name), replace(vm, on=False, waiting="").data()))

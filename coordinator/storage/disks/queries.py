@@ -15,7 +15,7 @@ from protocol.disks import (
     VolumeStatus,
 )
 from protocol.names import Epoch, Incarnation, NodeName, NodeState, VmName, VolumeName
-from protocol.suggestions import unknown
+from protocol.suggestions import unknown_name_message
 
 EPOCH_MAX = 2**40
 """An epoch on a disk above this one was never given out by anybody."""
@@ -56,13 +56,13 @@ def new_row(state: CoreState, found: DiskStatus, role: DiskRole = DiskRole.AVAIL
 
 def unknown_disk(state: CoreState, word: str) -> Declined:
     known = [row.name for row in ordered(state)]
-    message = unknown("clustered disk", word, known, "name one that `disk list` shows")
+    message = unknown_name_message("clustered disk", word, known, "name one that `disk list` shows")
     return Declined(404, "unknown-disk", message)
 
 
 def unknown_volume(state: CoreState, word: str) -> Declined:
     known = [row.volume for row in ordered(state) if is_csv(row)]
-    message = unknown("shared volume", word, known, "name one that `csv show` lists")
+    message = unknown_name_message("shared volume", word, known, "name one that `csv show` lists")
     return Declined(404, "unknown-volume", message)
 
 
@@ -71,7 +71,9 @@ def unknown_volume(state: CoreState, word: str) -> Declined:
 
 def members(state: CoreState) -> list[Agent]:
     """The agents that are connected in a life that the held view has."""
-    return [a for a in state.agents if a.welcomed and state.in_held_view(a.node, a.incarnation)]
+    return [
+        a for a in state.agents if a.welcomed and state.in_committed_view(a.node, a.incarnation)
+    ]
 
 
 def status_of(agent: Agent | None, disk: DiskId) -> DiskStatus | None:
@@ -162,7 +164,7 @@ def candidates(
     """
     shunned, found = set(avoid), []
     for agent in members(state):
-        if state.held is None or agent.acked < state.held.number:
+        if state.committed_view is None or agent.acked < state.committed_view.number:
             continue
         node = state.cache.nodes.get(agent.node)
         if node is None or agent.node in shunned or node.stopped:

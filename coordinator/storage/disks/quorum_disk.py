@@ -109,7 +109,7 @@ def _why_content_unfit(name: str, status: DiskStatus) -> Declined | None:
 
 def named(state: CoreState) -> set[DiskId]:
     """The disks that some configuration still in force has for its witness."""
-    views = [state.held] if state.held is not None else []
+    views = [state.committed_view] if state.committed_view is not None else []
     if state.cache.view is not None:
         views.append(state.cache.view.view)
     witnesses = (view.votes.witness for view in views)
@@ -150,7 +150,7 @@ def is_released(state: CoreState) -> bool:
     """Whether no member has to do with a witness of before any more. Who releases one writes to it,
     and for that takes the disk from whoever has it.
     """
-    held, members = state.held, queries.members(state)
+    held, members = state.committed_view, queries.members(state)
     if held is None or len(members) < len(held.members):
         return False
     said = [agent.witness for agent in members if agent.witness is not None]
@@ -183,12 +183,12 @@ class Settle(InternalPlan):
         if row is None:
             status = next(iter(queries.seen_by(core_state, self.disk).values()))
             row = queries.new_row(core_state, status, DiskRole.WITNESS)
-            log_entry = entries.disk_is_witness(row.name)
+            log_entry = entries.witness_disk_assigned(row.name)
         elif row.role is DiskRole.WITNESS and is_released(core_state):
             row = replace(row, role=DiskRole.AVAILABLE, epoch=Epoch(row.epoch + 1))
-            log_entry = entries.disk_was_witness(row.name)
+            log_entry = entries.witness_disk_released(row.name)
         elif row.role is DiskRole.AVAILABLE:
-            row, log_entry = _as_witness(row), entries.disk_is_witness(row.name)
+            row, log_entry = _as_witness(row), entries.witness_disk_assigned(row.name)
         else:
             return None
         return WriteSet(puts=((disk_key(row.id), row.data()),), log_entries=(log_entry,))

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups.reconciler import Tending
+from coordinator.groups.reconciler import VmReconciler
 from coordinator.storage.disks import balance, fencing, queries, quorum_disk
 from coordinator.storage.disks.fence_override import Exempt
 from coordinator.storage.disks.node_sync import Pace, Telling, networks_for_csv, without_key
@@ -20,7 +20,7 @@ from coordinator.store.rows import VIEW
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
-from protocol.disks import GENERATION_LAST, DiskId, DiskRole, FencedLife
+from protocol.disks import GENERATION_LAST, DiskId, DiskRole, FenceTarget
 from protocol.messages import (
     DiskFenced,
     DiskFormatted,
@@ -58,7 +58,7 @@ ROW_PREFIXES = ("disk/", "node/", "deleted/")
 class DiskWatch:
     """What it remembers is only how often it has said what; all that counts is in the rows."""
 
-    def __init__(self, context: CoreContext, tending: Tending) -> None:
+    def __init__(self, context: CoreContext, tending: VmReconciler) -> None:
         self._context = context
         self._tending = tending
         self._events = VolumeEvents(context)
@@ -103,7 +103,7 @@ class DiskWatch:
 
     def look(self) -> None:
         state = self._context.state
-        if state.held is None:
+        if state.committed_view is None:
             return
         for disk in quorum_disk.unsettled(state):
             self._context.writer.put(quorum_disk.Settle(disk))
@@ -138,7 +138,7 @@ class DiskWatch:
         for vm in queries.users_of(state, volume):
             row = state.cache.vms[vm]
             if row.on and (not row.live or group_disks.rows_of(state, row.spec)):
-                self._tending.tend(row)
+                self._tending.reconcile(row)
 
     # ---- one disk
 
@@ -156,11 +156,11 @@ class DiskWatch:
             if not lives:
                 self._give(row)
             return
-        if not state.in_held_view(row.owner, row.owner_incarnation):
+        if not state.in_committed_view(row.owner, row.owner_incarnation):
             assert row.owner_incarnation is not None, row.id
             writer.put(LoseOwner(row.id, row.owner_incarnation))
             return
-        agent = state.agents.living(row.owner, row.owner_incarnation)
+        agent = state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if agent is None:
             return
         self._removals.tell(agent, row)
@@ -184,7 +184,7 @@ class DiskWatch:
                 # On a new link: a leader that was deposed since may have had it released.
                 self._order_owner(agent, row)
 
-    def _fence(self, row: DiskRow, lives: tuple[FencedLife, ...]) -> None:
+    def _fence(self, row: DiskRow, lives: tuple[FenceTarget, ...]) -> None:
         now = self._context.state.now
         since = self._fencing.setdefault(row.id, now)
         agent = fencing.fencer(self._context.state, row, lives, int((now - since) / FENCER_S))

@@ -73,7 +73,9 @@ def _too_large(state: CoreState, spec: VmSpec) -> Declined | None:
     """What could never be there. Whether it fits now is known only when its files are made."""
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
-        owner = None if row is None else state.agents.living(row.owner, row.owner_incarnation)
+        owner = (
+            None if row is None else state.agents.by_incarnation(row.owner, row.owner_incarnation)
+        )
         seen = None if row is None else queries.access_of(owner, row.id)
         wanted = sum(disk.size_bytes for disk in spec.disks if disk.volume == volume)
         if seen is not None and 0 < seen.size_bytes < wanted:

@@ -87,7 +87,7 @@ def stranded(state: CoreState, row: DiskRow, shunned: Container[NodeName]) -> Vm
     vm = vm_of(state, row)
     if vm is None or not (vm.live and vm.on) or open_attempt(state, vm) is not None:
         return None
-    if state.agents.living(vm.owner, vm.owner_incarnation) is None:
+    if state.agents.by_incarnation(vm.owner, vm.owner_incarnation) is None:
         return None
     has_it = row.is_served and row.owner_incarnation == vm.owner_incarnation
     if has_it or not fencing.may_move(state, row):
@@ -109,7 +109,9 @@ def is_spare(state: CoreState, row: DiskRow) -> bool:
 def is_ready(state: CoreState, vm: VmRow) -> bool:
     """All disks of its group are online where it is to run, and mounted there."""
     for row in rows_of(state, vm.spec):
-        access = queries.access_of(state.agents.living(vm.owner, vm.owner_incarnation), row.id)
+        access = queries.access_of(
+            state.agents.by_incarnation(vm.owner, vm.owner_incarnation), row.id
+        )
         here = row.state is DiskState.ONLINE and row.owner_incarnation == vm.owner_incarnation
         if not here or access is None or access.epoch != row.epoch:
             return False

@@ -11,7 +11,7 @@ from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import Pace
 from coordinator.storage.disks.states import owned_at
 from coordinator.store.disk_rows import DiskState
-from coordinator.store.move_rows import LeftRow, left_key
+from coordinator.store.move_rows import OrphanedFilesRow, orphaned_files_key
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
@@ -29,15 +29,15 @@ def puts(
 ) -> list[tuple[str, dict[str, Any]]]:
     """What the VM has there under epochs up to this one is to go."""
     rows = [queries.volume_row(state, volume) for volume in volumes]
-    left = [LeftRow(row.id, vm, epoch) for row in rows if row is not None]
-    return [(left_key(row.disk, row.vm), row.data()) for row in left]
+    left = [OrphanedFilesRow(row.id, vm, epoch) for row in rows if row is not None]
+    return [(orphaned_files_key(row.disk, row.vm), row.data()) for row in left]
 
 
 def check_none(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
     """Why nothing of a VM of this name can be put there yet."""
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
-        if row is not None and f"{row.id}/{vm}" in state.cache.left:
+        if row is not None and f"{row.id}/{vm}" in state.cache.orphaned_files:
             message = (
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
@@ -50,20 +50,23 @@ def check_none(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
 class TakeGone(InternalPlan):
     """The owner has removed them, or found nothing of them."""
 
-    left: LeftRow
+    left: OrphanedFilesRow
     owner: Incarnation
     epoch: Epoch
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         left, row = self.left, core_state.cache.disks.get(self.left.disk)
-        if core_state.cache.left.get(f"{left.disk}/{left.vm}") != left or left.gone_at is not None:
+        if (
+            core_state.cache.orphaned_files.get(f"{left.disk}/{left.vm}") != left
+            or left.gone_at is not None
+        ):
             return None
         if row is None or not owned_at(row, self.owner, self.epoch):
             return None
         gone = replace(left, gone_at=core_state.wall)
         log_entry = entries.moved_files_removed(left.vm, row.volume)
         return WriteSet(
-            puts=((left_key(left.disk, left.vm), gone.data()),), log_entries=(log_entry,)
+            puts=((orphaned_files_key(left.disk, left.vm), gone.data()),), log_entries=(log_entry,)
         )
 
 
@@ -71,12 +74,12 @@ class TakeGone(InternalPlan):
 class ForgetLeft(InternalPlan):
     """Nothing is left of it, or nobody could remove it any more."""
 
-    left: LeftRow
+    left: OrphanedFilesRow
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        if core_state.cache.left.get(f"{self.left.disk}/{self.left.vm}") != self.left:
+        if core_state.cache.orphaned_files.get(f"{self.left.disk}/{self.left.vm}") != self.left:
             return None
-        return WriteSet(deletes=(left_key(self.left.disk, self.left.vm),))
+        return WriteSet(deletes=(orphaned_files_key(self.left.disk, self.left.vm),))
 
 
 class Leavings:
@@ -91,20 +94,20 @@ class Leavings:
 
     def tick(self) -> None:
         state = self._context.state
-        for left in list(state.cache.left.values()):
+        for left in list(state.cache.orphaned_files.values()):
             is_over = left.gone_at is not None and state.wall - left.gone_at >= REST_S
             if is_over or left.disk not in state.cache.disks:
                 self._context.writer.put(ForgetLeft(left))
             elif left.gone_at is None:
                 self._ask(left)
 
-    def _ask(self, left: LeftRow) -> None:
+    def _ask(self, left: OrphanedFilesRow) -> None:
         """Not before the VM's node has left them."""
         state, row = self._context.state, self._context.state.cache.disks[left.disk]
         vm = state.cache.vms.get(left.vm)
-        if (vm is not None and vm.storage_moves) or row.maintenance or not queries.is_csv(row):
+        if (vm is not None and vm.is_moving_storage) or row.maintenance or not queries.is_csv(row):
             return
-        owner = state.agents.living(row.owner, row.owner_incarnation)
+        owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if row.state is not DiskState.ONLINE or owner is None:
             return
         head = self._context.cluster, state.term, owner.incarnation
@@ -114,6 +117,6 @@ class Leavings:
 
     def told(self, agent: Agent, said: FilesRemoved) -> None:
         """With a reason it was not done: it is asked again."""
-        left = self._context.state.cache.left.get(f"{said.disk}/{said.vm}")
+        left = self._context.state.cache.orphaned_files.get(f"{said.disk}/{said.vm}")
         if left is not None and left.epoch == said.vm_epoch and not said.reason:
             self._context.writer.put(TakeGone(left, agent.incarnation, said.epoch))

@@ -37,14 +37,14 @@ class MoveWatch:
         self._pace.keep(links)
         self._leavings.forget_links(links)
         for vm in list(self._context.state.cache.vms.values()):
-            if vm.storage_moves:
+            if vm.is_moving_storage:
                 self._tend(vm)
         self._leavings.tick()
 
     def written(self, plan: Plan) -> None:
         if isinstance(plan, OpenMove | SwitchMove | AbortMove):
             vm = self._context.state.cache.vms.get(plan.vm)
-            if vm is not None and vm.storage_moves:
+            if vm is not None and vm.is_moving_storage:
                 self._tend(vm)
 
     def _tend(self, vm: VmRow) -> None:
@@ -53,7 +53,7 @@ class MoveWatch:
         if move.is_open and (why := _why_not(state, vm, move)):
             self._context.writer.put(AbortMove(vm.name, move.number, why))
             return
-        agent = state.agents.living(vm.owner, move.incarnation)
+        agent = state.agents.by_incarnation(vm.owner, move.incarnation)
         if agent is None:
             return
         head = (
@@ -85,7 +85,7 @@ class MoveWatch:
             return
         match said:
             case StorageProgress(copied_bytes=copied, total_bytes=total):
-                state.copied[vm.name] = (said.move, copied, total)
+                state.move_progress[vm.name] = (said.move, copied, total)
             case StorageMirrored():
                 writer.put(SwitchMove(vm.name, said.move, agent.incarnation), urgent=True)
             case StorageMoveFailed(reason=reason):

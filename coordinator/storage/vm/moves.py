@@ -36,7 +36,7 @@ def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
 
 def movers_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     """The VMs whose files are on their way to the volume."""
-    found = (vm for vm in state.cache.vms.values() if vm.move is not None and vm.storage_moves)
+    found = (vm for vm in state.cache.vms.values() if vm.move is not None and vm.is_moving_storage)
     return tuple(sorted(vm.name for vm in found if vm.move and vm.move.volume == volume))
 
 
@@ -96,7 +96,7 @@ def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> De
     if refusal is not None:
         return refusal
     wanted = sum(disk.size_bytes for disk in spec.disks) + ROUND_BYTES * (1 + len(spec.disks))
-    owner = None if row.owner is None else state.agents.at(row.owner)
+    owner = None if row.owner is None else state.agents.by_node(row.owner)
     access = queries.access_of(owner, row.id)
     if access is not None and access.size_bytes and access.free_bytes < wanted:
         message = (

@@ -1,11 +1,7 @@
 """What a VM needs of shared storage before a node may be told to run it."""
 
 from coordinator.networks import switches
-from coordinator.preconditions import (
-    check_at_rest,
-    check_files_rest,
-    source_away,
-)
+from coordinator.preconditions import check_no_storage_move, check_vm_idle, source_unreachable
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.vm import group_disks
@@ -81,7 +77,7 @@ def is_reached(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """`node` says that it reaches every volume of the VM, at the owner of this very epoch; a disk
     of the VM's own group it could own.
     """
-    agent = state.agents.at(node)
+    agent = state.agents.by_node(node)
     for row in rows_for(state, spec):
         if row is not None and group_disks.is_private(row):
             if not any(able == node for _, _, able in queries.candidates(state, row)):
@@ -99,7 +95,7 @@ def is_reached(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
 
 def may_run(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """It may be started on `node` now, as far as storage and its virtual switch are concerned."""
-    if not switches.has(state, node, spec):
+    if not switches.has_switch(state, node, spec):
         return False
     return not spec.volumes or (may_start(state, spec) and is_reached(state, node, spec))
 
@@ -109,15 +105,15 @@ def check_source(state: CoreState, vm: VmRow) -> Declined | None:
     if not (vm.on and vm.live) or vm.failed:
         message = f"VM {vm.name} is off: start it before you migrate it."
         return Declined(409, "vm-off", message)
-    if refusal := check_at_rest(vm) or check_files_rest(vm):
+    if refusal := check_vm_idle(vm) or check_no_storage_move(vm):
         return refusal
-    owner = state.agents.living(vm.owner, vm.owner_incarnation)
+    owner = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
     if owner is None or not state.may_own(vm.owner, owner.incarnation):
-        return source_away(vm)
+        return source_unreachable(vm)
     if not group_disks.is_ready(state, vm):
         message = f"The disk of VM {vm.name} is not online on node {vm.owner} yet: wait for that."
         return Declined(409, "disk-pending", message)
-    if not owner.online_at(vm.name, vm.epoch):
+    if not owner.is_online(vm.name, vm.epoch):
         message = f"VM {vm.name} is not online yet: wait until it is before you migrate it."
         return Declined(409, "vm-pending", message)
     return None

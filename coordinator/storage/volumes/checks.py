@@ -47,7 +47,7 @@ class AskCheck(RequestPlan):
 def _checker(state: CoreState, row: DiskRow) -> Agent | None:
     if row.state is not DiskState.ONLINE:
         return None
-    return state.agents.living(row.owner, row.owner_incarnation)
+    return state.agents.by_incarnation(row.owner, row.owner_incarnation)
 
 
 class Checks:

@@ -10,7 +10,7 @@ from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
-from protocol.disks import DiskContent, DiskId, FolderTrouble, VolumeAccess, VolumeMode
+from protocol.disks import DiskContent, DiskId, RootFolderProblem, VolumeAccess, VolumeMode
 from protocol.messages import RequestRefused
 from protocol.names import Incarnation, VolumeName
 
@@ -40,7 +40,7 @@ class VolumeEvents:
     def refused(self, agent: Agent, said: RequestRefused) -> None:
         """9076, once for each stay of a VM on a node."""
         if self._is_new(agent.incarnation, f"refused {said.epoch}", said.vm):
-            log_entry = entries.request_refused(said.vm, agent.node, said.epoch, said.deed)
+            log_entry = entries.request_refused(said.vm, agent.node, said.epoch, said.operation)
             self._context.writer.put(LogEvents((log_entry,)))
 
     def tick(self) -> None:
@@ -66,11 +66,11 @@ class VolumeEvents:
 
     def _of_folder(self, state: CoreState, agent: Agent) -> Iterator[LogEntry]:
         report, root = agent.storage, volumes_root(state.cache.cluster)
-        if report is None or report.trouble is FolderTrouble.NONE:
+        if report is None or report.root_problem is RootFolderProblem.NONE:
             return
-        if not self._is_new(agent.incarnation, report.trouble.name, root):
+        if not self._is_new(agent.incarnation, report.root_problem.name, root):
             return
-        failed = report.trouble is FolderTrouble.FAILED
+        failed = report.root_problem is RootFolderProblem.FAILED
         told = entries.root_failed if failed else entries.root_renamed
         yield told(root, agent.node, report.trouble_text)
 
@@ -116,7 +116,7 @@ def _note(
         case VolumeAccess.REDIRECTED:
             return entries.volume_redirected(volume, agent.node, reason)
         case VolumeAccess.OFFLINE:
-            return entries.volume_unreached(volume, agent.node, reason)
+            return entries.volume_unreachable(volume, agent.node, reason)
         case VolumeAccess.DIRECT if before is not VolumeAccess.MAINTENANCE:
             return entries.volume_direct(volume, agent.node)
         case _:

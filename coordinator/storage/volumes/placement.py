@@ -36,7 +36,9 @@ def free_bytes(state: CoreState, row: DiskRow) -> int:
     """As its owner has it; nothing where a VM could not be made now."""
     if row.state is not DiskState.ONLINE or row.maintenance:
         return 0
-    access = queries.access_of(state.agents.living(row.owner, row.owner_incarnation), row.id)
+    access = queries.access_of(
+        state.agents.by_incarnation(row.owner, row.owner_incarnation), row.id
+    )
     if access is None or access.epoch != row.epoch or access.is_read_only:
         return 0
     return access.free_bytes

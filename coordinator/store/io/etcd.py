@@ -25,13 +25,13 @@ from coordinator.store.interface import (
     StaleTerm,
     Txn,
 )
-from coordinator.store.io.etcd_gateway import Data, Gateway, coded, decoded
+from coordinator.store.io.etcd_gateway import Data, Gateway, from_base64, to_base64
 from protocol.errors import Refused, StoreError, StoreIndefinite
 
-WATCH_SILENCE_S = 5.0
+WATCH_IDLE_TIMEOUT_S = 5.0
 """Idle timeout after which a watch switches members, since a frozen or isolated one is silent."""
 
-WATCH_AGAIN_S = 0.1
+WATCH_RETRY_S = 0.1
 OWNER_KEY = "owner"
 PREFIX_BYTES_MAX = 128
 
@@ -72,28 +72,34 @@ class EtcdStore:
 
     async def transact(self, txn: Txn) -> Result:
         self._check_open()
-        writes = store.encoded(txn)
+        writes = store.encode_writes(txn)
         term = await self.term_content(txn.term)
         if isinstance(term, StaleTerm):
             return term
         keys = (TERM_KEY, *(compare.key for compare in txn.compares))
         body = {
             "compare": [
-                {"key": self.key(TERM_KEY), "target": "VALUE", "value": coded(term)},
-                *(self._unchanged(compare.key, compare.revision) for compare in txn.compares),
+                {"key": self.key(TERM_KEY), "target": "VALUE", "value": to_base64(term)},
+                *(
+                    self._compare_revision(compare.key, compare.revision)
+                    for compare in txn.compares
+                ),
             ],
             # Sorted by key, which is the order in which a watch reports them.
-            "success": [self._write(key, content) for key, content in sorted(writes)],
+            "success": [self._write_op(key, content) for key, content in sorted(writes)],
             "failure": [{"request_range": {"key": self.key(key)}} for key in keys],
         }
         try:
-            said = await self._gateway.change("kv/txn", body)
+            response = await self._gateway.write("kv/txn", body)
         except StoreIndefinite as exc:
             return Indefinite(str(exc))
-        if said.get("succeeded"):
-            return Applied(_revision(said))
-        now = [self._found(key, part) for key, part in zip(keys, _parts(said), strict=True)]
-        refused = store.refusal(txn, store.term_of(now[0]), now[1:])
+        if response.get("succeeded"):
+            return Applied(_revision(response))
+        current = [
+            self._row_from_range(key, part)
+            for key, part in zip(keys, _range_responses(response), strict=True)
+        ]
+        refused = store.check_txn(txn, store.parse_term(current[0]), current[1:])
         if refused is None:
             # Same term but different bytes: the data was replaced by that of another etcd.
             self._terms.clear()
@@ -104,22 +110,22 @@ class EtcdStore:
         self._check_open()
         row = await self.get(TERM_KEY)
         while True:
-            term = store.next_term(store.term_of(row), at_least)
+            term = store.next_term(store.parse_term(row), at_least)
             content = store.pack({"term": term, "leader": leader})
             body = {
-                "compare": [self._unchanged(TERM_KEY, row.revision)],
-                "success": [self._write(TERM_KEY, content)],
+                "compare": [self._compare_revision(TERM_KEY, row.revision)],
+                "success": [self._write_op(TERM_KEY, content)],
                 "failure": [{"request_range": {"key": self.key(TERM_KEY)}}],
             }
-            said = await self._gateway.change("kv/txn", body)
-            if said.get("succeeded"):
-                self.remember(term, content)
+            response = await self._gateway.write("kv/txn", body)
+            if response.get("succeeded"):
+                self.cache_term(term, content)
                 return term
-            row = self._found(TERM_KEY, _parts(said)[0])
+            row = self._row_from_range(TERM_KEY, _range_responses(response)[0])
 
     async def secret(self) -> bytes:
         """Return the secret shared by the cluster's coordinators, creating it on first use."""
-        row = await self._first(SECRET_KEY, {"bytes": secrets.token_bytes(SECRET_BYTES)})
+        row = await self._get_or_create(SECRET_KEY, {"bytes": secrets.token_bytes(SECRET_BYTES)})
         return bytes(row["bytes"])
 
     async def claim(self, lab: str, name: str, incarnation: str) -> None:
@@ -128,29 +134,29 @@ class EtcdStore:
         Raises Refused if either belongs to someone else. `incarnation` distinguishes coordinators
         with the same name, which detects two clusters that are named alike.
         """
-        owner = await self._first(OWNER_KEY, {"lab": lab})
+        owner = await self._get_or_create(OWNER_KEY, {"lab": lab})
         if owner["lab"] != lab:
             raise Refused(
                 f"the etcd prefix {self._root[:-1]!r} belongs to {owner['lab']!r}, not to "
                 f"{lab!r}: choose another with --cluster-prefix"
             )
-        known = await self._first(f"coordinator/{name}", {"life": incarnation})
+        known = await self._get_or_create(f"coordinator/{name}", {"life": incarnation})
         if known["life"] != incarnation:
             raise Refused(
                 f"another coordinator named {name!r} uses the prefix {self._root[:-1]!r}: choose "
                 "another --leader-name, or another --cluster-prefix for this cluster"
             )
 
-    async def _first(self, key: str, value: store.Value) -> store.Value:
+    async def _get_or_create(self, key: str, value: store.Value) -> store.Value:
         """Create `key` with `value` if it is absent, and return the stored value."""
         row = await self.get(key)
         if row.value is None:
             body = {
-                "compare": [self._unchanged(key, 0)],
-                "success": [self._write(key, store.pack(value))],
+                "compare": [self._compare_revision(key, 0)],
+                "success": [self._write_op(key, store.pack(value))],
             }
             with contextlib.suppress(StoreIndefinite):  # the next read shows who won
-                await self._gateway.change("kv/txn", body)
+                await self._gateway.write("kv/txn", body)
             row = await self.get(key)
         if row.value is None:
             raise StoreError(
@@ -160,7 +166,9 @@ class EtcdStore:
 
     async def get(self, key: str) -> Row:
         self._check_open()
-        return self._found(key, await self._gateway.read("kv/range", {"key": self.key(key)}))
+        return self._row_from_range(
+            key, await self._gateway.read("kv/range", {"key": self.key(key)})
+        )
 
     async def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
         self._check_open()
@@ -170,40 +178,40 @@ class EtcdStore:
         if begin >= end:
             return ()
         body = {"key": self.key(begin), "range_end": self.key(end), "limit": str(limit)}
-        said = await self._gateway.read("kv/range", body)
-        return tuple(self._row(kv) for kv in said.get("kvs", ()))
+        response = await self._gateway.read("kv/range", body)
+        return tuple(self._row_from_kv(kv) for kv in response.get("kvs", ()))
 
     async def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:
         next_revision = max(1, from_revision)
         while not self._closed.is_set():
             # All events of a revision arrive in one batch, so the watch can resume after any batch.
-            async with aclosing(self._streamed(prefix, next_revision)) as pieces:
-                async for piece in pieces:
-                    for row in piece:
+            async with aclosing(self._watch_batches(prefix, next_revision)) as batches:
+                async for batch in batches:
+                    for row in batch:
                         yield row
                         if self._closed.is_set():
                             return
-                    next_revision = max(next_revision, piece[-1].revision + 1)
+                    next_revision = max(next_revision, batch[-1].revision + 1)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(WATCH_AGAIN_S):
+                async with asyncio.timeout(WATCH_RETRY_S):
                     await self._closed.wait()
 
-    async def _streamed(self, prefix: str, revision: int) -> AsyncGenerator[list[Row], None]:
+    async def _watch_batches(self, prefix: str, revision: int) -> AsyncGenerator[list[Row], None]:
         request = {
             "key": self.key(prefix),
             "range_end": self.key(store.prefix_end(prefix)),
             "start_revision": str(revision),
         }
-        stream = self._gateway.stream("watch", {"create_request": request}, WATCH_SILENCE_S)
+        stream = self._gateway.stream("watch", {"create_request": request}, WATCH_IDLE_TIMEOUT_S)
         async with aclosing(stream):
-            async for said in stream:
-                if "compact_revision" in said:
-                    forgotten = int(said["compact_revision"])
+            async for response in stream:
+                if "compact_revision" in response:
+                    compacted = int(response["compact_revision"])
                     raise Compacted(
-                        f"deletions up to revision {forgotten} were compacted: read the range "
+                        f"deletions up to revision {compacted} were compacted: read the range "
                         f"again instead of watching from {revision}"
                     )
-                if rows := [self._changed(event) for event in said.get("events", ())]:
+                if rows := [self._row_from_event(event) for event in response.get("events", ())]:
                     yield rows
 
     async def revision(self) -> int:
@@ -225,11 +233,11 @@ class EtcdStore:
         if known is not None:
             return known
         row = await self.get(TERM_KEY)
-        if row.value is None or store.term_of(row) != term:
-            return StaleTerm(store.term_of(row))
-        return self.remember(term, store.pack(row.value))
+        if row.value is None or store.parse_term(row) != term:
+            return StaleTerm(store.parse_term(row))
+        return self.cache_term(term, store.pack(row.value))
 
-    def remember(self, term: int, content: bytes) -> bytes:
+    def cache_term(self, term: int, content: bytes) -> bytes:
         self._terms = {term: content}
         return content
 
@@ -238,38 +246,38 @@ class EtcdStore:
     def key(self, key: str) -> str:
         if len(key.encode()) > KEY_BYTES_MAX + 8:
             raise ValueError(f"invalid key {key[:40]!r}...: the limit is {KEY_BYTES_MAX} bytes")
-        return coded(self._root + key)
+        return to_base64(self._root + key)
 
-    def _unchanged(self, key: str, revision: int) -> Data:
+    def _compare_revision(self, key: str, revision: int) -> Data:
         return {"key": self.key(key), "target": "MOD", "mod_revision": str(revision)}
 
-    def _write(self, key: str, content: bytes | None) -> Data:
+    def _write_op(self, key: str, content: bytes | None) -> Data:
         if content is None:
             return {"request_delete_range": {"key": self.key(key)}}
-        return {"request_put": {"key": self.key(key), "value": coded(content)}}
+        return {"request_put": {"key": self.key(key), "value": to_base64(content)}}
 
-    def _found(self, key: str, said: Data) -> Row:
-        kvs = said.get("kvs", ())
-        return self._row(kvs[0]) if kvs else Row(key, None, 0)
+    def _row_from_range(self, key: str, response: Data) -> Row:
+        kvs = response.get("kvs", ())
+        return self._row_from_kv(kvs[0]) if kvs else Row(key, None, 0)
 
-    def _row(self, kv: Data) -> Row:
-        key = decoded(kv["key"]).decode().removeprefix(self._root)
+    def _row_from_kv(self, kv: Data) -> Row:
+        key = from_base64(kv["key"]).decode().removeprefix(self._root)
         try:
-            value = store.unpack(decoded(kv.get("value", "")))
+            value = store.unpack(from_base64(kv.get("value", "")))
         except ValueError as exc:
             raise StoreError(f"the etcd row {key!r} is not an hvlab row: {exc}") from exc
         return Row(key, value, int(kv["mod_revision"]))
 
-    def _changed(self, event: Data) -> Row:
+    def _row_from_event(self, event: Data) -> Row:
         if event.get("type") != "DELETE":
-            return self._row(event["kv"])
-        key = decoded(event["kv"]["key"]).decode().removeprefix(self._root)
+            return self._row_from_kv(event["kv"])
+        key = from_base64(event["kv"]["key"]).decode().removeprefix(self._root)
         return Row(key, None, int(event["kv"]["mod_revision"]))
 
 
-def _parts(said: Data) -> list[Any]:
-    return [part["response_range"] for part in said["responses"]]
+def _range_responses(response: Data) -> list[Any]:
+    return [part["response_range"] for part in response["responses"]]
 
 
-def _revision(said: Data) -> int:
-    return int(said["header"]["revision"])
+def _revision(response: Data) -> int:
+    return int(response["header"]["revision"])

@@ -17,11 +17,11 @@ from protocol.errors import StoreError, StoreIndefinite
 
 Data = dict[str, Any]
 
-CONNECT_S = 0.5
-ANSWER_S = 2.0
+CONNECT_TIMEOUT_S = 0.5
+RESPONSE_TIMEOUT_S = 2.0
 """A healthy etcd responds in milliseconds, or in about a second during a leader election."""
 
-DEFINITE = (
+DEFINITE_ERRORS = (
     "too many requests",
     "database space exceeded",
     "request is too large",
@@ -46,11 +46,11 @@ def check_endpoint(url: str) -> str:
     return url.rstrip("/")
 
 
-def coded(text: str | bytes) -> str:
+def to_base64(text: str | bytes) -> str:
     return base64.b64encode(text.encode() if isinstance(text, str) else text).decode()
 
 
-def decoded(text: str) -> bytes:
+def from_base64(text: str) -> bytes:
     return base64.b64decode(text)
 
 
@@ -67,14 +67,14 @@ class Gateway:
                 f"{len(endpoints)} etcd endpoints were given: expected 1 to {ENDPOINTS_MAX}"
             )
         self._endpoints = [check_endpoint(url) for url in endpoints]
-        self._at = 0
-        self._listening_at = 0
+        self._call_index = 0
+        self._stream_index = 0
         """Separate from `_call_index`: an idle stream does not mean that calls would fail."""
         # Load CA certificates here, since aiohttp may have been imported without them.
-        is_secret = any(url.startswith("https:") for url in self._endpoints)
-        trusted = ssl.create_default_context() if is_secret else True
+        uses_tls = any(url.startswith("https:") for url in self._endpoints)
+        ssl_context = ssl.create_default_context() if uses_tls else True
         # trust_env stays off, so that proxy variables in the environment are ignored.
-        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=trusted))
+        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=ssl_context))
 
     async def close(self) -> None:
         await self._session.close()
@@ -85,61 +85,67 @@ class Gateway:
 
     async def read(self, path: str, body: Mapping[str, Any]) -> Data:
         """Send a read to each member in turn. Raises StoreError if none responds."""
-        why = ""
+        last_error = ""
         for _ in self._endpoints:
             try:
                 return await self._call(path, body)
             except (_NotSent, StoreIndefinite) as exc:
-                why = str(exc)
-                self._turn()
-        raise StoreError(f"etcd is not responding: {why}")
+                last_error = str(exc)
+                self._next_endpoint()
+        raise StoreError(f"etcd is not responding: {last_error}")
 
-    async def change(self, path: str, body: Mapping[str, Any], answer_s: float = ANSWER_S) -> Data:
+    async def write(
+        self, path: str, body: Mapping[str, Any], timeout_s: float = RESPONSE_TIMEOUT_S
+    ) -> Data:
         """Send a write. Try the next member only if the request was never delivered."""
-        why = ""
+        last_error = ""
         for _ in self._endpoints:
             try:
-                return await self._call(path, body, answer_s)
+                return await self._call(path, body, timeout_s)
             except _NotSent as exc:
-                why = str(exc)
-                self._turn()
+                last_error = str(exc)
+                self._next_endpoint()
             except StoreIndefinite:
-                self._turn()
+                self._next_endpoint()
                 raise
-        raise StoreError(f"no etcd member is reachable: {why}")
+        raise StoreError(f"no etcd member is reachable: {last_error}")
 
     async def stream(
-        self, path: str, body: Mapping[str, Any], silence_s: float
+        self, path: str, body: Mapping[str, Any], idle_timeout_s: float
     ) -> AsyncGenerator[Data, None]:
         """Yield one member's stream until it breaks or is idle for `idle_timeout_s`."""
-        timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=silence_s)
+        timeout = aiohttp.ClientTimeout(
+            total=None, sock_connect=CONNECT_TIMEOUT_S, sock_read=idle_timeout_s
+        )
         # Make a member without a leader end the stream instead of staying silent forever.
         headers = {"Grpc-Metadata-hasleader": "true"}
         try:
             async with self._session.post(
-                self._url(path, self._listening_at), json=body, timeout=timeout, headers=headers
+                self._url(path, self._stream_index), json=body, timeout=timeout, headers=headers
             ) as response:
-                left = b""
-                async for piece in response.content.iter_any():
-                    *lines, left = (left + piece).split(b"\n")
+                remainder = b""
+                async for chunk in response.content.iter_any():
+                    *lines, remainder = (remainder + chunk).split(b"\n")
                     for line in lines:
                         if line.strip():
-                            yield _result(json.loads(line))
+                            yield _unwrap(json.loads(line))
         except (aiohttp.ClientError, OSError, ValueError):
             pass  # the caller resumes after the last revision it saw
-        self._listening_at = (self._listening_at + 1) % len(self._endpoints)
+        self._stream_index = (self._stream_index + 1) % len(self._endpoints)
 
-    def _url(self, path: str, at: int) -> str:
+    def _url(self, path: str, index: int) -> str:
         if self.closed:
             raise StoreError("the store is closed")
-        return f"{self._endpoints[at]}/v3/{path}"
+        return f"{self._endpoints[index]}/v3/{path}"
 
-    def _turn(self) -> None:
-        self._at = (self._at + 1) % len(self._endpoints)
+    def _next_endpoint(self) -> None:
+        self._call_index = (self._call_index + 1) % len(self._endpoints)
 
-    async def _call(self, path: str, body: Mapping[str, Any], answer_s: float = ANSWER_S) -> Data:
-        url = self._url(path, self._at)
-        timeout = aiohttp.ClientTimeout(total=answer_s, sock_connect=CONNECT_S)
+    async def _call(
+        self, path: str, body: Mapping[str, Any], timeout_s: float = RESPONSE_TIMEOUT_S
+    ) -> Data:
+        url = self._url(path, self._call_index)
+        timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=CONNECT_TIMEOUT_S)
         try:
             async with self._session.post(url, json=body, timeout=timeout) as response:
                 content = await response.read()
@@ -149,22 +155,22 @@ class Gateway:
             reason = str(exc) or "timed out"
             raise StoreIndefinite(f"{url} did not respond: {reason}") from exc
         try:
-            said = json.loads(content)
-            if not isinstance(said, dict):
+            reply = json.loads(content)
+            if not isinstance(reply, dict):
                 raise ValueError("not a JSON object")
         except ValueError as exc:
             raise StoreIndefinite(
                 f"{url} returned {content[:100]!r}, which is not an etcd response"
             ) from exc
-        if response.status == 200 and "error" not in said:
-            return _result(said)
-        reason = str(said.get("error", content[:100]))
-        if any(words in reason for words in DEFINITE):
+        if response.status == 200 and "error" not in reply:
+            return _unwrap(reply)
+        reason = str(reply.get("error", content[:100]))
+        if any(fragment in reason for fragment in DEFINITE_ERRORS):
             raise StoreError(f"etcd rejected the request: {reason}")
         raise StoreIndefinite(f"etcd did not confirm the request: {reason}")
 
 
-def _result(said: Data) -> Data:
+def _unwrap(reply: Data) -> Data:
     """Remove the extra envelope that streaming calls put around each response."""
-    inner = said.get("result", said)
-    return inner if isinstance(inner, dict) else said
+    inner = reply.get("result", reply)
+    return inner if isinstance(inner, dict) else reply

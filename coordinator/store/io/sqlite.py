@@ -25,10 +25,10 @@ from coordinator.store.interface import (
     Indefinite,
     Result,
     Row,
-    StoreTaken,
+    StoreLocked,
     Txn,
 )
-from coordinator.store.io.sqlite_check import APPLICATION_ID, SCHEMA, check_ours, check_store
+from coordinator.store.io.sqlite_check import APPLICATION_ID, SCHEMA, check_format, check_store
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.threads import WorkThread
 
@@ -42,10 +42,10 @@ TOMBSTONE_REVISIONS = 10_000
 
 WATCH_PAGE_ROWS = 256
 
-LOG_BYTES = 4 << 20
+WAL_BYTES = 4 << 20
 """Size at which SQLite restarts the write-ahead log (WAL): 1,000 pages."""
 
-LAYOUT = (
+SCHEMA_STATEMENTS = (
     "CREATE TABLE rows (key TEXT PRIMARY KEY, revision INTEGER NOT NULL, value BLOB) WITHOUT ROWID",
     "CREATE INDEX rows_by_revision ON rows (revision)",
     # A row with a NULL value is a tombstone, which lets watchers see the deletion.
@@ -63,9 +63,9 @@ class SqliteStore:
     def __init__(self, path: Path) -> None:
         self._loop = asyncio.get_running_loop()
         self._thread = WorkThread("store")
-        self._file = _File(path, self._written)
+        self._file = _File(path, self._on_written)
         self._lock = contextlib.ExitStack()
-        self._bells: dict[asyncio.Event, str] = {}
+        self._watchers: dict[asyncio.Event, str] = {}
         self._closed = False
 
     @classmethod
@@ -73,77 +73,77 @@ class SqliteStore:
         """Open and lock the store until `close` or process exit. Raises StoreError on failure."""
         opened = cls(path)
         try:
-            opened._lock.callback(os.close, _claim(path))
-            await opened._ask(partial(opened._file.prepare, tombstone_revisions))
+            opened._lock.callback(os.close, _acquire_lock(path))
+            await opened._run(partial(opened._file.prepare, tombstone_revisions))
         except BaseException:
             await opened.close()
             raise
         return opened
 
     async def transact(self, txn: Txn) -> Result:
-        writes = store.encoded(txn)
+        writes = store.encode_writes(txn)
         try:
-            return await self._ask(lambda: self._file.transact(txn, writes))
+            return await self._run(lambda: self._file.transact(txn, writes))
         except StoreIndefinite as exc:
             return Indefinite(str(exc))
 
     async def take_term(self, at_least: int, leader: str) -> int:
-        return await self._ask(lambda: self._file.take_term(at_least, leader))
+        return await self._run(lambda: self._file.take_term(at_least, leader))
 
     async def get(self, key: str) -> Row:
-        return await self._ask(lambda: self._file.get(key))
+        return await self._run(lambda: self._file.get(key))
 
     async def range(self, prefix: str, after_key: str = "", limit: int = 1000) -> tuple[Row, ...]:
-        return await self._ask(lambda: self._file.range(prefix, after_key, limit))
+        return await self._run(lambda: self._file.range(prefix, after_key, limit))
 
     async def secret(self) -> bytes:
         """Return the secret shared by all leaders of this store, creating it on first use."""
-        return await self._ask(self._file.secret)
+        return await self._run(self._file.secret)
 
     async def watch(self, prefix: str, from_revision: int) -> AsyncGenerator[Row, None]:
         """Yield changes by rereading the file on each wakeup, so a slow watcher needs no buffer."""
-        bell = asyncio.Event()
-        self._bells[bell] = prefix
+        wakeup = asyncio.Event()
+        self._watchers[wakeup] = prefix
         seen = (from_revision, "")
         try:
-            await self._ask(lambda: self._file.check_remembered(from_revision))
+            await self._run(lambda: self._file.check_not_compacted(from_revision))
             while not self._closed:
-                bell.clear()
-                rows = await self._ask(partial(self._file.changes, prefix, seen))
+                wakeup.clear()
+                rows = await self._run(partial(self._file.changes, prefix, seen))
                 for row in rows:
                     yield row
                 if rows:
                     seen = (rows[-1].revision, rows[-1].key)
                 else:
-                    await bell.wait()
+                    await wakeup.wait()
         finally:
-            del self._bells[bell]
+            del self._watchers[wakeup]
 
     async def close(self) -> None:
         if self._closed:
             return
         closing = self._thread.run(self._file.close)
         self._closed = True
-        for bell in self._bells:
-            bell.set()
+        for wakeup in self._watchers:
+            wakeup.set()
         await closing
-        await self._thread.end()
+        await self._thread.close()
         self._lock.close()
 
-    async def _ask(self, question: Callable[[], T]) -> T:
+    async def _run(self, operation: Callable[[], T]) -> T:
         if self._closed:
             raise StoreError("the store is closed")
-        return await self._thread.run(question)
+        return await self._thread.run(operation)
 
-    def _written(self, keys: Collection[str]) -> None:
+    def _on_written(self, keys: Collection[str]) -> None:
         """Wake the watchers. Runs on the store thread, so also if the writer was cancelled."""
-        if self._bells:  # a watcher that registers later reads the file after this transaction
-            self._loop.call_soon_threadsafe(self._ring, keys)
+        if self._watchers:  # a watcher that registers later reads the file after this transaction
+            self._loop.call_soon_threadsafe(self._wake_watchers, keys)
 
-    def _ring(self, keys: Collection[str]) -> None:
-        for bell, prefix in self._bells.items():
+    def _wake_watchers(self, keys: Collection[str]) -> None:
+        for wakeup, prefix in self._watchers.items():
             if any(key.startswith(prefix) for key in keys):
-                bell.set()
+                wakeup.set()
 
 
 class _File:
@@ -152,9 +152,9 @@ class _File:
     Reopening recovers the WAL from disk, which settles whether the commit was applied.
     """
 
-    def __init__(self, path: Path, written: Callable[[Collection[str]], None]) -> None:
+    def __init__(self, path: Path, on_written: Callable[[Collection[str]], None]) -> None:
         self._path = path
-        self._written = written
+        self._on_written = on_written
         self._db: sqlite3.Connection | None = None
 
     def prepare(self, tombstone_revisions: int) -> None:
@@ -162,25 +162,25 @@ class _File:
         check_store(self._path)
         with self._transaction(()) as db:
             if db.execute("PRAGMA application_id").fetchone() != (APPLICATION_ID,):
-                for statement in LAYOUT:
+                for statement in SCHEMA_STATEMENTS:
                     db.execute(statement)
             until = _revision(db) - tombstone_revisions
-            gone = db.execute("DELETE FROM rows WHERE value IS NULL AND revision <= ?", (until,))
-            if gone.rowcount > 0:
+            deleted = db.execute("DELETE FROM rows WHERE value IS NULL AND revision <= ?", (until,))
+            if deleted.rowcount > 0:
                 db.execute("UPDATE forgotten SET revision = ?", (until,))
-        _lay_out_log(self._path)
+        _preallocate_wal(self._path)
         _sync_folder(self._path.parent)
 
     def transact(self, txn: Txn, writes: Sequence[tuple[str, bytes | None]]) -> Result:
         with self._transaction([key for key, _ in writes]) as db:
-            changed = [_get(db, key) for key in _changed(db, txn)]
-            if refused := store.refusal(txn, store.term_of(_get(db, TERM_KEY)), changed):
+            changed = [_get(db, key) for key in _conflicting_keys(db, txn)]
+            if refused := store.check_txn(txn, store.parse_term(_get(db, TERM_KEY)), changed):
                 return refused
             return Applied(_write(db, writes))
 
     def take_term(self, at_least: int, leader: str) -> int:
         with self._transaction([TERM_KEY]) as db:
-            term = store.next_term(store.term_of(_get(db, TERM_KEY)), at_least)
+            term = store.next_term(store.parse_term(_get(db, TERM_KEY)), at_least)
             _write(db, [(TERM_KEY, store.pack({"term": term, "leader": leader}))])
             return term
 
@@ -189,16 +189,16 @@ class _File:
             row = _get(db, SECRET_KEY)
             if row.value is not None:
                 return bytes(row.value["bytes"])
-            drawn = secrets.token_bytes(SECRET_BYTES)
-            _write(db, [(SECRET_KEY, store.pack({"bytes": drawn}))])
-            return drawn
+            generated = secrets.token_bytes(SECRET_BYTES)
+            _write(db, [(SECRET_KEY, store.pack({"bytes": generated}))])
+            return generated
 
     def get(self, key: str) -> Row:
-        with self._statements() as db:
+        with self._connection() as db:
             return _get(db, key)
 
     def range(self, prefix: str, after_key: str, limit: int) -> tuple[Row, ...]:
-        with self._statements() as db:
+        with self._connection() as db:
             found = db.execute(
                 "SELECT key, value, revision FROM rows WHERE key >= ? AND key > ? AND key < ?"
                 " AND value IS NOT NULL ORDER BY key LIMIT ?",
@@ -207,7 +207,7 @@ class _File:
             return tuple(_row(*columns) for columns in found)
 
     def changes(self, prefix: str, seen: tuple[int, str]) -> tuple[Row, ...]:
-        with self._statements() as db:
+        with self._connection() as db:
             found = db.execute(
                 "SELECT key, value, revision FROM rows WHERE (revision, key) > (?, ?)"
                 " AND key >= ? AND key < ? ORDER BY revision, key LIMIT ?",
@@ -215,12 +215,12 @@ class _File:
             )
             return tuple(_row(*columns) for columns in found)
 
-    def check_remembered(self, from_revision: int) -> None:
-        with self._statements() as db:
-            (forgotten,) = db.execute("SELECT revision FROM forgotten").fetchone()
-        if max(from_revision, 1) <= forgotten:
+    def check_not_compacted(self, from_revision: int) -> None:
+        with self._connection() as db:
+            (compacted,) = db.execute("SELECT revision FROM forgotten").fetchone()
+        if max(from_revision, 1) <= compacted:
             raise Compacted(
-                f"deletions up to revision {forgotten} were compacted: read the range again "
+                f"deletions up to revision {compacted} were compacted: read the range again "
                 f"instead of watching from {from_revision}"
             )
 
@@ -233,7 +233,7 @@ class _File:
     @contextlib.contextmanager
     def _transaction(self, keys: Collection[str]) -> Iterator[sqlite3.Connection]:
         """Run an atomic transaction. Raises StoreIndefinite if COMMIT itself fails."""
-        with self._statements() as db:
+        with self._connection() as db:
             db.execute("BEGIN IMMEDIATE")
             try:
                 yield db
@@ -249,26 +249,26 @@ class _File:
                     f"the store {self._path} did not confirm the commit: {exc}"
                 ) from exc
             finally:
-                self._written(keys)
+                self._on_written(keys)
 
     @contextlib.contextmanager
-    def _statements(self) -> Iterator[sqlite3.Connection]:
+    def _connection(self) -> Iterator[sqlite3.Connection]:
         """Yield the connection, and translate SQLite errors to definite StoreErrors."""
         try:
             if self._db is None:
-                self._db = _connected(self._path)
+                self._db = _connect(self._path)
             yield self._db
         except sqlite3.Error as exc:
             self.close()
             raise StoreError(f"the store {self._path} failed: {exc}") from exc
 
 
-def _connected(path: Path) -> sqlite3.Connection:
+def _connect(path: Path) -> sqlite3.Connection:
     db = sqlite3.connect(path, isolation_level=None, timeout=1.0)
     try:
         # Locking before the first WAL access keeps the WAL index in this process's memory.
         db.execute("PRAGMA locking_mode = EXCLUSIVE")
-        check_ours(db, path)
+        check_format(db, path)
         db.execute("PRAGMA journal_mode = WAL")
         db.execute("PRAGMA synchronous = FULL")
         db.execute("PRAGMA trusted_schema = OFF")
@@ -278,7 +278,7 @@ def _connected(path: Path) -> sqlite3.Connection:
     return db
 
 
-def _lay_out_log(path: Path) -> None:
+def _preallocate_wal(path: Path) -> None:
     """Preallocate the WAL, because a commit that extends the file must also flush its size.
 
     SQLite stops reading a WAL at the first frame without a valid salt and checksum, so the zeros
@@ -286,7 +286,7 @@ def _lay_out_log(path: Path) -> None:
     slower.
     """
     with contextlib.suppress(OSError), Path(f"{path}-wal").open("r+b", buffering=0) as log:
-        log.write(bytes(max(0, LOG_BYTES - log.seek(0, os.SEEK_END))))
+        log.write(bytes(max(0, WAL_BYTES - log.seek(0, os.SEEK_END))))
         os.fsync(log.fileno())
 
 
@@ -301,13 +301,15 @@ def _get(db: sqlite3.Connection, key: str) -> Row:
     return Row(key, None, 0) if found is None else _row(*found)
 
 
-def _changed(db: sqlite3.Connection, txn: Txn) -> list[str]:
+def _conflicting_keys(db: sqlite3.Connection, txn: Txn) -> list[str]:
     """Return the compared keys whose revision differs, without reading their values."""
     keys = [compare.key for compare in txn.compares]
-    places = ",".join("?" * len(keys))
-    found = f"SELECT key, revision FROM rows WHERE key IN ({places}) AND value IS NOT NULL"
+    placeholders = ",".join("?" * len(keys))
+    found = f"SELECT key, revision FROM rows WHERE key IN ({placeholders}) AND value IS NOT NULL"
     revisions = dict(db.execute(found, keys))
-    return [one.key for one in txn.compares if revisions.get(one.key, 0) != one.revision]
+    return [
+        compare.key for compare in txn.compares if revisions.get(compare.key, 0) != compare.revision
+    ]
 
 
 def _revision(db: sqlite3.Connection) -> int:
@@ -328,7 +330,7 @@ def _write(db: sqlite3.Connection, writes: Iterable[tuple[str, bytes | None]]) -
     return newest + 1 if changes else newest
 
 
-def _claim(path: Path) -> int:
+def _acquire_lock(path: Path) -> int:
     """Create the folder and file if needed, and take a lock that ends with this process."""
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -341,7 +343,7 @@ def _claim(path: Path) -> int:
         except BlockingIOError:
             holder = os.pread(lock_fd, 32, 0).decode(errors="replace").strip() or "unknown"
             os.close(lock_fd)
-            raise StoreTaken(
+            raise StoreLocked(
                 f"the store {path} is locked by the coordinator with pid {holder}: stop that one, "
                 "or use another state folder"
             ) from None
@@ -354,9 +356,9 @@ def _claim(path: Path) -> int:
 
 
 @contextlib.contextmanager
-def claimed(path: Path) -> Iterator[None]:
+def lock_store(path: Path) -> Iterator[None]:
     """Lock the store against coordinators. Raises StoreLocked if one already has it."""
-    lock_fd = _claim(path)
+    lock_fd = _acquire_lock(path)
     try:
         yield
     finally:

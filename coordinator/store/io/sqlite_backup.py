@@ -15,45 +15,45 @@ from contextlib import closing
 from pathlib import Path
 from typing import NoReturn
 
-from coordinator.store.io.sqlite import STORE, claimed
-from coordinator.store.io.sqlite_check import SIDES, Contents, check_store
+from coordinator.store.io.sqlite import STORE, lock_store
+from coordinator.store.io.sqlite_check import FILE_SUFFIXES, StoreInfo, check_store
 from protocol.errors import ClusterError, Refused, StoreError
 
-TRIES = 100
+READ_ATTEMPTS = 100
 """Maximum attempts to read a consistent copy of a store that is being written."""
 
-WORDS = ("backup", "restore")
+COMMANDS = ("backup", "restore")
 
 
-def backup(state_dir: Path, to: Path) -> Contents:
+def backup(state_dir: Path, to: Path) -> StoreInfo:
     """Back up the store in `state_dir` to the new file `to`."""
     path = state_dir / STORE
     if not path.is_file():
         raise Refused(f"there is no store at {path}: specify a coordinator's state folder")
     if to.exists():
         raise Refused(f"{to} already exists: choose a new file for the backup")
-    write_set = to.with_name(f".{to.name}.new")
+    temp_path = to.with_name(f".{to.name}.new")
     try:
-        file, log = _at_one_moment(path)
-        _write(write_set, file)
-        _write(Path(f"{write_set}-wal"), log)
-        found = check_store(write_set)
+        file, log = _read_consistent(path)
+        _write(temp_path, file)
+        _write(Path(f"{temp_path}-wal"), log)
+        found = check_store(temp_path)
         if found is None:
             raise Refused(f"the store {path} is empty: there is nothing to back up")
-        with closing(sqlite3.connect(write_set, isolation_level=None)) as db:
+        with closing(sqlite3.connect(temp_path, isolation_level=None)) as db:
             db.execute("PRAGMA journal_mode = DELETE")  # checkpoints the WAL into the file
-        _sync(write_set)
-        write_set.rename(to)
+        _sync(temp_path)
+        temp_path.rename(to)
         _sync(to.parent)
     except OSError as exc:
         raise StoreError(f"the backup {to} cannot be written: {exc.strerror}") from exc
     finally:
-        for name in (*SIDES, "-shm"):
-            Path(f"{write_set}{name}").unlink(missing_ok=True)
+        for name in (*FILE_SUFFIXES, "-shm"):
+            Path(f"{temp_path}{name}").unlink(missing_ok=True)
     return found
 
 
-def restore(state_dir: Path, source: Path, *, force: bool = False) -> Contents:
+def restore(state_dir: Path, source: Path, *, force: bool = False) -> StoreInfo:
     """Replace the store in `state_dir` with the backup `source`, keeping the old files beside it.
 
     Fails while a coordinator uses the store. Without `force` it also fails if the store belongs to
@@ -63,53 +63,55 @@ def restore(state_dir: Path, source: Path, *, force: bool = False) -> Contents:
         raise Refused(
             f"there is no backup at {source}: specify a file written by the backup command"
         )
-    kept = check_store(source)
-    if kept is None:
+    backup_info = check_store(source)
+    if backup_info is None:
         raise Refused(f"{source} contains no store: specify a file written by the backup command")
     path = state_dir / STORE
-    with claimed(path):
+    with lock_store(path):
         if not force:
-            _check_replaceable(path, source, kept)
-        write_set = path.with_name(f"{path.name}.new")
+            _check_replaceable(path, source, backup_info)
+        temp_path = path.with_name(f"{path.name}.new")
         try:
-            _write(write_set, source.read_bytes())
-            _sync(write_set)
-            for name in (*SIDES, "-shm"):
+            _write(temp_path, source.read_bytes())
+            _sync(temp_path)
+            for name in (*FILE_SUFFIXES, "-shm"):
                 old = Path(f"{path}{name}")
                 if old.exists() and old.stat().st_size:
                     old.replace(f"{path}.replaced{name}")
                 else:
                     old.unlink(missing_ok=True)
-            write_set.rename(path)
+            temp_path.rename(path)
             _sync(path.parent)
         except OSError as exc:
             raise StoreError(f"the store {path} cannot be written: {exc.strerror}") from exc
-    return kept
+    return backup_info
 
 
-def _check_replaceable(path: Path, source: Path, kept: Contents) -> None:
+def _check_replaceable(path: Path, source: Path, backup_info: StoreInfo) -> None:
     try:
-        there = check_store(path)
+        current = check_store(path)
     except StoreError:
         return  # a damaged or foreign file may always be replaced
-    if there is None:
+    if current is None:
         return
-    if there.cluster_id not in ("", kept.cluster_id):
+    if current.cluster_id not in ("", backup_info.cluster_id):
         raise Refused(
-            f"{path} belongs to cluster {there.cluster!r} ({there.cluster_id}), but {source} is a "
-            f"backup of {kept.cluster!r} ({kept.cluster_id}): pass --force to replace it anyway"
+            f"{path} belongs to cluster {current.cluster!r} ({current.cluster_id}), but {source} "
+            f"is a backup of {backup_info.cluster!r} ({backup_info.cluster_id}): pass --force to "
+            "replace it anyway"
         )
-    if (there.term, there.revision) > (kept.term, kept.revision):
+    if (current.term, current.revision) > (backup_info.term, backup_info.revision):
         raise Refused(
-            f"{path} is newer (term {there.term}, revision {there.revision}) than {source} (term "
-            f"{kept.term}, revision {kept.revision}): pass --force to discard the newer changes"
+            f"{path} is newer (term {current.term}, revision {current.revision}) than {source} "
+            f"(term {backup_info.term}, revision {backup_info.revision}): pass --force to discard "
+            "the newer changes"
         )
 
 
-def _at_one_moment(path: Path) -> tuple[bytes, bytes]:
+def _read_consistent(path: Path) -> tuple[bytes, bytes]:
     """Read the file and its WAL, retrying if a checkpoint or WAL restart intervened."""
     log_path = Path(f"{path}-wal")
-    for _ in range(TRIES):
+    for _ in range(READ_ATTEMPTS):
         file = path.read_bytes()
         log = log_path.read_bytes() if log_path.exists() else b""
         again = log_path.read_bytes() if log_path.exists() else b""
@@ -139,33 +141,37 @@ class _Parser(argparse.ArgumentParser):
 
 def main(args: Sequence[str]) -> int:
     """Run `python -m coordinator backup|restore` and return the exit code."""
-    words = _Parser(prog="python -m coordinator", allow_abbrev=False)
-    kinds = words.add_subparsers(dest="word", required=True, parser_class=_Parser)
-    saving = kinds.add_parser("backup", help="back up a store, even while its coordinator runs")
-    saving.add_argument(
+    parser = _Parser(prog="python -m coordinator", allow_abbrev=False)
+    commands = parser.add_subparsers(dest="word", required=True, parser_class=_Parser)
+    backup_parser = commands.add_parser(
+        "backup", help="back up a store, even while its coordinator runs"
+    )
+    backup_parser.add_argument(
         "--state-dir", type=Path, required=True, help="the coordinator's state folder"
     )
-    saving.add_argument(
+    backup_parser.add_argument(
         "--to", type=Path, required=True, metavar="FILE", help="backup file to create"
     )
-    putting = kinds.add_parser("restore", help="restore a backup; stop the coordinator first")
-    putting.add_argument(
+    restore_parser = commands.add_parser(
+        "restore", help="restore a backup; stop the coordinator first"
+    )
+    restore_parser.add_argument(
         "--state-dir", type=Path, required=True, help="the coordinator's state folder"
     )
-    putting.add_argument("--from", type=Path, required=True, metavar="FILE", dest="source")
-    putting.add_argument(
+    restore_parser.add_argument("--from", type=Path, required=True, metavar="FILE", dest="source")
+    restore_parser.add_argument(
         "--force", action="store_true", help="replace a newer store or another cluster's store"
     )
-    chosen = words.parse_args(args)
+    options = parser.parse_args(args)
     try:
-        if chosen.word == "backup":
-            found = backup(chosen.state_dir, chosen.to)
+        if options.word == "backup":
+            found = backup(options.state_dir, options.to)
         else:
-            found = restore(chosen.state_dir, chosen.source, force=chosen.force)
+            found = restore(options.state_dir, options.source, force=options.force)
     except ClusterError as exc:
         sys.stderr.write(f"coordinator: {exc}\n")
         return 1
-    done = "backed up" if chosen.word == "backup" else "restored"
+    done = "backed up" if options.word == "backup" else "restored"
     with contextlib.suppress(BrokenPipeError):
         print(f"cluster {found.cluster!r}, term {found.term}, revision {found.revision}: {done}")
     return 0

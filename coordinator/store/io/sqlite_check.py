@@ -17,7 +17,7 @@ from protocol.errors import StoreError
 
 APPLICATION_ID = 0x68766C62  # "hvlb"
 SCHEMA = 1
-SIDES = ("", "-wal")
+FILE_SUFFIXES = ("", "-wal")
 """Suffixes of the files that make up a store. The WAL index is rebuilt from the WAL."""
 
 REMEDY = (
@@ -26,7 +26,7 @@ REMEDY = (
 
 
 @dataclass(frozen=True, slots=True)
-class Contents:
+class StoreInfo:
     """The identity and age of a store."""
 
     cluster_id: str
@@ -35,36 +35,36 @@ class Contents:
     revision: int
 
 
-def check_store(path: Path) -> Contents | None:
+def check_store(path: Path) -> StoreInfo | None:
     """Check the store and return its summary, or None if it is empty. Raises StoreError."""
-    if not path.exists() or sum(side.stat().st_size for side in _sides(path)) == 0:
+    if not path.exists() or sum(file.stat().st_size for file in _store_files(path)) == 0:
         return None
     with tempfile.TemporaryDirectory(prefix="hvlab-store-") as folder:
         copy = Path(folder) / "store"
         try:
-            for side, name in zip(_sides(path), SIDES, strict=False):
-                Path(f"{copy}{name}").write_bytes(side.read_bytes())
+            for file, name in zip(_store_files(path), FILE_SUFFIXES, strict=False):
+                Path(f"{copy}{name}").write_bytes(file.read_bytes())
             with closing(sqlite3.connect(copy, isolation_level=None)) as db:
-                return contents(db, path)
+                return inspect_database(db, path)
         except sqlite3.DatabaseError as exc:
             raise StoreError(f"the store {path} cannot be read ({exc}): {REMEDY}") from exc
         except OSError as exc:
             raise StoreError(f"the store {path} cannot be read ({exc.strerror})") from exc
 
 
-def _sides(path: Path) -> list[Path]:
-    return [side for name in SIDES if (side := Path(f"{path}{name}")).exists()]
+def _store_files(path: Path) -> list[Path]:
+    return [file for name in FILE_SUFFIXES if (file := Path(f"{path}{name}")).exists()]
 
 
-def contents(db: sqlite3.Connection, path: Path) -> Contents | None:
+def inspect_database(db: sqlite3.Connection, path: Path) -> StoreInfo | None:
     """Scan the whole database. `path` is used only in error messages."""
-    check_ours(db, path)
+    check_format(db, path)
     (tables,) = db.execute("SELECT count(*) FROM sqlite_master").fetchone()
     if tables == 0:
         return None
-    for (said,) in db.execute("PRAGMA quick_check(1)"):
-        if said != "ok":
-            found = " ".join(str(said).split())
+    for (result,) in db.execute("PRAGMA quick_check(1)"):
+        if result != "ok":
+            found = " ".join(str(result).split())
             raise StoreError(f"the store {path} is damaged ({found}): {REMEDY}")
     term, newest, cluster = 0, 0, {"id": "", "name": ""}
     for key, content, revision in db.execute("SELECT key, value, revision FROM rows"):
@@ -77,18 +77,18 @@ def contents(db: sqlite3.Connection, path: Path) -> Contents | None:
             cluster.update(value if key == CLUSTER else {})
         except (ValueError, KeyError, TypeError) as exc:
             raise StoreError(f"the store {path} is damaged (row {key!r}): {REMEDY}") from exc
-    return Contents(str(cluster["id"]), str(cluster["name"]), term, newest)
+    return StoreInfo(str(cluster["id"]), str(cluster["name"]), term, newest)
 
 
-def check_ours(db: sqlite3.Connection, path: Path) -> None:
+def check_format(db: sqlite3.Connection, path: Path) -> None:
     """Reject another program's database or a newer schema, before anything is modified."""
-    (ours,) = db.execute("PRAGMA application_id").fetchone()
-    (layout,) = db.execute("PRAGMA user_version").fetchone()
+    (application_id,) = db.execute("PRAGMA application_id").fetchone()
+    (schema_version,) = db.execute("PRAGMA user_version").fetchone()
     (tables,) = db.execute("SELECT count(*) FROM sqlite_master").fetchone()
-    if ours != APPLICATION_ID and (ours, tables) != (0, 0):
+    if application_id != APPLICATION_ID and (application_id, tables) != (0, 0):
         raise StoreError(f"{path} is another program's database: use a new file")
-    if layout > SCHEMA:
+    if schema_version > SCHEMA:
         raise StoreError(
-            f"the store {path} has schema version {layout}, but this version supports up to "
-            f"{SCHEMA}: use the version that wrote it, or a newer one"
+            f"the store {path} has schema version {schema_version}, but this version supports up "
+            f"to {SCHEMA}: use the version that wrote it, or a newer one"
         )

@@ -8,14 +8,16 @@ import sys
 from collections.abc import Callable
 
 from agent.__main__ import main
-from agent.migration.io.source import Outgoing, Source
+from agent.migration.io.source import OutgoingMigration, Source
 from protocol.messages import RoundRecord
 
 
 class SourceOnLoop(Source):
     """A deliberately faulty source that blocks the event loop while it sends a round."""
 
-    async def _pass(self, going: Outgoing, work: Callable[[], RoundRecord]) -> RoundRecord:
+    async def _run_in_thread(
+        self, going: OutgoingMigration, work: Callable[[], RoundRecord]
+    ) -> RoundRecord:
         return work()
 
 

@@ -16,17 +16,17 @@ from pathlib import Path
 from statistics import median
 from typing import Any, Protocol
 
-from cli.errors import ShellError
+from cli.errors import CliError
 from lab.bench.cluster.failover_bounds import (
     MODES,
     Case,
-    Dies,
+    Victim,
+    bound_terms,
     cases,
-    parts,
-    until_running_s,
-    until_view_s,
+    running_bound_s,
+    view_bound_s,
 )
-from lab.cluster import LOOK_EVERY_S, Cluster, running, topology_of
+from lab.cluster import POLL_INTERVAL_S, Cluster, make_topology, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
@@ -45,7 +45,7 @@ GUEST = "uniform:rate=64KiB/s"
 """Enough work to show that the guest runs, but too little to load the machine."""
 
 NODE_REMOVED = 1135
-WITHIN_S = 120.0
+TIMEOUT_S = 120.0
 NAN = float("nan")
 
 
@@ -69,10 +69,10 @@ class Failover:
     """A message for each VM that did not run exactly once."""
 
     @property
-    def trouble(self) -> str | None:
+    def problem(self) -> str | None:
         """Why this failover was incorrect or exceeded its bound; None if it did neither."""
-        view_s = until_view_s(self.case, TIMING)
-        running_s = until_running_s(self.case, TIMING, self.vms)
+        view_s = view_bound_s(self.case, TIMING)
+        running_s = running_bound_s(self.case, TIMING, self.vms)
         if self.wrong:
             return self.wrong[0]
         if self.held_s > view_s:
@@ -88,7 +88,7 @@ def topology_lines(case: Case) -> str:
     return f"quorum: {{mode: {case.mode.value}{witness}}}\n"
 
 
-async def failovers(
+async def measure_failovers(
     rounds: int,
     folder: Path,
     note: Callable[[str], None],
@@ -99,7 +99,7 @@ async def failovers(
     found = []
     for mode, nodes in modes:
         both = cases(mode, nodes)
-        topology = topology_of(
+        topology = make_topology(
             nodes,
             name="failover",
             memory="1GiB",
@@ -107,13 +107,13 @@ async def failovers(
             threshold=TIMING.threshold,
             more=topology_lines(both[0]),
         )
-        async with running(topology, Home(folder / mode.value)) as cluster:
+        async with running_cluster(topology, Home(folder / mode.value)) as cluster:
             for nth, vms, case in itertools.product(range(rounds), counts, both):
                 note(f"{case}, with {plural(vms, 'VM')}, round {nth + 1} of {rounds}")
                 try:
-                    one = await _once(cluster, case, vms)
+                    one = await _measure_one(cluster, case, vms)
                     found.append(one)
-                    verdict = one.trouble or "within bounds"
+                    verdict = one.problem or "within bounds"
                     note(f"  view {one.held_s:.2f} s, all run {one.last_s:.2f} s: {verdict}")
                 except LabError as exc:
                     # After a timeout, further results from this lab would be meaningless.
@@ -122,22 +122,26 @@ async def failovers(
     return found
 
 
-async def _once(cluster: Cluster, case: Case, vms: int) -> Failover:
+async def _measure_one(cluster: Cluster, case: Case, vms: int) -> Failover:
     names = [f"vm{number:03}" for number in range(1, vms + 1)]
     node = await _victim(cluster, case)
-    await _all_work(cluster, names, node)
+    await _start_vms(cluster, names, node)
     known = (await cluster.api.get("/log", limit=1))[-1]["index"]
     view = (await cluster.api.get("/status"))["view"]["number"]
-    with seen(cluster) as before:
+    with probe_workers(cluster) as before:
         killed_s = boottime()
         await kill_node(cluster.lab, node)
-        decided_s = await _decided(cluster, view)
-        held_s = await _held(cluster, known, node)
-        await _all_run(cluster, names, node)
-        with seen(cluster) as after:
+        decided_s = await _wait_for_proposal(cluster, view)
+        held_s = await _wait_for_commit(cluster, known, node)
+        await _wait_for_failover(cluster, names, node)
+        with probe_workers(cluster) as after:
             began = [_began_s(after.get(name, ())) for name in names]
-            wrong = [f for n in names if (f := why_wrong(n, node, before[n], after.get(n, ())))]
-    await _tidy(cluster, names, node)
+            wrong = [
+                f
+                for n in names
+                if (f := check_single_instance(n, node, before[n], after.get(n, ())))
+            ]
+    await _clean_up(cluster, names, node)
     return Failover(
         case,
         vms,
@@ -155,20 +159,20 @@ async def _victim(cluster: Cluster, case: Case) -> str:
     if not case.has_witness:
         return nodes[0]
 
-    async def look() -> str | None:
+    async def check() -> str | None:
         witness = (await cluster.api.get("/status"))["quorum"]["witness"]
         holder = witness and witness["holder"]
         return None if holder is None else str(holder)
 
-    holder = await until("no node acquired the witness", look, WITHIN_S)
-    return holder if case.dies is Dies.HOLDER else next(n for n in nodes if n != holder)
+    holder = await until("no node acquired the witness", check, TIMEOUT_S)
+    return holder if case.dies is Victim.HOLDER else next(n for n in nodes if n != holder)
 
 
 # ---- observation
 
 
 @contextlib.contextmanager
-def seen(cluster: Cluster) -> Iterator[dict[str, list[WorkerProbe]]]:
+def probe_workers(cluster: Cluster) -> Iterator[dict[str, list[WorkerProbe]]]:
     """Yield probes on the workers of all VMs. Their memory stays readable inside the context."""
     found = all_workers(cluster.lab)
     try:
@@ -193,7 +197,9 @@ class Worker(Protocol):
     def changed_s(self) -> float: ...
 
 
-def why_wrong(vm: str, node: str, before: Sequence[Worker], after: Sequence[Worker]) -> str:
+def check_single_instance(
+    vm: str, node: str, before: Sequence[Worker], after: Sequence[Worker]
+) -> str:
     """Return an error message unless the VM runs exactly once, on another node; otherwise ""."""
     now = [witness for witness in after if witness.runs]
     if [witness for witness in before if witness.runs]:
@@ -209,39 +215,39 @@ def why_wrong(vm: str, node: str, before: Sequence[Worker], after: Sequence[Work
     return ""
 
 
-def _began_s(witnesses: Sequence[WorkerProbe]) -> float:
-    return min((w.changed_s for w in witnesses if w.runs), default=NAN)
+def _began_s(workers: Sequence[WorkerProbe]) -> float:
+    return min((w.changed_s for w in workers if w.runs), default=NAN)
 
 
-async def _decided(cluster: Cluster, view: int) -> float:
+async def _wait_for_proposal(cluster: Cluster, view: int) -> float:
     """Poll for a view newer than `view` and return when it was first seen."""
 
-    async def look() -> float | None:
+    async def check() -> float | None:
         now = (await cluster.api.get("/status"))["view"]
         return boottime() if now is not None and now["number"] > view else None
 
-    return await until("no view without the dead node was proposed", look, WITHIN_S)
+    return await until("no view without the dead node was proposed", check, TIMEOUT_S)
 
 
-async def _held(cluster: Cluster, known: int, node: str) -> float:
+async def _wait_for_commit(cluster: Cluster, known: int, node: str) -> float:
     """Return when a view without the node was committed, according to the event log."""
 
-    async def look() -> float | None:
+    async def check() -> float | None:
         for event in await cluster.api.get("/log", after=known, limit=1000):
             if event["id"] == NODE_REMOVED and event["node"] == node:
                 return float(event["at"]) - time.time() + boottime()
         return None
 
-    return await until(f"{node} was not removed", look, WITHIN_S)
+    return await until(f"{node} was not removed", check, TIMEOUT_S)
 
 
-async def _all_run(cluster: Cluster, names: Sequence[str], node: str) -> None:
-    async def look() -> bool | None:
+async def _wait_for_failover(cluster: Cluster, names: Sequence[str], node: str) -> None:
+    async def check() -> bool | None:
         rows = {row["name"]: row for row in await cluster.api.get("/vms")}
         back = [row for row in map(rows.__getitem__, names) if _is_back(row, node)]
         return True if len(back) == len(names) else None
 
-    await until(f"not all VMs of {node} failed over", _patient(look), WITHIN_S)
+    await until(f"not all VMs of {node} failed over", _tolerant(check), TIMEOUT_S)
 
 
 def _is_back(row: dict[str, Any], node: str) -> bool:
@@ -251,25 +257,25 @@ def _is_back(row: dict[str, Any], node: str) -> bool:
 # ---- set-up and clean-up
 
 
-async def _all_work(cluster: Cluster, names: Sequence[str], node: str) -> None:
+async def _start_vms(cluster: Cluster, names: Sequence[str], node: str) -> None:
     """Create the VMs on `node` and wait until they run.
 
     With such a short lease the leader may resign on a busy machine, so requests are retried.
     """
 
-    async def look() -> bool | None:
+    async def check() -> bool | None:
         steps = {row["name"]: row["steps"] for row in await cluster.api.get("/vms")}
-        asked = {"memory": VM_BYTES, "node": node, "workload": GUEST, "fill": "zero"}
+        body = {"memory": VM_BYTES, "node": node, "workload": GUEST, "fill": "zero"}
         for name in names:
             if name not in steps:
-                await cluster.api.post("/vms", {"name": name, **asked})
+                await cluster.api.post("/vms", {"name": name, **body})
         return True if all(steps.get(name, 0) > 0 for name in names) else None
 
-    await until(f"not all VMs started on {node}", _patient(look), WITHIN_S)
+    await until(f"not all VMs started on {node}", _tolerant(check), TIMEOUT_S)
 
 
-async def _all_gone(cluster: Cluster, names: Sequence[str]) -> None:
-    async def look() -> bool | None:
+async def _delete_vms(cluster: Cluster, names: Sequence[str]) -> None:
+    async def check() -> bool | None:
         states = {row["name"]: row["state"] for row in await cluster.api.get("/vms")}
         for name in names:
             if states.get(name) == "Offline":
@@ -278,27 +284,27 @@ async def _all_gone(cluster: Cluster, names: Sequence[str]) -> None:
                 await cluster.api.post(f"/vms/{name}/stop")
         return None if states.keys() & set(names) else True
 
-    await until("the VMs were not deleted", _patient(look), WITHIN_S)
+    await until("the VMs were not deleted", _tolerant(check), TIMEOUT_S)
 
 
-def _patient(look: Callable[[], Awaitable[bool | None]]) -> Callable[[], Awaitable[bool | None]]:
+def _tolerant(check: Callable[[], Awaitable[bool | None]]) -> Callable[[], Awaitable[bool | None]]:
     """Wrap `check` to retry on API errors and to poll less often, as listing many VMs is costly."""
 
-    async def patient() -> bool | None:
-        with contextlib.suppress(ShellError):
-            if await look():
+    async def wrapper() -> bool | None:
+        with contextlib.suppress(CliError):
+            if await check():
                 return True
-        await asyncio.sleep(5 * LOOK_EVERY_S)
+        await asyncio.sleep(5 * POLL_INTERVAL_S)
         return None
 
-    return patient
+    return wrapper
 
 
-async def _tidy(cluster: Cluster, names: Sequence[str], node: str) -> None:
+async def _clean_up(cluster: Cluster, names: Sequence[str], node: str) -> None:
     """Delete the VMs and restart the node."""
-    await _all_gone(cluster, names)
+    await _delete_vms(cluster, names)
     cluster.lab = await restart_node(cluster.lab, node)
-    await cluster.until_node(node, "Up", WITHIN_S)
+    await cluster.wait_for_node(node, "Up", TIMEOUT_S)
 
 
 # ---- output
@@ -309,17 +315,17 @@ def rows(found: Sequence[Failover]) -> Iterator[tuple[str, ...]]:
     order = sorted(found, key=lambda one: (str(one.case), one.vms))
     for (case, vms), group in itertools.groupby(order, key=lambda one: (one.case, one.vms)):
         same = list(group)
-        trouble = next((one.trouble for one in same if one.trouble), None)
+        problem = next((one.problem for one in same if one.problem), None)
         yield (
             str(case),
             str(vms),
             spread([one.decided_s for one in same]),
             spread([one.held_s for one in same]),
-            f"{until_view_s(case, TIMING):.2f}",
+            f"{view_bound_s(case, TIMING):.2f}",
             spread([one.first_s for one in same]),
             spread([one.last_s for one in same]),
-            f"{until_running_s(case, TIMING, vms):.2f}",
-            trouble or "within",
+            f"{running_bound_s(case, TIMING, vms):.2f}",
+            problem or "within",
         )
 
 
@@ -335,16 +341,16 @@ def as_data(found: Sequence[Failover]) -> list[dict[str, Any]]:
     """Return one entry per round, with null for values that could not be measured."""
     return [
         {
-            **{key: _known(value) for key, value in asdict(one).items()},
+            **{key: _nan_to_none(value) for key, value in asdict(one).items()},
             "case": str(one.case),
-            "sum": parts(one.case, TIMING),
-            "until_view_s": until_view_s(one.case, TIMING),
-            "until_running_s": until_running_s(one.case, TIMING, one.vms),
-            "trouble": one.trouble,
+            "sum": bound_terms(one.case, TIMING),
+            "until_view_s": view_bound_s(one.case, TIMING),
+            "until_running_s": running_bound_s(one.case, TIMING, one.vms),
+            "trouble": one.problem,
         }
         for one in found
     ]
 
 
-def _known(value: object) -> object:
+def _nan_to_none(value: object) -> object:
     return None if isinstance(value, float) and math.isnan(value) else value

@@ -10,14 +10,14 @@ from dataclasses import dataclass
 
 from protocol.names import QuorumMode, Timing
 
-BEGIN_S = 0.5
+GUEST_START_S = 0.5
 """The allowance from the start order until the guest runs."""
 
-EACH_S = 0.03
+PER_VM_S = 0.03
 """The allowance per VM for its transaction and its share of two cores."""
 
 
-class Dies(enum.Enum):
+class Victim(enum.Enum):
     """Which node is killed. It hosts all the VMs."""
 
     ANY = "a node"
@@ -31,7 +31,7 @@ class Case:
 
     mode: QuorumMode
     nodes: int
-    dies: Dies
+    dies: Victim
 
     @property
     def has_witness(self) -> bool:
@@ -42,7 +42,7 @@ class Case:
         """Whether the survivors need the witness vote that the dead node held."""
         each = 0 if self.mode is QuorumMode.DISK_ONLY else 1
         needed = (each * self.nodes + self.has_witness) // 2 + 1
-        return self.dies is Dies.HOLDER and each * (self.nodes - 1) < needed
+        return self.dies is Victim.HOLDER and each * (self.nodes - 1) < needed
 
     def __str__(self) -> str:
         return f"{self.mode.value}, {self.nodes} nodes: {self.dies.value}"
@@ -58,11 +58,11 @@ MODES = (
 
 def cases(mode: QuorumMode, nodes: int) -> tuple[Case, ...]:
     if mode is QuorumMode.NODE_MAJORITY:
-        return (Case(mode, nodes, Dies.ANY),)
-    return (Case(mode, nodes, Dies.OTHER), Case(mode, nodes, Dies.HOLDER))
+        return (Case(mode, nodes, Victim.ANY),)
+    return (Case(mode, nodes, Victim.OTHER), Case(mode, nodes, Victim.HOLDER))
 
 
-def parts(case: Case, timing: Timing) -> dict[str, float]:
+def bound_terms(case: Case, timing: Timing) -> dict[str, float]:
     """Return the terms of the bound, from the node's death until its VMs are ordered to start."""
     drift = (1 + timing.drift_rate) / (1 - timing.drift_rate)
     if case.arbitrates:
@@ -72,18 +72,18 @@ def parts(case: Case, timing: Timing) -> dict[str, float]:
         }
     else:
         first = {
-            "detection": timing.support_s + timing.delay_s,
-            "promises": timing.outlast_s - timing.support_s,
+            "detection": timing.grant_s + timing.delay_s,
+            "promises": timing.grant_expiry_s - timing.grant_s,
         }
     # A fully silent node is not a link failure, so there is no regroup. Nothing is fenced.
     return {**first, "view": timing.delay_s, "start": timing.delay_s}
 
 
-def until_view_s(case: Case, timing: Timing) -> float:
+def view_bound_s(case: Case, timing: Timing) -> float:
     """Return the bound on committing a view without the dead node."""
-    return sum(seconds for part, seconds in parts(case, timing).items() if part != "start")
+    return sum(seconds for part, seconds in bound_terms(case, timing).items() if part != "start")
 
 
-def until_running_s(case: Case, timing: Timing, vms: int) -> float:
+def running_bound_s(case: Case, timing: Timing, vms: int) -> float:
     """Return the bound on running `vms` VMs of the dead node elsewhere."""
-    return sum(parts(case, timing).values()) + BEGIN_S + vms * EACH_S
+    return sum(bound_terms(case, timing).values()) + GUEST_START_S + vms * PER_VM_S

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import Any
 
 from agent.memory.io.guest_memory import available_bytes
-from cli.errors import ShellError
-from lab.bench.figures import rank
-from lab.cluster import Cluster, Data, running, topology_of
+from cli.errors import CliError
+from lab.bench.stats import percentile
+from lab.cluster import Cluster, Data, make_topology, running_cluster
 from lab.deploy.launch import Programs
 from lab.errors import LabError
 from lab.home import Home
@@ -30,7 +30,7 @@ THRESHOLD = 3
 GAP_MAX_DELAYS = 1.5
 NODES = ("node1", "node2", "node3")
 NODE_REMOVED, QUORUM_LOST = 1135, 1177
-FILLED_WITHIN_S = ENDED_WITHIN_S = 300.0
+FILL_TIMEOUT_S = MIGRATION_TIMEOUT_S = 300.0
 
 PRODUCT = (sys.executable, "-m", "agent")
 CONTROL = (sys.executable, "-m", "lab.bench.cluster.control_agent")
@@ -50,7 +50,7 @@ class Load:
 
 
 @dataclass(frozen=True, slots=True)
-class Beats:
+class HeartbeatStats:
     """Heartbeat statistics.
 
     `long_s` is the gap at the percentile `load.share`. `downs` lists removed nodes and routes that
@@ -70,7 +70,7 @@ class Beats:
     quorum_losses: int
 
     @property
-    def suffer(self) -> str | None:
+    def problem(self) -> str | None:
         """A message on how migrations disrupted heartbeats, or None if they did not."""
         limit_s = GAP_MAX_DELAYS * DELAY_S
         if self.downs:
@@ -85,7 +85,7 @@ class Beats:
         return None
 
     def as_data(self) -> dict[str, Any]:
-        return {**asdict(self), "delay_s": DELAY_S, "threshold": THRESHOLD, "suffer": self.suffer}
+        return {**asdict(self), "delay_s": DELAY_S, "threshold": THRESHOLD, "suffer": self.problem}
 
 
 def full_load() -> Load:
@@ -99,62 +99,62 @@ def full_load() -> Load:
     return Load(60.0, (GIB, large))
 
 
-async def beats_under(
+async def measure_heartbeats(
     load: Load,
     folder: Path,
     note: Callable[[str], None],
     agent: Sequence[str] = PRODUCT,
-) -> Beats:
+) -> HeartbeatStats:
     """Migrate VMs back to back across three nodes and measure the heartbeat gaps."""
     logs = folder / "beats"
     logs.mkdir(mode=0o700, parents=True)
     memory = exact_size(sum(load.memory_bytes) + GIB)
-    topology = topology_of(
+    topology = make_topology(
         len(NODES), memory=memory, delay=f"{DELAY_S * 1000:.0f}ms", threshold=THRESHOLD
     )
     programs = Programs(agent=(*agent, "--beat-log", str(logs)))
-    async with running(topology, Home(folder / "home"), programs) as cluster:
+    async with running_cluster(topology, Home(folder / "home"), programs) as cluster:
         vms = [f"vm{number}" for number in range(1, len(load.memory_bytes) + 1)]
         for vm, size in zip(vms, load.memory_bytes, strict=True):
             note(f"{vm}: filling {exact_size(size)}")
-            await cluster.create(vm, str(size), NODES[0], within_s=FILLED_WITHIN_S)
+            await cluster.create(vm, str(size), NODES[0], within_s=FILL_TIMEOUT_S)
         began_s, known = boottime(), len(await cluster.events())
         note(f"migrating for {load.seconds:g} s")
-        moved = await _move(cluster, vms, load)
+        moved = await _migrate_repeatedly(cluster, vms, load)
         ended_s = boottime()
         events = (await cluster.events())[known:]
-    return beats_of(load, logs, (began_s, ended_s), moved, events)
+    return heartbeat_stats(load, logs, (began_s, ended_s), moved, events)
 
 
-def beats_of(
+def heartbeat_stats(
     load: Load,
     logs: Path,
     between_s: tuple[float, float],
     moved: Sequence[int],
     events: Sequence[Data],
-) -> Beats:
+) -> HeartbeatStats:
     """Compute the statistics for an interval from the heartbeat logs and cluster events."""
     began_s, ended_s = between_s
     downs = [event["text"] for event in events if event["id"] == NODE_REMOVED]
-    gaps = sorted(gaps_of(logs, began_s, ended_s))
+    gaps = sorted(read_gaps(logs, began_s, ended_s))
     silent = sum(gap > DELAY_S * THRESHOLD for gap in gaps)
     if silent:
         downs.append(f"A route was silent for the whole threshold {plural(silent, 'time')}.")
-    return Beats(
+    return HeartbeatStats(
         load,
         ended_s - began_s,
         len(moved),
         sum(moved),
         len(gaps),
-        rank(gaps, 0.5),
-        rank(gaps, load.share),
+        percentile(gaps, 0.5),
+        percentile(gaps, load.share),
         gaps[-1],
         tuple(downs),
         sum(event["id"] == QUORUM_LOST for event in events),
     )
 
 
-async def _move(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
+async def _migrate_repeatedly(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
     """Migrate repeatedly and return the bytes sent by each finished migration.
 
     Errors are ignored.
@@ -166,18 +166,20 @@ async def _move(cluster: Cluster, vms: Sequence[str], load: Load) -> list[int]:
             for vm in itertools.cycle(vms):
                 if time.monotonic() >= until_s:
                     break
-                here = (await cluster.vm(vm))["node"]
-                there = NODES[(NODES.index(here) + 1) % len(NODES)]
+                source = (await cluster.vm(vm))["node"]
+                target = NODES[(NODES.index(source) + 1) % len(NODES)]
                 try:
-                    record = await cluster.ended(await cluster.migrate(vm, there), ENDED_WITHIN_S)
-                except (LabError, ShellError):  # the control is expected to lose nodes
+                    record = await cluster.wait_ended(
+                        await cluster.migrate(vm, target), MIGRATION_TIMEOUT_S
+                    )
+                except (LabError, CliError):  # the control is expected to lose nodes
                     await asyncio.sleep(DELAY_S)
                 else:
                     moved.append(record["wire_bytes"])
     return moved
 
 
-def gaps_of(logs: Path, from_s: float, to_s: float) -> list[float]:
+def read_gaps(logs: Path, from_s: float, to_s: float) -> list[float]:
     """Return the gaps on all routes within the interval, in seconds."""
     found: list[float] = []
     for log in sorted(logs.iterdir()):

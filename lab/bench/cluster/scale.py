@@ -12,13 +12,13 @@ from statistics import median
 from typing import Any
 
 from cli.io.client import Client
-from lab.bench.cluster.synthetic import Place, linked
+from lab.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home, LabRecord
 from lab.polling import until
-from lab.process.procfs import family
+from lab.process.procfs import descendants
 from lab.recording.worker_probe import cpu_s, pss_bytes
 from lab.topology.topology import Topology, parse_topology
 from protocol.io.clock import boottime
@@ -36,11 +36,11 @@ SYNTHETIC_HOST = 101
 VM_BYTES = 1 << 20
 NODE_BYTES = 256 << 20
 CREATES_AT_ONCE = 16
-HEARD_WITHIN_S = 60.0
-UP_WITHIN_S = 120.0
-ONLINE_WITHIN_S = 300.0
+CONNECT_TIMEOUT_S = 60.0
+UP_TIMEOUT_S = 120.0
+ONLINE_TIMEOUT_S = 300.0
 SETTLE_S = 10.0
-LOOK_EVERY_S = 0.5
+POLL_INTERVAL_S = 0.5
 """Listing this many VMs is costly for the coordinator."""
 
 
@@ -60,7 +60,7 @@ FULL = Size()
 
 
 @dataclass(frozen=True, slots=True)
-class Rest:
+class IdleResult:
     """CPU use as a fraction of one core: the coordinator's per time slice, and each real
     agent's.
     """
@@ -78,7 +78,7 @@ class Rest:
         return sum(self.coordinator) / len(self.coordinator)
 
     @property
-    def trouble(self) -> str | None:
+    def problem(self) -> str | None:
         """A message on why the cluster fails the check, or None if it passes."""
         if self.downs:
             return f"While idle: {'; '.join(self.downs)}"
@@ -91,7 +91,7 @@ class Rest:
         return None
 
     def as_data(self) -> dict[str, Any]:
-        return {**asdict(self), "share": self.share, "trouble": self.trouble}
+        return {**asdict(self), "share": self.share, "trouble": self.problem}
 
 
 def topology(size: Size) -> Topology:
@@ -108,7 +108,7 @@ def topology(size: Size) -> Topology:
     )
 
 
-def places(record: LabRecord, count: int) -> tuple[Place, ...]:
+def synthetic_nodes(record: LabRecord, count: int) -> tuple[SyntheticNode, ...]:
     """Assign addresses to `count` synthetic nodes on the networks of the lab's first node."""
     near = record.nodes[0].addresses
 
@@ -118,12 +118,15 @@ def places(record: LabRecord, count: int) -> tuple[Place, ...]:
             yield NetworkName(network), f"{subnet}.{SYNTHETIC_HOST + nth}"
 
     return tuple(
-        Place(NodeName(f"synthetic{nth + 1:02}"), dict(addresses(nth))) for nth in range(count)
+        SyntheticNode(NodeName(f"synthetic{nth + 1:02}"), dict(addresses(nth)))
+        for nth in range(count)
     )
 
 
 @contextlib.asynccontextmanager
-async def crowded(size: Size, folder: Path, note: Callable[[str], None]) -> AsyncIterator[Cluster]:
+async def large_cluster(
+    size: Size, folder: Path, note: Callable[[str], None]
+) -> AsyncIterator[Cluster]:
     """Yield a formed cluster in which all real and synthetic nodes are up."""
     home, chosen = Home(folder / "home"), topology(size)
     note(f"starting {size.real} agents")
@@ -131,12 +134,12 @@ async def crowded(size: Size, folder: Path, note: Callable[[str], None]) -> Asyn
     try:
         control = {}
         hosts = {address: NetworkName(name) for name, address in _coordinator(record).items()}
-        for words in record.coordinators[0].control:
-            host, _, port = words.rpartition(":")
+        for endpoint in record.coordinators[0].control:
+            host, _, port = endpoint.rpartition(":")
             control[hosts[host]] = (host, int(port))
-        others = places(record, size.synthetic)
-        api = Client(record.api, patience_s=30.0)
-        async with linked(others, control, NODE_BYTES):
+        others = synthetic_nodes(record, size.synthetic)
+        api = Client(record.api, timeout_s=30.0)
+        async with run_synthetic_agents(others, control, NODE_BYTES):
             names = [node.name for node in record.nodes] + [str(place.node) for place in others]
             await _form(api, names, note)
             yield Cluster(record, api)
@@ -149,7 +152,7 @@ def _coordinator(record: LabRecord) -> dict[str, str]:
 
 
 async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) -> None:
-    async def all_heard() -> bool | None:
+    async def all_connected() -> bool | None:
         available = (await api.get("/status"))["available"] or ()
         return True if set(names) <= set(available) else None
 
@@ -157,43 +160,43 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
         states = {row["name"]: row["state"] for row in await api.get("/nodes")}
         return True if all(states.get(name) == "Up" for name in names) else None
 
-    await until("not all nodes connected", all_heard, HEARD_WITHIN_S)
+    await until("not all nodes connected", all_connected, CONNECT_TIMEOUT_S)
     note(f"forming a cluster of {len(names)} nodes")
-    asked = {"name": "scale", "nodes": names, "delay_s": DELAY_S, "threshold": THRESHOLD}
-    await api.post("/cluster", asked)
-    await until("not all nodes came up", all_up, UP_WITHIN_S)
+    body = {"name": "scale", "nodes": names, "delay_s": DELAY_S, "threshold": THRESHOLD}
+    await api.post("/cluster", body)
+    await until("not all nodes came up", all_up, UP_TIMEOUT_S)
 
 
 async def _create(cluster: Cluster, count: int, note: Callable[[str], None]) -> None:
     """Create idle VMs round-robin on the real agents. Each has memory but needs no process."""
     note(f"creating {count} VMs")
-    nodes, room = cluster.lab.nodes, asyncio.Semaphore(CREATES_AT_ONCE)
+    nodes, semaphore = cluster.lab.nodes, asyncio.Semaphore(CREATES_AT_ONCE)
 
     async def create(number: int) -> None:
         node = nodes[number % len(nodes)].name
-        asked = {"name": f"vm{number:04}", "memory": VM_BYTES, "node": node}
-        async with room:
-            await cluster.api.post("/vms", {**asked, "workload": "idle", "fill": "zero"})
+        body = {"name": f"vm{number:04}", "memory": VM_BYTES, "node": node}
+        async with semaphore:
+            await cluster.api.post("/vms", {**body, "workload": "idle", "fill": "zero"})
 
     async def all_online() -> bool | None:
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
         return True if await _online(cluster) == count else None
 
     await asyncio.gather(*(create(number) for number in range(count)))
-    await until("not all VMs came online", all_online, ONLINE_WITHIN_S)
+    await until("not all VMs came online", all_online, ONLINE_TIMEOUT_S)
 
 
 async def _online(cluster: Cluster) -> int:
     return sum(row["state"] == "Online" for row in await cluster.api.get("/vms"))
 
 
-async def at_rest(size: Size, folder: Path, note: Callable[[str], None]) -> Rest:
+async def measure_idle(size: Size, folder: Path, note: Callable[[str], None]) -> IdleResult:
     """Build the cluster, leave it idle and read the kernel's CPU counters."""
-    async with crowded(size, folder, note) as cluster:
+    async with large_cluster(size, folder, note) as cluster:
         await _create(cluster, size.vms, note)
         await asyncio.sleep(SETTLE_S)
         coordinator = cluster.lab.coordinators[0].process
-        agents = [(node.process, *family(node.process)) for node in cluster.lab.nodes]
+        agents = [(node.process, *descendants(node.process)) for node in cluster.lab.nodes]
         known = (await cluster.api.get("/log", limit=1))[-1]["index"]
         note(f"idling for {size.seconds:g} s")
         shares = []
@@ -205,7 +208,7 @@ async def at_rest(size: Size, folder: Path, note: Callable[[str], None]) -> Rest
         took_s = boottime() - began_s
         used = [sum(map(cpu_s, each)) - was for each, was in zip(agents, before, strict=True)]
         events = await cluster.api.get("/log", after=known, limit=1000)
-        return Rest(
+        return IdleResult(
             size,
             tuple(shares),
             tuple(seconds / took_s for seconds in used),
@@ -216,7 +219,7 @@ async def at_rest(size: Size, folder: Path, note: Callable[[str], None]) -> Rest
         )
 
 
-def in_words(rest: Rest) -> list[tuple[str, str]]:
+def table_rows(rest: IdleResult) -> list[tuple[str, str]]:
     """Return the table rows."""
     own, agents, size = rest.coordinator, rest.agents, rest.size
     return [
@@ -227,7 +230,7 @@ def in_words(rest: Rest) -> list[tuple[str, str]]:
         ("all real agents, % of a core", f"{sum(agents) * 100:.0f}"),
         ("coordinator, MiB", f"{rest.coordinator_bytes / (1 << 20):.0f}"),
         ("nodes declared down", str(len(rest.downs))),
-        ("verdict", rest.trouble or "within limits"),
+        ("verdict", rest.problem or "within limits"),
     ]
 
 

@@ -10,7 +10,7 @@ import itertools
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from agent.membership.io.heartbeat_socket import Beats
+from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from protocol.errors import PeerUnreachable
 from protocol.io.clock import boottime
 from protocol.io.link import Link, open_link
@@ -50,7 +50,7 @@ NO_VIEW = ViewNumber(0)
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class SyntheticNode:
     """A synthetic node's name and its address on each network."""
 
     node: NodeName
@@ -60,19 +60,19 @@ class Place:
 class SyntheticAgent:
     """A control link, plus the heartbeats that real agents need to consider the node up."""
 
-    def __init__(self, place: Place, kin: frozenset[NodeName], memory_bytes: int) -> None:
+    def __init__(self, place: SyntheticNode, peers: frozenset[NodeName], memory_bytes: int) -> None:
         """`peers` are the other synthetic nodes, which count as reachable without heartbeats."""
         self.incarnation = Incarnation(f"{place.node}-synthetic")
         self.views: list[ViewNumber] = []
         """The proposed views, in order of arrival."""
 
         self._place = place
-        self._kin = kin
+        self._peers = peers
         self._memory_bytes = memory_bytes
-        self._beats = Beats(self._heard)
+        self._beats = HeartbeatSockets(self._on_heartbeat)
         self._cluster, self._term, self._timing = ClusterId(""), Term(0), Timing()
         self._view: View | None = None
-        self._heard_at: dict[tuple[NodeName, NetworkName], float] = {}
+        self._last_heartbeat_at: dict[tuple[NodeName, NetworkName], float] = {}
         self._vms: dict[VmName, VmReport] = {}
         self._seq = itertools.count(1)
 
@@ -86,7 +86,7 @@ class SyntheticAgent:
         try:
             await link.send(self._hello())
             async for message in link:
-                await self._told(link, message)
+                await self._on_message(link, message)
         except PeerUnreachable:
             return  # the coordinator has exited, so the measurement is over
         finally:
@@ -103,7 +103,7 @@ class SyntheticAgent:
             node, self.incarnation, None, Term(0), NO_VIEW, None, endpoint, memory_bytes, "none"
         )
 
-    async def _told(self, link: Link, message: Message) -> None:
+    async def _on_message(self, link: Link, message: Message) -> None:
         match message:
             case Welcome(cluster, term, _, timing):
                 self._cluster, self._term, self._timing = cluster, term, timing
@@ -136,22 +136,22 @@ class SyntheticAgent:
             self.incarnation,
             seq,
             NO_VIEW if self._view is None else self._view.number,
-            self._timing.support_s,
+            self._timing.grant_s,
             routes,
             tuple(self._vms.values()),
         )
 
     def _is_up(self, node: NodeName, network: NetworkName, now: float) -> bool:
-        if node in self._kin:
+        if node in self._peers:
             return True
-        return now - self._heard_at.get((node, network), -1e9) <= self._timing.support_s
+        return now - self._last_heartbeat_at.get((node, network), -1e9) <= self._timing.grant_s
 
     # ---- heartbeats
 
-    def _heard(self, network: NetworkName, message: HeartbeatMessage) -> None:
+    def _on_heartbeat(self, network: NetworkName, message: HeartbeatMessage) -> None:
         if not isinstance(message, Heartbeat) or self._view is None:
             return
-        self._heard_at[(message.sender, network)] = boottime()
+        self._last_heartbeat_at[(message.sender, network)] = boottime()
         for member in self._view.members:
             if member.node == message.sender:
                 address = dict(member.endpoint.addresses)[network]
@@ -164,7 +164,7 @@ class SyntheticAgent:
                     message.seq,
                     self._view.number,
                     self._view.votes.index,
-                    self._timing.support_s,
+                    self._timing.grant_s,
                 )
                 self._beats.send(network, address, member.endpoint.heartbeat_port, answer)
 
@@ -183,27 +183,27 @@ class SyntheticAgent:
             (member.node, network, address, member.endpoint.heartbeat_port)
             for member in view.members
             for network, address in member.endpoint.addresses
-            if member.node not in self._kin and member.node != self._place.node
+            if member.node not in self._peers and member.node != self._place.node
         ]
 
     def _send_beat(self, node: NodeName, network: NetworkName, address: str, port: int) -> None:
         assert self._view is not None
-        hears = self._is_up(node, network, boottime())
+        is_up = self._is_up(node, network, boottime())
         beat = Heartbeat(
             self._cluster,
             self._place.node,
             self.incarnation,
             node,
             next(self._seq),
-            hears,
+            is_up,
             self._view.number,
         )
         self._beats.send(network, address, port, beat)
 
 
 @contextlib.asynccontextmanager
-async def linked(
-    places: Sequence[Place],
+async def run_synthetic_agents(
+    places: Sequence[SyntheticNode],
     coordinator: Mapping[NetworkName, tuple[str, int]],
     memory_bytes: int,
 ) -> AsyncIterator[tuple[SyntheticAgent, ...]]:

@@ -20,7 +20,7 @@ from agent.migration.io.source import Source
 from protocol.io.clock import boottime
 
 TICK_S = 0.002
-PLACES = 1 << 16
+CAPACITY = 1 << 16
 """More than two minutes of ticks."""
 
 
@@ -30,16 +30,16 @@ class Ring:
     def __init__(self, path: Path) -> None:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
-            os.ftruncate(fd, PLACES * 16)
-            pages = mmap.mmap(fd, PLACES * 16)
+            os.ftruncate(fd, CAPACITY * 16)
+            pages = mmap.mmap(fd, CAPACITY * 16)
         finally:
             os.close(fd)
-        self._rows: npt.NDArray[np.float64] = np.frombuffer(pages, np.float64).reshape(PLACES, 2)
+        self._rows: npt.NDArray[np.float64] = np.frombuffer(pages, np.float64).reshape(CAPACITY, 2)
         self._next = 0
 
     def add(self, due_s: float, late_s: float) -> None:
         self._rows[self._next] = (due_s, late_s)
-        self._next = (self._next + 1) % PLACES
+        self._next = (self._next + 1) % CAPACITY
 
     def late_s(self, from_s: float, to_s: float) -> list[float]:
         """Return the lag of each tick that was due in the interval."""
@@ -59,8 +59,8 @@ def ticking(folder: Path) -> type[Source]:
     """Return a migration source class that also runs the ticker."""
 
     class TickingSource(Source):
-        def __init__(self, *args: Any, **words: Any) -> None:
-            super().__init__(*args, **words)
+        def __init__(self, *args: Any, **kwargs: Any) -> None:
+            super().__init__(*args, **kwargs)
             ring = Ring(folder / str(os.getpid()))
             self._ticking = asyncio.get_running_loop().create_task(tick(ring))
 

@@ -11,30 +11,32 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.bench.figures import Spread, rank
-from lab.bench.migration.goals import Goal, Row
-from lab.bench.moving import ENDED_WITHIN_S, NODES
-from lab.clients.clients import Client, close, connected, keep_asking
-from lab.cluster import Cluster, running, topology_of
+from lab.bench.migration.goals import Goal, GoalResult
+from lab.bench.stats import Spread, percentile
+from lab.bench.testbed import MIGRATION_TIMEOUT_S, NODES
+from lab.clients.clients import Client, close, open_tcp_clients, run_load
+from lab.cluster import Cluster, make_topology, running_cluster
 from lab.home import Home
-from lab.netns.entering import inside
-from lab.netns.fabric import Netns
+from lab.netns.fabric import NetnsFabric
+from lab.netns.namespaces import run_in_namespace
 from lab.topology.topology import Topology
 
 VM, MEMORY, SWITCH = "bench", "64MiB", "external"
-FIRST_S = 0.5
+WARM_UP_S = 0.5
 """The warm-up before a migration, so that all clients are active."""
 
-TROUBLES_SHOWN = 3
-OVER = {
+ERRORS_SHOWN = 3
+WAIT_GOALS = {
     1: Goal("longest wait of a client over the blackout", 50.0, "ms"),
     1000: Goal("longest wait of 1,000 clients over the blackout", 1000.0, "ms", worst=True),
 }
-KEPT = Goal("their connections kept, and every byte heard once", 1.0, "of all", True, True)
+CONNECTIONS_GOAL = Goal(
+    "their connections kept, and every byte heard once", 1.0, "of all", True, True
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Crossing:
+class ClientSample:
     """One migration.
 
     `gaps_s` is each client's longest wait; `late_s` covers only clients that retransmitted.
@@ -45,56 +47,58 @@ class Crossing:
     late_s: Sequence[float] = ()
 
 
-async def measured(rounds: int, folder: Path, note: Callable[[str], None]) -> list[Row]:
+async def measure_client_gaps(
+    rounds: int, folder: Path, note: Callable[[str], None]
+) -> list[GoalResult]:
     """Run `rounds` migrations per client count.
 
     Raise LabError if the netns fabric is unavailable.
     """
     rows = []
-    async with running(topology(), Home(folder), None, Netns()) as cluster:
+    async with running_cluster(topology(), Home(folder), None, NetnsFabric()) as cluster:
         wanted = {"memory": MEMORY, "node": NODES[0], "workload": "service", "switch": SWITCH}
         await cluster.api.post("/vms", {"name": VM, **wanted})
-        await cluster.online(VM)
-        for count, goal in OVER.items():
-            clients = await _connected(cluster, count)
-            crossings = []
+        await cluster.wait_online(VM)
+        for count, goal in WAIT_GOALS.items():
+            clients = await _connect_clients(cluster, count)
+            samples = []
             try:
                 for number in range(rounds):
                     note(f"clients: {count}, migration {number + 1} of {rounds}")
-                    crossings += await _crossed(cluster, clients)
+                    samples += await _measure_migration(cluster, clients)
             finally:
                 close(clients)
-            rows += [waits(goal, crossings), kept(clients, len(crossings), rounds)]
+            rows += [wait_row(goal, samples), connections_row(clients, len(samples), rounds)]
     return rows
 
 
-async def _connected(cluster: Cluster, count: int) -> Sequence[Client]:
+async def _connect_clients(cluster: Cluster, count: int) -> Sequence[Client]:
     """Connect from the coordinator's namespace, because a node cannot reach its own VMs."""
     address, host = (await cluster.vm(VM))["address"], cluster.lab.coordinators[0].namespace
-    return await asyncio.to_thread(inside, host, lambda: connected(address, count))
+    return await asyncio.to_thread(run_in_namespace, host, lambda: open_tcp_clients(address, count))
 
 
 def topology() -> Topology:
-    plain = topology_of(len(NODES), memory="1GiB", delay="1s")
+    plain = make_topology(len(NODES), memory="1GiB", delay="1s")
     switched = {"switches": (SWITCH,)}
     nodes = {name: node.model_copy(update=switched) for name, node in plain.nodes.items()}
     return plain.model_copy(update={"nodes": nodes})
 
 
-async def _crossed(cluster: Cluster, clients: Sequence[Client]) -> list[Crossing]:
+async def _measure_migration(cluster: Cluster, clients: Sequence[Client]) -> list[ClientSample]:
     """Migrate the VM to the other node. Return an empty list if the migration does not complete."""
-    here = (await cluster.vm(VM))["node"]
-    there = next(node for node in NODES if node != here)
-    repeated = [client.repeated for client in clients]
+    source = (await cluster.vm(VM))["node"]
+    target = next(node for node in NODES if node != source)
+    repeated = [client.retransmits for client in clients]
     for client in clients:
         client.gap_s = 0.0
     enough = threading.Event()
     asking = asyncio.create_task(
-        asyncio.to_thread(keep_asking, clients, 2 * ENDED_WITHIN_S, enough)
+        asyncio.to_thread(run_load, clients, 2 * MIGRATION_TIMEOUT_S, enough)
     )
     try:
-        await asyncio.sleep(FIRST_S)
-        record = await cluster.ended(await cluster.migrate(VM, there), ENDED_WITHIN_S)
+        await asyncio.sleep(WARM_UP_S)
+        record = await cluster.wait_ended(await cluster.migrate(VM, target), MIGRATION_TIMEOUT_S)
     finally:
         enough.set()
         seen = await asking
@@ -103,32 +107,32 @@ async def _crossed(cluster: Cluster, clients: Sequence[Client]) -> list[Crossing
     late = [
         client.gap_s
         for client, before in zip(clients, repeated, strict=True)
-        if client.repeated > before
+        if client.retransmits > before
     ]
-    return [Crossing(record["blackout_s"], seen.gaps_s, late)]
+    return [ClientSample(record["blackout_s"], seen.gaps_s, late)]
 
 
-def waits(goal: Goal, crossings: Sequence[Crossing]) -> Row:
+def wait_row(goal: Goal, samples: Sequence[ClientSample]) -> GoalResult:
     """Return a row with each migration's longest client wait in excess of the blackout."""
-    if not crossings:
-        return Row(goal, missing="no migration was completed")
-    blackouts = Spread.of(one.blackout_s for one in crossings).times(1e3)
-    row = Row(goal, [(max(one.gaps_s) - one.blackout_s) * 1e3 for one in crossings])
-    row = row.with_beside(f"blackout: {blackouts} ms")
+    if not samples:
+        return GoalResult(goal, missing="no migration was completed")
+    blackouts = Spread.of(one.blackout_s for one in samples).scaled(1e3)
+    row = GoalResult(goal, [(max(one.gaps_s) - one.blackout_s) * 1e3 for one in samples])
+    row = row.with_notes(f"blackout: {blackouts} ms")
     for name, share in (("50 %", 0.5), ("99 %", 0.99), ("all", 1.0)):
-        gaps = Spread.of(rank(one.gaps_s, share) for one in crossings).times(1e3)
-        row = row.with_beside(f"{name} waited at most {gaps} ms")
-    late = [gap_s for one in crossings for gap_s in one.late_s]
-    times = f": {Spread.of(late).times(1e3)} ms" if late else ""
-    return row.with_beside(f"waits with a retransmission: {len(late)}{times}")
+        gaps = Spread.of(percentile(one.gaps_s, share) for one in samples).scaled(1e3)
+        row = row.with_notes(f"{name} waited at most {gaps} ms")
+    late = [gap_s for one in samples for gap_s in one.late_s]
+    times = f": {Spread.of(late).scaled(1e3)} ms" if late else ""
+    return row.with_notes(f"waits with a retransmission: {len(late)}{times}")
 
 
-def kept(clients: Sequence[Client], completed: int, rounds: int) -> Row:
+def connections_row(clients: Sequence[Client], completed: int, rounds: int) -> GoalResult:
     """Return a row with the share of connections that survived all migrations intact."""
-    troubles = [client.trouble for client in clients if client.trouble]
-    heard = sum(client.known.count for client in clients)
-    return Row(KEPT, [1 - len(troubles) / len(clients)]).with_beside(
+    errors = [client.error for client in clients if client.error]
+    received = sum(client.expected.count for client in clients)
+    return GoalResult(CONNECTIONS_GOAL, [1 - len(errors) / len(clients)]).with_notes(
         f"{completed} of {rounds} migrations completed",
-        f"{sum(client.answers for client in clients)} answers to {heard} bytes",
-        *troubles[:TROUBLES_SHOWN],
+        f"{sum(client.answers for client in clients)} answers to {received} bytes",
+        *errors[:ERRORS_SHOWN],
     )

@@ -18,10 +18,10 @@ import rich.table
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import Runs, all_pages
-from agent.migration.stream.io.codecs import decoder_for, encoders_for
+from agent.migration.stream.io.codecs import create_decoder, create_encoders
 from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import PageSender
-from agent.vm.io.fill import filled
+from agent.vm.io.fill import fill_memory
 from lab.bench.labels import label
 from lab.bench.migration.page_path import (
     ATTEMPT,
@@ -29,8 +29,8 @@ from lab.bench.migration.page_path import (
     GIB,
     WIPED,
     Socks,
-    Way,
-    in_words,
+    TransferMethod,
+    format_spread,
     measure,
     spread,
     verify,
@@ -62,11 +62,11 @@ class Result:
         self.faster.append(first.seconds[-1] / self.seconds[-1])
 
 
-def _ways(*others: tuple[str, MigrationOptions]) -> list[Result]:
-    return [Result("as they are", PLAIN), *(Result(name, travel) for name, travel in others)]
+def _variants(*others: tuple[str, MigrationOptions]) -> list[Result]:
+    return [Result("as they are", PLAIN), *(Result(name, options) for name, options in others)]
 
 
-def _travel(compress: Compress, level: int = 1, delta_bytes: int = 0) -> MigrationOptions:
+def _options(compress: Compress, level: int = 1, delta_bytes: int = 0) -> MigrationOptions:
     return MigrationOptions(
         compress=compress,
         level=level,
@@ -75,14 +75,16 @@ def _travel(compress: Compress, level: int = 1, delta_bytes: int = 0) -> Migrati
     )
 
 
-def codecs(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> dict[str, list[Result]]:
+def measure_codecs(
+    memory_bytes: int, rounds: int, note: Callable[[str], None]
+) -> dict[str, list[Result]]:
     """Measure all variants for each kind of memory. The first result of each is the baseline."""
     size = min(memory_bytes, MEMORY_BYTES_MAX)
-    auto, zstd = _travel(Compress.AUTO), _travel(Compress.ZSTD)
+    auto, zstd = _options(Compress.AUTO), _options(Compress.ZSTD)
     found = {
-        "text": _ways(("auto", auto), ("zstd 1", zstd), ("zstd 3", _travel(Compress.ZSTD, 3))),
-        "random": _ways(("auto", auto), ("zstd 1", zstd)),
-        "delta": _ways(("delta", _travel(Compress.OFF, delta_bytes=2 * size))),
+        "text": _variants(("auto", auto), ("zstd 1", zstd), ("zstd 3", _options(Compress.ZSTD, 3))),
+        "random": _variants(("auto", auto), ("zstd 1", zstd)),
+        "delta": _variants(("delta", _options(Compress.OFF, delta_bytes=2 * size))),
     }
     with (
         closing(VmMemory.create("bench-source", size)) as source,
@@ -105,7 +107,7 @@ def codecs(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> dict[
 
 
 def _fill(memory: VmMemory, fill: Fill) -> None:
-    for _ in filled(memory, fill, seed=1):
+    for _ in fill_memory(memory, fill, seed=1):
         pass
 
 
@@ -113,7 +115,7 @@ def _fill(memory: VmMemory, fill: Fill) -> None:
 
 
 def _measure_whole(result: Result, source: VmMemory, target: VmMemory) -> None:
-    way = Way(result.name, partial(_send, result.travel), _receive)
+    way = TransferMethod(result.name, partial(_send, result.travel), _receive)
     runs = all_pages(source.pages)
     target.array.fill(WIPED)
     seconds, cpu_s = measure(way, (source, target), runs)
@@ -122,9 +124,9 @@ def _measure_whole(result: Result, source: VmMemory, target: VmMemory) -> None:
     result.cpu_s_per_gib.append(cpu_s * GIB / source.memory_bytes)
 
 
-def _sender(travel: MigrationOptions, socks: Socks, memory: VmMemory) -> PageSender:
-    encoders = encoders_for(travel, memory.pages)
-    return PageSender(socks, memory, ATTEMPT, checked=travel.checked, encoders=encoders)
+def _sender(options: MigrationOptions, socks: Socks, memory: VmMemory) -> PageSender:
+    encoders = create_encoders(options, memory.pages)
+    return PageSender(socks, memory, ATTEMPT, checked=options.checked, encoders=encoders)
 
 
 def _receiver(socks: Socks, memory: VmMemory, arrivals: "queue.Queue[object]") -> PageReceiver:
@@ -135,19 +137,19 @@ def _receiver(socks: Socks, memory: VmMemory, arrivals: "queue.Queue[object]") -
         ATTEMPT,
         on_arrival=arrivals.put,
         fresh=fresh,
-        decoder=decoder_for(),
+        decoder=create_decoder(),
     )
 
 
 def _send(
-    travel: MigrationOptions, socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory
+    options: MigrationOptions, socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory
 ) -> None:
-    _sender(travel, socks, memory).send_round(
+    _sender(options, socks, memory).send_round(
         0,
         runs,
         zero_check=True,
         stop=threading.Event(),
-        rate_bytes_per_s=travel.rate_bytes_per_s,
+        rate_bytes_per_s=options.rate_bytes_per_s,
     )
 
 
@@ -171,11 +173,11 @@ def _measure_later_rounds(result: Result, source: VmMemory, target: VmMemory) ->
     generator = np.random.default_rng(1)
     hot = all_pages(source.pages // 4)
     seconds, wire_bytes, cpu_s = 0.0, 0, 0.0
-    here, there = _connected()
+    client, accepted = _connected()
     arrivals: queue.Queue[object] = queue.Queue()
     with (
-        closing(_sender(result.travel, [here], source)) as sender,
-        closing(_receiver([there], target, arrivals)) as receiver,
+        closing(_sender(result.travel, [client], source)) as sender,
+        closing(_receiver([accepted], target, arrivals)) as receiver,
     ):
         receiver.start()
         sender.send_round(0, hot, zero_check=True, stop=threading.Event())
@@ -201,8 +203,8 @@ def _measure_later_rounds(result: Result, source: VmMemory, target: VmMemory) ->
 
 def _connected() -> tuple[socket.socket, socket.socket]:
     with socket.create_server(("127.0.0.1", 0)) as server:
-        here = socket.create_connection(server.getsockname())
-        return here, server.accept()[0]
+        client = socket.create_connection(server.getsockname())
+        return client, server.accept()[0]
 
 
 def _change(memory: VmMemory, pages: int, generator: np.random.Generator) -> None:
@@ -244,6 +246,6 @@ def as_table(title: str, found: dict[str, list[Result]]) -> rich.table.Table:
     for kind, results in found.items():
         for result in results:
             columns = (result.seconds, result.faster, result.cpu_s_per_gib)
-            share = in_words(result.shares) if result.shares else ""
-            table.add_row(kind, label(result.name), *map(in_words, columns), share)
+            share = format_spread(result.shares) if result.shares else ""
+            table.add_row(kind, label(result.name), *map(format_spread, columns), share)
     return table

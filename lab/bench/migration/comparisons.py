@@ -9,20 +9,20 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.bench.loads import (
-    CALM,
+    FASTER_THAN_LINK,
     IDLE,
     KEY_VALUE,
+    LIGHT,
     LOADS,
     MIB,
-    MUNCHER,
     RECORDS,
     TEXT,
     Load,
 )
-from lab.bench.qemu.qmp import MULTIFD, PACKED, PLAIN, POST_COPY, TIGHT, QemuWay
+from lab.bench.qemu.qmp import MULTIFD, MULTIFD_ZSTD, PLAIN, POST_COPY, TIGHT, QemuConfig
 
-WIRE = "118MB/s"
-WIRED_SHARE = 4
+LINK_RATE = "118MB/s"
+RATE_LIMITED_DIVISOR = 4
 """Rate-limited comparisons divide the VM size by this, or each migration would take ten seconds."""
 
 
@@ -41,7 +41,7 @@ class Case:
     asked_before: bool = False
     """Request an estimate before migrating."""
 
-    qemu: QemuWay | None = None
+    qemu: QemuConfig | None = None
 
 
 @dataclass(frozen=True)
@@ -63,18 +63,18 @@ class Comparison:
     def memory_bytes(self, asked_bytes: int) -> int:
         if self.fixed_bytes:
             return self.fixed_bytes
-        return max(16 * MIB, asked_bytes // WIRED_SHARE) if self.wired else asked_bytes
+        return max(16 * MIB, asked_bytes // RATE_LIMITED_DIVISOR) if self.wired else asked_bytes
 
 
 MARKINGS = ("round", "sent", "peek")
-TIMES_THE_WIRE = (1.3, 1.5, 2.0, 3.0)
+DIRTY_RATE_RATIOS = (1.3, 1.5, 2.0, 3.0)
 """Closer to 1, the 2008 R2 policy runs out of rounds before the dirty set settles."""
 
 MARKED_BYTES_PER_S, MARKED_SET_BYTES = 60_000_000, 32 * MIB
 
 
 @dataclass(frozen=True)
-class MarkedCase(Case):
+class MarkingCase(Case):
     """A case whose guest writes at a multiple of the link rate."""
 
     times_the_wire: float = 1.0
@@ -84,7 +84,7 @@ class MarkedCase(Case):
         return str(self.travel["marking"])
 
 
-def _marked(marking: str, times: float) -> MarkedCase:
+def _marking_case(marking: str, times: float) -> MarkingCase:
     """Build a case in which unwritten pages are zero, so cost nothing, and the downtime is
     unreachable.
     """
@@ -92,20 +92,20 @@ def _marked(marking: str, times: float) -> MarkedCase:
     load = Load("uniform 60 MB/s over 32 MiB", "uniform", rate, size, fill="zero")
     travel = {"rate": f"{round(rate / times)}B/s", "marking": marking, "downtime": "1ms"}
     name = f"{marking}, {times:g} times the wire"
-    return MarkedCase(name, load, travel=travel, times_the_wire=times)
+    return MarkingCase(name, load, travel=travel, times_the_wire=times)
 
 
-MARKED = Comparison(
+MARKING_COMPARISON = Comparison(
     "marking",
     "when dirty bits are cleared: the steady-state dirty set of a random writer",
-    tuple(_marked(marking, times) for times in TIMES_THE_WIRE for marking in MARKINGS),
+    tuple(_marking_case(marking, times) for times in DIRTY_RATE_RATIOS for marking in MARKINGS),
     fixed_bytes=2 * MARKED_SET_BYTES,
     rounds_max=2,
 )
 
 
-def _wired(name: str, load: Load, policy: str = "2008r2", **travel: Any) -> Case:
-    return Case(name, load, policy, {"rate": WIRE, **travel})
+def _rate_limited(name: str, load: Load, policy: str = "2008r2", **travel: Any) -> Case:
+    return Case(name, load, policy, {"rate": LINK_RATE, **travel})
 
 
 def _streams(count: int, **travel: Any) -> Case:
@@ -117,9 +117,9 @@ COMPARISONS = (
         "rounds",
         "when pre-copy stops: after ten rounds, or at a target downtime",
         (
-            _wired("2008 R2: ten rounds", KEY_VALUE),
+            _rate_limited("2008 R2: ten rounds", KEY_VALUE),
             *(
-                _wired(f"downtime {ms} ms", KEY_VALUE, "downtime", downtime=f"{ms}ms")
+                _rate_limited(f"downtime {ms} ms", KEY_VALUE, "downtime", downtime=f"{ms}ms")
                 for ms in (300, 100, 20)
             ),
         ),
@@ -129,7 +129,7 @@ COMPARISONS = (
         "policies",
         "every policy with a guest that writes faster than the link",
         tuple(
-            _wired(policy, MUNCHER, policy)
+            _rate_limited(policy, FASTER_THAN_LINK, policy)
             for policy in ("2008r2", "clark", "auto-converge", "ramp", "post-copy")
         ),
         wired=True,
@@ -138,7 +138,7 @@ COMPARISONS = (
         "auto-converge",
         "CPU throttling step sizes",
         tuple(
-            _wired(f"steps of {step:g}", MUNCHER, f"auto-converge:step={step:g}")
+            _rate_limited(f"steps of {step:g}", FASTER_THAN_LINK, f"auto-converge:step={step:g}")
             for step in (0.1, 0.05, 0.2, 0.4)
         ),
         wired=True,
@@ -147,9 +147,9 @@ COMPARISONS = (
         "post-copy",
         "pre-copy rounds before post-copy",
         (
-            _wired("2008 R2: no post-copy", MUNCHER),
+            _rate_limited("2008 R2: no post-copy", FASTER_THAN_LINK),
             *(
-                _wired(f"after {rounds}", MUNCHER, f"post-copy:rounds={rounds}")
+                _rate_limited(f"after {rounds}", FASTER_THAN_LINK, f"post-copy:rounds={rounds}")
                 for rounds in (1, 2, 5)
             ),
         ),
@@ -159,9 +159,9 @@ COMPARISONS = (
         "compression",
         "zstd levels at 1 Gbit/s, with memory full of text and code",
         (
-            _wired("off", TEXT),
-            _wired("auto", TEXT, compress="auto"),
-            *(_wired(f"zstd {n}", TEXT, compress="zstd", level=n) for n in (1, 3, 9)),
+            _rate_limited("off", TEXT),
+            _rate_limited("auto", TEXT, compress="auto"),
+            *(_rate_limited(f"zstd {n}", TEXT, compress="zstd", level=n) for n in (1, 3, 9)),
         ),
         wired=True,
     ),
@@ -169,9 +169,9 @@ COMPARISONS = (
         "compression-random",
         "the cost of compression on incompressible memory",
         (
-            _wired("off", IDLE),
-            _wired("auto", IDLE, compress="auto"),
-            _wired("zstd 1", IDLE, compress="zstd"),
+            _rate_limited("off", IDLE),
+            _rate_limited("auto", IDLE, compress="auto"),
+            _rate_limited("zstd 1", IDLE, compress="zstd"),
         ),
         wired=True,
     ),
@@ -194,16 +194,19 @@ COMPARISONS = (
         "delta",
         "delta cache sizes",
         (
-            _wired("no delta", RECORDS),
-            *(_wired(f"{n} MiB", RECORDS, delta=f"{n}MiB") for n in (8, 64, 256)),
-            _wired("64 MiB, marks taken when sent", RECORDS, delta="64MiB", marking="sent"),
+            _rate_limited("no delta", RECORDS),
+            *(_rate_limited(f"{n} MiB", RECORDS, delta=f"{n}MiB") for n in (8, 64, 256)),
+            _rate_limited("64 MiB, marks taken when sent", RECORDS, delta="64MiB", marking="sent"),
         ),
         wired=True,
     ),
     Comparison(
         "kept",
         "reuse of the memory image that the target cached from an earlier stay",
-        (_wired("all are sent", CALM), _wired("kept ones are not", CALM, kept=True)),
+        (
+            _rate_limited("all are sent", LIGHT),
+            _rate_limited("kept ones are not", LIGHT, kept=True),
+        ),
         wired=True,
     ),
     Comparison("streams", "parallel connections", tuple(map(_streams, (1, 2, 4)))),
@@ -211,12 +214,12 @@ COMPARISONS = (
         "ladder",
         "bandwidth limits",
         tuple(
-            Case(f"{rate} MB/s" if rate else "no limit", CALM, travel={"rate": f"{rate}MB/s"})
+            Case(f"{rate} MB/s" if rate else "no limit", LIGHT, travel={"rate": f"{rate}MB/s"})
             for rate in (118, 30, 300, 1000, 0)
         ),
         wired=True,
     ),
-    MARKED,
+    MARKING_COMPARISON,
     Comparison(
         "checks",
         "batch checksums, and memory verification at switchover",
@@ -234,14 +237,14 @@ COMPARISONS = (
             Case("encrypted", travel={"encrypt": True}),
             Case("in the clear, 2 streams", travel={"streams": 2}),
             Case("encrypted, 2 streams", travel={"streams": 2, "encrypt": True}),
-            _wired("in the clear, 1 Gbit/s", IDLE),
-            _wired("encrypted, 1 Gbit/s", IDLE, encrypt=True),
+            _rate_limited("in the clear, 1 Gbit/s", IDLE),
+            _rate_limited("encrypted, 1 Gbit/s", IDLE, encrypt=True),
         ),
     ),
     Comparison(
         "workloads",
         "the named workloads at 1 Gbit/s: predicted and measured",
-        tuple(_wired(load.name, load) for load in LOADS),
+        tuple(_rate_limited(load.name, load) for load in LOADS),
         wired=True,
     ),
     Comparison(
@@ -250,16 +253,16 @@ COMPARISONS = (
         (
             Case("hvlab, 1 stream"),
             Case("hvlab, 2 streams", travel={"streams": 2}),
-            *(Case(way.name, qemu=way) for way in (PLAIN, MULTIFD, PACKED, POST_COPY)),
+            *(Case(way.name, qemu=way) for way in (PLAIN, MULTIFD, MULTIFD_ZSTD, POST_COPY)),
         ),
     ),
     Comparison(
         "qemu-busy",
         "QEMU with the same memory content and a guest that writes 20 MB/s over 64 MiB",
         (
-            Case("hvlab, downtime 5 ms", CALM, "downtime", {"downtime": "5ms"}),
-            Case("hvlab, post-copy", CALM, "post-copy:rounds=1", {"downtime": "1ms"}),
-            *(Case(way.name, CALM, qemu=way) for way in (PLAIN, MULTIFD, TIGHT, POST_COPY)),
+            Case("hvlab, downtime 5 ms", LIGHT, "downtime", {"downtime": "5ms"}),
+            Case("hvlab, post-copy", LIGHT, "post-copy:rounds=1", {"downtime": "1ms"}),
+            *(Case(way.name, LIGHT, qemu=way) for way in (PLAIN, MULTIFD, TIGHT, POST_COPY)),
         ),
     ),
 )

@@ -16,13 +16,13 @@ from typing import Any
 import psutil
 
 from lab.bench import plots
-from lab.bench.figures import Spread, ratios, short
 from lab.bench.migration.comparisons import Case
-from lab.bench.moving import NODES, Field, Ground
 from lab.bench.report import Section, Table
+from lab.bench.stats import Spread, format_number, ratios
+from lab.bench.testbed import NODES, MigrationLab, MigrationLabManager
 from lab.errors import LabError
 from lab.home import LabRecord
-from lab.process.procfs import family
+from lab.process.procfs import descendants
 
 MB = 1e6
 WIRE_BYTES_PER_S = 118e6
@@ -36,11 +36,11 @@ ABOUT = (
     "Points are the median migration time of an idle guest, from when the target's memory was "
     "populated, with minimum and maximum; lines are bytes divided by rate."
 )
-HEADS = ("factor", "at", "total, s", "bytes / rate, s", "vs. first")
+HEADINGS = ("factor", "at", "total, s", "bytes / rate, s", "vs. first")
 
 
 @dataclass(frozen=True, slots=True)
-class Cause:
+class Factor:
     """A varied factor with its unit and values."""
 
     name: str
@@ -53,24 +53,24 @@ class Curves:
     """Migration times by factor and value. `vm_bytes` is the VM size when the rate is varied."""
 
     vm_bytes: int
-    causes: tuple[Cause, ...]
+    causes: tuple[Factor, ...]
     totals_s: dict[str, dict[float, list[float]]] = field(default_factory=dict)
 
     def as_data(self) -> dict[str, Any]:
         return asdict(self)
 
-    def memory_bytes(self, cause: Cause, value: float) -> int:
+    def memory_bytes(self, factor: Factor, value: float) -> int:
         """Return the VM size for a data point. CPU contention needs a long migration to show."""
-        match cause.name:
+        match factor.name:
             case "rate":
                 return self.vm_bytes
             case "memory":
                 return round(value * MB)
         return round(self.vm_bytes * max(MEMORY_SHARES))
 
-    def reckoned_s(self, cause: Cause, value: float) -> float | None:
+    def expected_s(self, factor: Factor, value: float) -> float | None:
         """Return bytes divided by rate, or None where the link is not the bottleneck."""
-        match cause.name:
+        match factor.name:
             case "rate":
                 return self.vm_bytes / (value * MB)
             case "memory":
@@ -78,16 +78,16 @@ class Curves:
         return None
 
 
-def causes_of(vm_bytes: int) -> tuple[Cause, ...]:
+def factors(vm_bytes: int) -> tuple[Factor, ...]:
     return (
-        Cause("rate", "MB/s", RATES),
-        Cause("memory", "MB", tuple(share * vm_bytes / MB for share in MEMORY_SHARES)),
-        Cause("busy source", "programs", PROGRAMS),
-        Cause("busy target", "programs", PROGRAMS),
+        Factor("rate", "MB/s", RATES),
+        Factor("memory", "MB", tuple(share * vm_bytes / MB for share in MEMORY_SHARES)),
+        Factor("busy source", "programs", PROGRAMS),
+        Factor("busy target", "programs", PROGRAMS),
     )
 
 
-async def measured(
+async def measure_curves(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Curves:
     """Measure every value of every factor, interleaved. Raise LabError on a single CPU."""
@@ -95,44 +95,46 @@ async def measured(
     if len(processors) < len(NODES):
         raise LabError("This benchmark needs two processors, one for each node.")
     vm_bytes = memory_bytes // VM_SHARE
-    found = Curves(vm_bytes, causes_of(vm_bytes))
-    async with Ground(int(vm_bytes * max(MEMORY_SHARES)), folder) as ground:
-        cluster = (await ground.field()).cluster
+    found = Curves(vm_bytes, factors(vm_bytes))
+    async with MigrationLabManager(int(vm_bytes * max(MEMORY_SHARES)), folder) as labs:
+        cluster = (await labs.testbed()).cluster
         processor_of = dict(zip(NODES, processors, strict=True))
-        bind(cluster.lab, processor_of)
+        pin_nodes(cluster.lab, processor_of)
         for number in range(rounds):
-            for cause in found.causes:
-                note(f"{cause.name}, round {number + 1} of {rounds}")
-                for value in cause.values if number % 2 == 0 else reversed(cause.values):
-                    place = Field(cluster, found.memory_bytes(cause, value))
-                    total_s = await _total_s(place, cause, value, processor_of)
-                    of_cause = found.totals_s.setdefault(cause.name, {})
+            for factor in found.causes:
+                note(f"{factor.name}, round {number + 1} of {rounds}")
+                for value in factor.values if number % 2 == 0 else reversed(factor.values):
+                    testbed = MigrationLab(cluster, found.memory_bytes(factor, value))
+                    total_s = await _total_s(testbed, factor, value, processor_of)
+                    of_cause = found.totals_s.setdefault(factor.name, {})
                     of_cause.setdefault(value, []).append(total_s)
     return found
 
 
-async def _total_s(place: Field, cause: Cause, value: float, processor_of: dict[str, int]) -> float:
+async def _total_s(
+    testbed: MigrationLab, factor: Factor, value: float, processor_of: dict[str, int]
+) -> float:
     """Return the total time of one migration from the first node to the second."""
-    rate = {"rate": f"{value:g}MB/s", "memory": f"{WIRE_BYTES_PER_S / MB:g}MB/s"}.get(cause.name)
-    case = Case(cause.name, travel={"rate": rate} if rate else {})
-    busy = {"busy source": NODES[0], "busy target": NODES[1]}.get(cause.name)
-    with counting(processor_of[busy], int(value)) if busy else contextlib.nullcontext():
-        total_s = (await place.migrated(case)).total_s
-    await place.clear()
+    rate = {"rate": f"{value:g}MB/s", "memory": f"{WIRE_BYTES_PER_S / MB:g}MB/s"}.get(factor.name)
+    case = Case(factor.name, travel={"rate": rate} if rate else {})
+    busy = {"busy source": NODES[0], "busy target": NODES[1]}.get(factor.name)
+    with busy_loops(processor_of[busy], int(value)) if busy else contextlib.nullcontext():
+        total_s = (await testbed.migrate(case)).total_s
+    await testbed.clear()
     return total_s
 
 
-def bind(lab: LabRecord, processor_of: dict[str, int]) -> None:
+def pin_nodes(lab: LabRecord, processor_of: dict[str, int]) -> None:
     """Pin each node's processes, and thus their future children, to its processor."""
     for node, processor in processor_of.items():
         leader = lab.node(node).process
-        for process in (leader, *family(leader)):
+        for process in (leader, *descendants(leader)):
             for thread in psutil.Process(process.pid).threads():
                 os.sched_setaffinity(thread.id, {processor})
 
 
 @contextlib.contextmanager
-def counting(processor: int, programs: int) -> Iterator[None]:
+def busy_loops(processor: int, programs: int) -> Iterator[None]:
     """Run `programs` busy loops on `processor`."""
     started = []
     try:
@@ -149,24 +151,26 @@ def counting(processor: int, programs: int) -> Iterator[None]:
 
 def section(found: Curves) -> Section:
     rows, pictures = [], []
-    for cause in found.causes:
-        totals = found.totals_s[cause.name]
-        first = totals[cause.values[0]]
-        reckoned = {value: found.reckoned_s(cause, value) for value in cause.values}
+    for factor in found.causes:
+        totals = found.totals_s[factor.name]
+        first = totals[factor.values[0]]
+        expected = {value: found.expected_s(factor, value) for value in factor.values}
         rows += [
             (
-                cause.name,
-                f"{value:.3g} {cause.unit}",
+                factor.name,
+                f"{value:.3g} {factor.unit}",
                 str(Spread.of(totals[value])),
-                "" if (told := reckoned[value]) is None else short(told),
+                "" if (expected_s := expected[value]) is None else format_number(expected_s),
                 str(Spread.of(ratios(totals[value], first))),
             )
-            for value in cause.values
+            for value in factor.values
         ]
-        spreads = {value: Spread.of(totals[value]) for value in cause.values}
+        spreads = {value: Spread.of(totals[value]) for value in factor.values}
         points = [(value, one.least, one.median, one.most) for value, one in spreads.items()]
-        theory = [(value, told) for value, told in reckoned.items() if told is not None]
-        line = plots.Curve(cause.name, theory, points)
-        pictures.append((plots.curves([line], f"{cause.name}, {cause.unit}", "total, s"), ABOUT))
+        theory = [
+            (value, expected_s) for value, expected_s in expected.items() if expected_s is not None
+        ]
+        line = plots.Curve(factor.name, theory, points)
+        pictures.append((plots.curves([line], f"{factor.name}, {factor.unit}", "total, s"), ABOUT))
     title = "Factors in migration time"
-    return Section("curves", title, [Table(title, HEADS, rows, ABOUT)], pictures)
+    return Section("curves", title, [Table(title, HEADINGS, rows, ABOUT)], pictures)

@@ -11,10 +11,10 @@ from typing import Any
 
 import rich.table
 
-from lab.bench.figures import Spread, ratios, short
-from lab.bench.loads import CALM, IDLE, RECORDS, ZIPF, Load
-from lab.bench.migration.comparisons import WIRE
-from lab.cluster import Cluster, running, topology_of
+from lab.bench.loads import IDLE, LIGHT, RECORDS, ZIPF, Load
+from lab.bench.migration.comparisons import LINK_RATE
+from lab.bench.stats import Spread, format_number, ratios
+from lab.cluster import Cluster, make_topology, running_cluster
 from lab.errors import LabError
 from lab.home import Home
 from lab.polling import until
@@ -29,18 +29,18 @@ VM_SHARE = 8
 VM_BYTES_MIN = 16 << 20
 LOADS: tuple[tuple[str, Load, int], ...] = (
     ("idle", IDLE, 0),
-    ("uniform", CALM, 20_000_000),
+    ("uniform", LIGHT, 20_000_000),
     ("zipf", ZIPF, 30_000_000),
     ("records", RECORDS, 10_000_000),
 )
 """The name, workload and write rate of each VM."""
 
 AT_ONCE = (1, 2)
-WITHIN_S, FORETOLD_WITHIN_S = 120.0, 30.0
+DRAIN_TIMEOUT_S, ESTIMATE_TIMEOUT_S = 120.0, 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Drained:
+class DrainResult:
     """One drain: its predicted (`told`) and measured duration and order."""
 
     at_once: int
@@ -65,7 +65,7 @@ class Drains:
     """All drains, by the number of concurrent migrations."""
 
     vm_bytes: int
-    found: dict[int, list[Drained]] = field(default_factory=lambda: {n: [] for n in AT_ONCE})
+    found: dict[int, list[DrainResult]] = field(default_factory=lambda: {n: [] for n in AT_ONCE})
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -74,56 +74,56 @@ class Drains:
         }
 
 
-async def drains(
+async def measure_drains(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Drains:
     """Run `rounds` drains per concurrency, interleaved. The VMs return without a rate limit."""
     result = Drains(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
     room = exact_size(result.vm_bytes * (len(LOADS) + 1))
-    topology = topology_of(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
-    async with running(topology, Home(folder / "home")) as cluster:
+    topology = make_topology(NODES, memory=room, delay="1s", more="personality: 2012r2\n")
+    async with running_cluster(topology, Home(folder / "home")) as cluster:
         for name, load, rate in LOADS:
-            words = Load(load.name, load.kind, rate, load.set_bytes).workload(result.vm_bytes)
-            await cluster.create(name, str(result.vm_bytes), DRAINED, words)
+            workload = Load(load.name, load.kind, rate, load.set_bytes).workload(result.vm_bytes)
+            await cluster.create(name, str(result.vm_bytes), DRAINED, workload)
         for number in range(rounds):
             for at_once in AT_ONCE if number % 2 == 0 else reversed(AT_ONCE):
                 note(f"drain, round {number + 1} of {rounds}: {at_once} at once")
-                result.found[at_once].append(await _drained(cluster, at_once))
-                await _back(cluster)
+                result.found[at_once].append(await _drain(cluster, at_once))
+                await _migrate_back(cluster)
     return result
 
 
-async def _drained(cluster: Cluster, at_once: int) -> Drained:
+async def _drain(cluster: Cluster, at_once: int) -> DrainResult:
     await cluster.api.patch("/cluster/properties", {"MigrationsPerNode": at_once})
-    await cluster.api.patch("/networks/migration", {"migration_rate": WIRE})
-    told = await _foretold(cluster)
+    await cluster.api.patch("/networks/migration", {"migration_rate": LINK_RATE})
+    predicted = await _estimate(cluster)
     known = {row["attempt"] for row in await cluster.api.get("/attempts")}
     began = boottime()
     await cluster.api.post(f"/nodes/{DRAINED}/pause", {"drain": True})
-    await until("the drain did not finish", lambda: _is_empty(cluster), WITHIN_S)
+    await until("the drain did not finish", lambda: _is_empty(cluster), DRAIN_TIMEOUT_S)
     took_s = boottime() - began
     rows = [row for row in await cluster.api.get("/attempts") if row["attempt"] not in known]
     done = sorted((row for row in rows if row["outcome"] == "completed"), key=_number)
     if len(done) < len(LOADS):
         raise LabError(f"only {len(done)} of {len(LOADS)} VMs were live-migrated")
-    records = [await cluster.ended(row["attempt"]) for row in done]
-    return Drained(
+    records = [await cluster.wait_ended(row["attempt"]) for row in done]
+    return DrainResult(
         at_once,
-        {name: float(figure) for name, figure in told["total_s"].items()},
-        tuple(told["order"]),
+        {name: float(figure) for name, figure in predicted["total_s"].items()},
+        tuple(predicted["order"]),
         took_s,
         tuple(str(record["vm"]) for record in records),
         {str(record["vm"]): _error(record) for record in records if record["predicted"]},
     )
 
 
-async def _foretold(cluster: Cluster) -> dict[str, Any]:
+async def _estimate(cluster: Cluster) -> dict[str, Any]:
     try:
-        async with asyncio.timeout(FORETOLD_WITHIN_S):
-            told: dict[str, Any] = await cluster.api.post(f"/nodes/{DRAINED}/estimate", {})
-            return told
+        async with asyncio.timeout(ESTIMATE_TIMEOUT_S):
+            predicted: dict[str, Any] = await cluster.api.post(f"/nodes/{DRAINED}/estimate", {})
+            return predicted
     except TimeoutError:
-        raise LabError(f"no drain estimate arrived within {FORETOLD_WITHIN_S:g} s") from None
+        raise LabError(f"no drain estimate arrived within {ESTIMATE_TIMEOUT_S:g} s") from None
 
 
 def _number(row: dict[str, Any]) -> int:
@@ -131,8 +131,8 @@ def _number(row: dict[str, Any]) -> int:
 
 
 def _error(record: dict[str, Any]) -> float:
-    told = float(record["predicted"]["total_s"])
-    return abs(told - float(record["total_s"])) / float(record["total_s"])
+    predicted = float(record["predicted"]["total_s"])
+    return abs(predicted - float(record["total_s"])) / float(record["total_s"])
 
 
 async def _is_empty(cluster: Cluster) -> bool | None:
@@ -141,16 +141,16 @@ async def _is_empty(cluster: Cluster) -> bool | None:
     return True if gone else None
 
 
-async def _back(cluster: Cluster) -> None:
+async def _migrate_back(cluster: Cluster) -> None:
     """Migrate the VMs back one by one and let their guests settle."""
     await cluster.api.patch("/networks/migration", {"migration_rate": 0})
     await cluster.api.post(f"/nodes/{DRAINED}/resume", {})
-    await cluster.until_node(DRAINED, "Up")
+    await cluster.wait_for_node(DRAINED, "Up")
     for name, _, _ in LOADS:
-        record = await cluster.ended(await cluster.migrate(name, DRAINED))
+        record = await cluster.wait_ended(await cluster.migrate(name, DRAINED))
         if record["outcome"] != "completed":
             raise LabError(f"{name} did not migrate back: {record['reason']}")
-        await cluster.online(name)
+        await cluster.wait_online(name)
     await asyncio.sleep(1.0)
 
 
@@ -178,7 +178,7 @@ def as_table(found: Drains) -> rich.table.Table:
     return table
 
 
-def _cells(some: Sequence[Drained], first: Sequence[float]) -> list[str]:
+def _cells(some: Sequence[DrainResult], first: Sequence[float]) -> list[str]:
     took = [one.took_s for one in some]
     each = [error for one in some for error in one.errors.values()]
     return [
@@ -188,6 +188,6 @@ def _cells(some: Sequence[Drained], first: Sequence[float]) -> list[str]:
         str(Spread.of(one.error for one in some)),
         f"{sum(one.is_within for one in some)} of {len(some)}",
         f"{sum(one.order == one.told_order for one in some)} of {len(some)}",
-        short(Spread.of(each).median) if each else "",
+        format_number(Spread.of(each).median) if each else "",
         str(Spread.of(ratios(took, first))),
     ]

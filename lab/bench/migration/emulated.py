@@ -13,17 +13,17 @@ from typing import Any
 
 import rich.table
 
-from lab.bench.figures import Spread, short
-from lab.bench.loads import CALM, Load
+from lab.bench.loads import LIGHT, Load
 from lab.bench.migration.comparisons import Case
-from lab.bench.moving import NODES, ROOM, Field
-from lab.cluster import ANY_PORT, running, topology_of
+from lab.bench.stats import Spread, format_number
+from lab.bench.testbed import HEADROOM_BYTES, NODES, MigrationLab
+from lab.cluster import ANY_PORT, make_topology, running_cluster
 from lab.errors import LabError
 from lab.fabric.layout import Fabric
 from lab.home import Home
-from lab.links.chances import SEGMENT_BYTES
-from lab.netns.fabric import Netns
-from lab.relay.wires import SEGMENT_HEADERS_BYTES
+from lab.links.randomness import SEGMENT_BYTES
+from lab.netns.fabric import NetnsFabric
+from lab.relay.network import SEGMENT_HEADERS_BYTES
 from lab.topology.topology import Topology
 from protocol.names import PAGE_BYTES
 from protocol.units import exact_size
@@ -33,14 +33,14 @@ BYTES_PER_S = 125_000_000
 PAGE_BYTES_PER_S = BYTES_PER_S * SEGMENT_BYTES / (SEGMENT_BYTES + SEGMENT_HEADERS_BYTES)
 """The payload rate of a 1 Gbit/s link, without headers."""
 
-WITHIN = 0.1
+TOLERANCE = 0.1
 ROUNDS_MAX = 5
 """Each migration takes ten seconds, and they vary little."""
 
 
-def reckoned_s(memory_bytes: int, load: Load) -> float:
+def theoretical_s(memory_bytes: int, load: Load) -> float:
     """Return the theoretical duration of all rounds, until less than a page is dirty."""
-    size, left = load.in_memory(memory_bytes), float(memory_bytes)
+    size, left = load.working_set_bytes(memory_bytes), float(memory_bytes)
     total_s = 0.0
     while left >= PAGE_BYTES:
         seconds = left / PAGE_BYTES_PER_S
@@ -50,7 +50,7 @@ def reckoned_s(memory_bytes: int, load: Load) -> float:
 
 
 @dataclass(slots=True)
-class Emulated:
+class EmulatedResult:
     """Migration times by fabric, and the reason for each unavailable fabric."""
 
     reckoned_s: float
@@ -58,8 +58,8 @@ class Emulated:
     missing: dict[str, str] = field(default_factory=dict)
 
     def verdict(self, fabric: str) -> str:
-        off = Spread.of(self.totals_s[fabric]).median / self.reckoned_s - 1
-        return f"{'held' if abs(off) <= WITHIN else 'missed'}: {off * 100:+.1f} %"
+        deviation = Spread.of(self.totals_s[fabric]).median / self.reckoned_s - 1
+        return f"{'held' if abs(deviation) <= TOLERANCE else 'missed'}: {deviation * 100:+.1f} %"
 
     def as_data(self) -> dict[str, Any]:
         return {
@@ -69,21 +69,21 @@ class Emulated:
         }
 
 
-async def emulated(
+async def measure_emulated(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
-) -> Emulated:
+) -> EmulatedResult:
     """Run the migrations on one fabric after another."""
-    found = Emulated(reckoned_s(memory_bytes, CALM))
-    fabrics: tuple[Fabric, ...] = (ANY_PORT, Netns())
+    found = EmulatedResult(theoretical_s(memory_bytes, LIGHT))
+    fabrics: tuple[Fabric, ...] = (ANY_PORT, NetnsFabric())
     for fabric in fabrics:
         try:
-            async with running(
+            async with running_cluster(
                 topology(memory_bytes), Home(folder / fabric.name), None, fabric
             ) as cluster:
-                place = Field(cluster, memory_bytes)
+                testbed = MigrationLab(cluster, memory_bytes)
                 for number in range(min(rounds, ROUNDS_MAX)):
                     note(f"{fabric.name}, migration {number + 1}")
-                    moved = await place.migrated(Case("emulated", CALM))
+                    moved = await testbed.migrate(Case("emulated", LIGHT))
                     found.totals_s.setdefault(fabric.name, []).append(moved.total_s)
         except LabError as error:
             found.missing[fabric.name] = str(error)
@@ -91,21 +91,21 @@ async def emulated(
 
 
 def topology(memory_bytes: int) -> Topology:
-    plain = topology_of(len(NODES), memory=exact_size(memory_bytes + ROOM), delay="1s")
+    plain = make_topology(len(NODES), memory=exact_size(memory_bytes + HEADROOM_BYTES), delay="1s")
     wire = plain.networks[NETWORK].model_copy(update={"rate": BYTES_PER_S})
     return plain.model_copy(update={"networks": {**plain.networks, NETWORK: wire}})
 
 
-def as_table(memory_bytes: int, found: Emulated) -> rich.table.Table:
+def as_table(memory_bytes: int, found: EmulatedResult) -> rich.table.Table:
     memory = exact_size(memory_bytes)
-    missing = [f"{fabric}: {why}" for fabric, why in found.missing.items()]
+    missing = [f"{fabric}: {reason}" for fabric, reason in found.missing.items()]
     table = rich.table.Table(
-        title=f"{memory} over an emulated 1 Gbit/s link, {CALM.name}", caption="\n".join(missing)
+        title=f"{memory} over an emulated 1 Gbit/s link, {LIGHT.name}", caption="\n".join(missing)
     )
     table.add_column("fabric")
-    for heading in ("total, s", "expected, s", f"within {WITHIN * 100:.0f} %"):
+    for heading in ("total, s", "expected, s", f"within {TOLERANCE * 100:.0f} %"):
         table.add_column(heading, justify="right")
     for fabric, totals_s in found.totals_s.items():
         spread = str(Spread.of(totals_s))
-        table.add_row(fabric, spread, short(found.reckoned_s), found.verdict(fabric))
+        table.add_row(fabric, spread, format_number(found.reckoned_s), found.verdict(fabric))
     return table

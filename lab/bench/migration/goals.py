@@ -7,17 +7,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.bench.figures import Spread, short
 from lab.bench.labels import label
-from lab.bench.loads import CALM, EMPTY, FAST, LOADS, RECORDS, TEXT
-from lab.bench.migration.comparisons import WIRE, Case, Comparison
+from lab.bench.loads import EMPTY, FAST, LIGHT, LOADS, RECORDS, TEXT
+from lab.bench.migration.comparisons import LINK_RATE, Case, Comparison
 from lab.bench.qemu.qmp import MULTIFD, PLAIN, POST_COPY, POST_COPY_LINUX, TIGHT, TIGHT_LINUX
+from lab.bench.stats import Spread, format_number
 
 OURS, CHECKED = "hvlab, 1 stream, checksums", "hvlab, 2 streams, checksums"
 FASTEST = "hvlab, 2 streams, no checksums"
 PRE, POST = "hvlab, pre-copy", "hvlab, post-copy"
 DOWNTIME = {"downtime": "5ms"}
-WIRED = {"rate": WIRE}
+RATE_LIMITED = {"rate": LINK_RATE}
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,11 +33,13 @@ class Goal:
 
     @property
     def wanted(self) -> str:
-        return f"{'at least' if self.at_least else 'at most'} {short(self.limit)} {self.unit}"
+        return (
+            f"{'at least' if self.at_least else 'at most'} {format_number(self.limit)} {self.unit}"
+        )
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class GoalResult:
     """The samples for a goal, or in `missing` the reason why there are none."""
 
     goal: Goal
@@ -46,7 +48,7 @@ class Row:
     beside: str = ""
     """Additional information that does not affect the verdict."""
 
-    def with_beside(self, *notes: str) -> "Row":
+    def with_notes(self, *notes: str) -> "GoalResult":
         return replace(self, beside="; ".join(note for note in (self.beside, *notes) if note))
 
     @property
@@ -57,7 +59,7 @@ class Row:
         return spread.median
 
     @property
-    def is_held(self) -> bool:
+    def is_met(self) -> bool:
         if not self.figures:
             return False
         limit = self.goal.limit
@@ -67,11 +69,11 @@ class Row:
     def verdict(self) -> str:
         if not self.figures:
             return f"not available: {self.missing}"
-        if self.is_held:
+        if self.is_met:
             return "held"
         off = abs(self.figure - self.goal.limit)
         share = f", {off / self.goal.limit * 100:.0f} %" if self.goal.limit else ""
-        return f"missed by {short(off)} {self.goal.unit}{share}"
+        return f"missed by {format_number(off)} {self.goal.unit}{share}"
 
     @property
     def cells(self) -> tuple[str, ...]:
@@ -84,13 +86,13 @@ class Row:
             "name": self.goal.name,
             "wanted": self.goal.wanted,
             "figures": list(self.figures),
-            "held": self.is_held,
+            "held": self.is_met,
             "verdict": self.verdict,
             "beside": self.beside,
         }
 
 
-OVER_VM = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)
+MEMORY_OVERHEAD = Goal("memory of an agent over its VM's", 64.0, "MiB", worst=True)
 
 TOTAL = Comparison(
     "total",
@@ -106,16 +108,16 @@ BLACKOUT = Comparison(
     "blackout",
     "a guest that writes 20 MB/s over 64 MiB, vs. QEMU",
     (
-        Case(PRE, CALM, "downtime", DOWNTIME),
-        *(Case(way.name, CALM, qemu=way) for way in (TIGHT_LINUX, TIGHT, PLAIN)),
+        Case(PRE, LIGHT, "downtime", DOWNTIME),
+        *(Case(way.name, LIGHT, qemu=way) for way in (TIGHT_LINUX, TIGHT, PLAIN)),
     ),
 )
-POSTED = Comparison(
+POST_COPY_COMPARISON = Comparison(
     "post-copy",
     "post-copy of a guest that writes 20 MB/s over 64 MiB, vs. QEMU",
     (
-        Case(POST, CALM, "post-copy:rounds=1", {"downtime": "1ms"}),
-        *(Case(way.name, CALM, qemu=way) for way in (POST_COPY, POST_COPY_LINUX)),
+        Case(POST, LIGHT, "post-copy:rounds=1", {"downtime": "1ms"}),
+        *(Case(way.name, LIGHT, qemu=way) for way in (POST_COPY, POST_COPY_LINUX)),
     ),
 )
 FAST_WRITER = Comparison(
@@ -123,36 +125,45 @@ FAST_WRITER = Comparison(
     "a guest that writes 1 GB/s over 512 MiB",
     (Case("no checksums", FAST, "downtime", {"downtime": "15ms", "checksum": False}),),
 )
-PACKED_TEXT = Comparison(
+COMPRESSED_TEXT = Comparison(
     "text",
     "memory full of text at 1 Gbit/s, with and without compression",
     (
-        Case("off", TEXT, travel=WIRED),
-        Case("auto", TEXT, travel={**WIRED, "compress": "auto"}),
-        Case("auto, 2 streams", TEXT, travel={**WIRED, "compress": "auto", "streams": 2}),
+        Case("off", TEXT, travel=RATE_LIMITED),
+        Case("auto", TEXT, travel={**RATE_LIMITED, "compress": "auto"}),
+        Case("auto, 2 streams", TEXT, travel={**RATE_LIMITED, "compress": "auto", "streams": 2}),
     ),
 )
-PACKED_RANDOM = Comparison(
+COMPRESSED_RANDOM = Comparison(
     "random",
     "random memory at 1 Gbit/s, with and without compression",
-    (Case("off", travel=WIRED), Case("auto", travel={**WIRED, "compress": "auto"})),
+    (Case("off", travel=RATE_LIMITED), Case("auto", travel={**RATE_LIMITED, "compress": "auto"})),
 )
 DELTAS = Comparison(
     "delta",
     "hot pages of which 64 bytes change, over 1 Gbit/s",
     (
         # "peek" skips hot pages in round 0, so later rounds would first send them whole.
-        Case("delta", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "sent"}),
-        Case("delta, peek", RECORDS, travel={**WIRED, "delta": "64MiB", "marking": "peek"}),
-        Case("no delta", RECORDS, travel={**WIRED, "marking": "sent"}),
+        Case("delta", RECORDS, travel={**RATE_LIMITED, "delta": "64MiB", "marking": "sent"}),
+        Case("delta, peek", RECORDS, travel={**RATE_LIMITED, "delta": "64MiB", "marking": "peek"}),
+        Case("no delta", RECORDS, travel={**RATE_LIMITED, "marking": "sent"}),
     ),
 )
 FORECASTS = Comparison(
     "forecast",
     "the named workloads at 1 Gbit/s, predicted and measured",
-    tuple(Case(load.name, load, travel=WIRED, asked_before=True) for load in LOADS),
+    tuple(Case(load.name, load, travel=RATE_LIMITED, asked_before=True) for load in LOADS),
 )
-TIMED = (TOTAL, BLACKOUT, POSTED, FAST_WRITER, PACKED_TEXT, PACKED_RANDOM, DELTAS, FORECASTS)
+TIMED = (
+    TOTAL,
+    BLACKOUT,
+    POST_COPY_COMPARISON,
+    FAST_WRITER,
+    COMPRESSED_TEXT,
+    COMPRESSED_RANDOM,
+    DELTAS,
+    FORECASTS,
+)
 VERIFIED = Comparison(
     "verify",
     "every case again, with the slow full memory verification at switchover",
@@ -163,9 +174,9 @@ VERIFIED = Comparison(
             for case in timed.cases
             if case.qemu is None
         ),
-        Case("written, 2 streams", CALM, "downtime", {**DOWNTIME, "streams": 2}, "full"),
-        Case("written and packed", CALM, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
-        Case("written, deltas", CALM, "downtime", {**DOWNTIME, "delta": "64MiB"}, "full"),
+        Case("written, 2 streams", LIGHT, "downtime", {**DOWNTIME, "streams": 2}, "full"),
+        Case("written and packed", LIGHT, "downtime", {**DOWNTIME, "compress": "zstd"}, "full"),
+        Case("written, deltas", LIGHT, "downtime", {**DOWNTIME, "delta": "64MiB"}, "full"),
         Case("zero pages, 2 streams", EMPTY, travel={"streams": 2}, verify="full"),
         Case("packed hard", TEXT, travel={"compress": "zstd", "level": 9}, verify="full"),
     ),

@@ -6,11 +6,11 @@ from pathlib import Path
 
 from agent.memory.io.guest_memory import available_bytes
 from lab.bench.cluster.ticking_agent import Ring
-from lab.bench.figures import Spread, rank, ratios
-from lab.bench.migration.comparing import Note
+from lab.bench.migration.comparison_runner import Note
 from lab.bench.migration.comparisons import Case
-from lab.bench.migration.goals import BLACKOUT, OVER_VM, Goal, Row
-from lab.bench.moving import Ground, Measured
+from lab.bench.migration.goals import BLACKOUT, MEMORY_OVERHEAD, Goal, GoalResult
+from lab.bench.stats import Spread, percentile, ratios
+from lab.bench.testbed import Measurement, MigrationLabManager
 from lab.deploy.launch import Programs
 from lab.errors import LabError
 from protocol.io.clock import boottime
@@ -31,12 +31,12 @@ class Series:
     """The migrations of one VM. `late_s` holds the tick lags per migration and agent."""
 
     memory_bytes: int
-    runs: list[Measured] = field(default_factory=list)
+    runs: list[Measurement] = field(default_factory=list)
     late_s: list[list[list[float]]] = field(default_factory=list)
 
-    def row(self, goal: Goal, figures: list[float], beside: str = "") -> Row:
+    def row(self, goal: Goal, figures: list[float], beside: str = "") -> GoalResult:
         named = replace(goal, name=f"{goal.name}, {exact_size(self.memory_bytes)}")
-        return Row(named, figures, beside=beside)
+        return GoalResult(named, figures, beside=beside)
 
 
 def large_bytes(small_bytes: int, free_bytes: int) -> int:
@@ -50,7 +50,7 @@ def large_bytes(small_bytes: int, free_bytes: int) -> int:
     return times * small_bytes
 
 
-async def in_turns(
+async def measure_interleaved(
     case: Case, small_bytes: int, rounds: int, folder: Path, note: Note
 ) -> tuple[Series, Series]:
     """Migrate a small and a large VM alternately, each in its own lab.
@@ -60,48 +60,48 @@ async def in_turns(
     """
     small, large = Series(small_bytes), Series(large_bytes(small_bytes, available_bytes()))
     async with (
-        _ground(case, small, folder / "small") as one,
-        _ground(case, large, folder / "large") as other,
+        _lab_manager(case, small, folder / "small") as one,
+        _lab_manager(case, large, folder / "large") as other,
     ):
-        turns = [(small, one, folder / "small"), (large, other, folder / "large")]
+        order = [(small, one, folder / "small"), (large, other, folder / "large")]
         for number in range(rounds):
-            for series, ground, place in turns:
+            for series, labs, directory in order:
                 note(f"{exact_size(series.memory_bytes)}, round {number + 1} of {rounds}")
-                await (await ground.field()).prepare(case.load)
+                await (await labs.testbed()).prepare(case.load)
                 began_s = boottime()
-                series.runs.append(await ground.migrated(case))
-                rings = [Ring(path) for path in place.glob("ticks/*")]
+                series.runs.append(await labs.migrate(case))
+                rings = [Ring(path) for path in directory.glob("ticks/*")]
                 series.late_s.append([ring.late_s(began_s, boottime()) for ring in rings])
-            turns.reverse()
+            order.reverse()
     return small, large
 
 
-def _ground(case: Case, series: Series, folder: Path) -> Ground:
+def _lab_manager(case: Case, series: Series, folder: Path) -> MigrationLabManager:
     if not case.load.writes:
-        return Ground(series.memory_bytes, folder)
+        return MigrationLabManager(series.memory_bytes, folder)
     (folder / "ticks").mkdir(parents=True)
     agent = (sys.executable, "-m", "lab.bench.cluster.ticking_agent", str(folder / "ticks"))
-    return Ground(series.memory_bytes, folder, Programs(agent=agent))
+    return MigrationLabManager(series.memory_bytes, folder, Programs(agent=agent))
 
 
-def goodput_rows(small: Series, large: Series) -> list[Row]:
+def goodput_rows(small: Series, large: Series) -> list[GoalResult]:
     """Compare the goodput of round 0, paired by benchmark round."""
     mine, theirs = ([run.goodput_bytes_per_s for run in one.runs] for one in (large, small))
-    beside = f"{Spread.of(mine).times(1e-9)} GB/s vs. {Spread.of(theirs).times(1e-9)}"
+    beside = f"{Spread.of(mine).scaled(1e-9)} GB/s vs. {Spread.of(theirs).scaled(1e-9)}"
     return [large.row(GOODPUT, ratios(mine, theirs), beside), _memory_row(large, "idle")]
 
 
-def lag_rows(small: Series, large: Series) -> list[Row]:
+def lag_rows(small: Series, large: Series) -> list[GoalResult]:
     """Return the event loop lag rows, using the worse agent of each migration."""
     return [_lag_row(small), _lag_row(large), _memory_row(large, "writing")]
 
 
-def _lag_row(series: Series) -> Row:
-    figures = [max(rank(late, 0.99) for late in agents) * 1e3 for agents in series.late_s]
+def _lag_row(series: Series) -> GoalResult:
+    figures = [max(percentile(late, 0.99) for late in agents) * 1e3 for agents in series.late_s]
     worst_s = max(max(late) for agents in series.late_s for late in agents)
     return series.row(LAG, figures, f"maximum lag: {worst_s * 1e3:.1f} ms")
 
 
-def _memory_row(series: Series, guest: str) -> Row:
-    goal = replace(OVER_VM, name=f"{OVER_VM.name}, guest {guest}")
-    return series.row(goal, [run.most_over_mib for run in series.runs])
+def _memory_row(series: Series, guest: str) -> GoalResult:
+    goal = replace(MEMORY_OVERHEAD, name=f"{MEMORY_OVERHEAD.name}, guest {guest}")
+    return series.row(goal, [run.max_overhead_mib for run in series.runs])

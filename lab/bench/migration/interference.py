@@ -12,19 +12,19 @@ from typing import Any
 
 import rich.table
 
-from lab.bench.figures import Spread, ratios
-from lab.bench.loads import CALM
-from lab.bench.migration.comparisons import WIRE
+from lab.bench.loads import LIGHT
+from lab.bench.migration.comparisons import LINK_RATE
+from lab.bench.stats import Spread, ratios
 from lab.bench.storage.guest_io import (
     ENTRY_BYTES,
     FAST,
-    WITHIN_S,
+    TIMEOUT_S,
     create_guest,
-    guest_of,
-    owner_of,
+    probe_guest,
     redirect,
+    volume_owner,
 )
-from lab.cluster import Cluster, running
+from lab.cluster import Cluster, running_cluster
 from lab.errors import LabError
 from lab.home import Home
 from lab.topology.topology import Topology, parse_topology
@@ -40,7 +40,7 @@ RATES = {"no limit": 0, "1 Gbit/s": 118_000_000}
 
 
 @dataclass(slots=True)
-class Beside:
+class InterferenceSamples:
     """Disk throughput in bytes per second and migration times, alone and concurrent, for one
     limit.
     """
@@ -58,7 +58,9 @@ class Interference:
     """The results by migration rate limit."""
 
     vm_bytes: int
-    found: dict[str, Beside] = field(default_factory=lambda: {name: Beside() for name in RATES})
+    found: dict[str, InterferenceSamples] = field(
+        default_factory=lambda: {name: InterferenceSamples() for name in RATES}
+    )
 
     def as_data(self) -> dict[str, Any]:
         return asdict(self)
@@ -79,18 +81,18 @@ def topology(vm_bytes: int) -> Topology:
     )
 
 
-async def interference(
+async def measure_interference(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
 ) -> Interference:
     """In each round, measure the migrations alone, the disk alone, and both together."""
     result = Interference(max(VM_BYTES_MIN, memory_bytes // VM_SHARE))
-    async with running(topology(result.vm_bytes), Home(folder / "home")) as cluster:
+    async with running_cluster(topology(result.vm_bytes), Home(folder / "home")) as cluster:
         await cluster.api.put("/migration-networks", {"order": ["csv"], "exclude": []})
-        owner = await owner_of(cluster)
+        owner = await volume_owner(cluster)
         writer = next(node for node in NODES if node != owner)
-        here = next(node for node in NODES if node != writer)
-        workload = CALM.workload(result.vm_bytes)
-        await cluster.create(MOVED, str(result.vm_bytes), here, workload)
+        source = next(node for node in NODES if node != writer)
+        workload = LIGHT.workload(result.vm_bytes)
+        await cluster.create(MOVED, str(result.vm_bytes), source, workload)
         await create_guest(cluster, FAST, writer)
         await redirect(cluster, on=True)
         for number in range(rounds):
@@ -102,37 +104,37 @@ async def interference(
 async def _round(cluster: Cluster, result: Interference, writer: str) -> None:
     await cluster.api.post(f"/vms/{FAST}/stop", {})
     for name, rate in RATES.items():
-        record = await _moved(cluster, rate, writer)
+        record = await _migrate(cluster, rate, writer)
         result.found[name].total_alone_s.append(record["total_s"])
         result.found[name].blackout_alone_s.append(record["blackout_s"])
     await cluster.api.post(f"/vms/{FAST}/start", {})
-    await cluster.online(FAST, 0, within_s=WITHIN_S)
-    with guest_of(cluster, FAST) as guest:
+    await cluster.wait_online(FAST, 0, within_s=TIMEOUT_S)
+    with probe_guest(cluster, FAST) as guest:
         for name, rate in RATES.items():
-            beside = result.found[name]
+            concurrent = result.found[name]
             began, before = boottime(), guest.steps
             await asyncio.sleep(ALONE_S)
             now, after = boottime(), guest.steps
-            beside.disk_alone.append((after - before) * ENTRY_BYTES / (now - began))
-            record = await _moved(cluster, rate, writer)
+            concurrent.disk_alone.append((after - before) * ENTRY_BYTES / (now - began))
+            record = await _migrate(cluster, rate, writer)
             wrote = (guest.steps - after) * ENTRY_BYTES
-            beside.disk_beside.append(wrote / (boottime() - now))
-            beside.total_beside_s.append(record["total_s"])
-            beside.blackout_beside_s.append(record["blackout_s"])
+            concurrent.disk_beside.append(wrote / (boottime() - now))
+            concurrent.total_beside_s.append(record["total_s"])
+            concurrent.blackout_beside_s.append(record["blackout_s"])
 
 
-async def _moved(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[str, Any]:
+async def _migrate(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict[str, Any]:
     """Migrate the VM between the two nodes that do not host the writing guest."""
-    here = (await cluster.vm(MOVED))["node"]
-    there = next(node for node in NODES if node not in (here, writer))
-    body = {"to": there, "rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {"to": there}
+    source = (await cluster.vm(MOVED))["node"]
+    target = next(node for node in NODES if node not in (source, writer))
+    body = {"to": target, "rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {"to": target}
     begun = await cluster.api.post(f"/vms/{MOVED}/migrate", body)
-    record = await cluster.ended(begun["attempt"], WITHIN_S)
+    record = await cluster.wait_ended(begun["attempt"], TIMEOUT_S)
     if record["outcome"] != "completed":
         raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
     if record["network"] != "csv":
         raise LabError(f"the migration used the network {record['network']} instead of csv")
-    await cluster.online(MOVED, off=here)
+    await cluster.wait_online(MOVED, not_on=source)
     return record
 
 
@@ -140,7 +142,7 @@ def as_table(found: Interference) -> rich.table.Table:
     size = exact_size(found.vm_bytes)
     table = rich.table.Table(
         title=f"Migration of a {size} VM over the network that carries redirected I/O",
-        caption=f"median (min to max); 1 Gbit/s is a migration rate limit of {WIRE}",
+        caption=f"median (min to max); 1 Gbit/s is a migration rate limit of {LINK_RATE}",
     )
     table.add_column("rate limit")
     for heading in ("what", "alone", "concurrent", "concurrent / alone"):
@@ -151,7 +153,7 @@ def as_table(found: Interference) -> rich.table.Table:
             ("migration total, s", one.total_alone_s, one.total_beside_s, 1.0),
             ("blackout, ms", one.blackout_alone_s, one.blackout_beside_s, 1e3),
         )
-        for what, alone, beside, factor in rows:
-            pair = [str(Spread.of(each).times(factor)) for each in (alone, beside)]
-            table.add_row(name, what, *pair, str(Spread.of(ratios(beside, alone))))
+        for what, alone, concurrent, factor in rows:
+            pair = [str(Spread.of(each).scaled(factor)) for each in (alone, concurrent)]
+            table.add_row(name, what, *pair, str(Spread.of(ratios(concurrent, alone))))
     return table

@@ -11,17 +11,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.bench import plots
-from lab.bench.figures import Spread, short
-from lab.bench.migration.comparing import Compared, Found
-from lab.bench.migration.comparisons import MARKED_SET_BYTES, MARKINGS, MarkedCase
-from lab.bench.moving import Measured
-from lab.bench.report import Section, Table, section_of
+from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
+from lab.bench.migration.comparisons import MARKED_SET_BYTES, MARKINGS, MarkingCase
+from lab.bench.report import Section, Table, comparison_section
+from lab.bench.stats import Spread, format_number
+from lab.bench.testbed import Measurement
 from protocol.names import PAGE_BYTES
 
 SETTLED_ROUNDS = 3
 """The number of final rounds to use, excluding the last, in which the guest is paused."""
 
-HEADS = (
+HEADINGS = (
     "marking",
     "write rate / link rate",
     "dirty / set",
@@ -67,23 +67,23 @@ def sent_share(marking: str, times_the_wire: float) -> float:
     return dirty_share(marking, times_the_wire) * left_in
 
 
-def plateaus(result: Compared) -> list[Plateau]:
+def plateaus(result: ComparisonResult) -> list[Plateau]:
     """Return the plateau of each measured case."""
     found = []
     for one in result.found:
-        if isinstance(one.case, MarkedCase) and one.runs and not one.missing:
+        if isinstance(one.case, MarkingCase) and one.runs and not one.missing:
             found.append(_plateau(one.case, one))
     return found
 
 
-def _plateau(case: MarkedCase, found: Found) -> Plateau:
+def _plateau(case: MarkingCase, found: CaseResult) -> Plateau:
     of_set = PAGE_BYTES / MARKED_SET_BYTES
     dirty = [Spread.of(_column(run, "dirty_pages_at_end")).median * of_set for run in found.runs]
     sent = [Spread.of(_column(run, "pages")).median * of_set for run in found.runs]
     return Plateau(case.marking, case.times_the_wire, Spread.of(dirty), Spread.of(sent))
 
 
-def _column(run: Measured, name: str) -> list[float]:
+def _column(run: Measurement, name: str) -> list[float]:
     rows = run.rounds[-1 - SETTLED_ROUNDS : -1] or run.rounds
     return [float(row[name]) for row in rows]
 
@@ -93,18 +93,18 @@ def table(found: Sequence[Plateau]) -> Table:
     rows = [
         (
             one.marking,
-            short(one.times_the_wire),
+            format_number(one.times_the_wire),
             str(one.dirty),
-            short(dirty_share(one.marking, one.times_the_wire)),
+            format_number(dirty_share(one.marking, one.times_the_wire)),
             str(one.sent),
-            short(sent_share(one.marking, one.times_the_wire)),
+            format_number(sent_share(one.marking, one.times_the_wire)),
         )
         for one in order
     ]
-    return Table("Plateaus of a guest that writes at random", HEADS, rows)
+    return Table("Plateaus of a guest that writes at random", HEADINGS, rows)
 
 
-def picture(found: Sequence[Plateau]) -> str:
+def plot(found: Sequence[Plateau]) -> str:
     """Plot the measured points and ranges on the theoretical curves."""
     lines = []
     for marking in MARKINGS:
@@ -120,12 +120,12 @@ def picture(found: Sequence[Plateau]) -> str:
     return plots.curves(lines, "write rate / link rate (λ)", "dirty after a round / set (x)")
 
 
-def shown(result: Compared) -> Section:
+def report_section(result: ComparisonResult) -> Section:
     """Return the comparison's report section, with the plateaus first."""
-    section, found = section_of(result), plateaus(result)
+    section, found = comparison_section(result), plateaus(result)
     if not found:
         return section
-    tables, pictures = [table(found), *section.tables], [(picture(found), ABOUT)]
+    tables, pictures = [table(found), *section.tables], [(plot(found), ABOUT)]
     return Section(
         section.title,
         section.about,

@@ -12,9 +12,9 @@ from typing import Any
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import all_pages
-from agent.vm.io.fill import filled
+from agent.vm.io.fill import fill_memory
 from lab.bench.migration.page_path import PAGE_PATH, measure, spread
-from lab.cluster import running, topology_of
+from lab.cluster import make_topology, running_cluster
 from lab.errors import LabError
 from lab.home import Home
 from protocol.names import PAGE_BYTES, Fill
@@ -28,7 +28,7 @@ BARE = PAGE_PATH[0]
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class MigrationSample:
     """One migration: its round 0 goodput relative to the bare loop, and its blackout parts."""
 
     ratio: float
@@ -39,39 +39,39 @@ class Move:
     total_s: float
 
 
-async def whole_migrations(
+async def measure_migrations(
     memory_bytes: int, rounds: int, folder: Path, note: Callable[[str], None]
-) -> list[Move]:
+) -> list[MigrationSample]:
     """Migrate an idle VM back and forth `rounds` times, running the bare loop before each."""
     size = exact_size(memory_bytes)
-    topology = topology_of(len(NODES), memory=exact_size(memory_bytes * 2), delay="1s")
-    moves = []
+    topology = make_topology(len(NODES), memory=exact_size(memory_bytes * 2), delay="1s")
+    samples = []
     with (
         closing(VmMemory.create("bench-source", memory_bytes)) as source,
         closing(VmMemory.create("bench-target", memory_bytes)) as target,
     ):
-        for _ in filled(source, Fill.RANDOM, seed=1):
+        for _ in fill_memory(source, Fill.RANDOM, seed=1):
             pass
         target.populate()
-        async with running(topology, Home(folder / "home")) as cluster:
+        async with running_cluster(topology, Home(folder / "home")) as cluster:
             note(f"a VM of {size} on {NODES[0]}")
             await cluster.create("bench", str(memory_bytes), NODES[0])
             for number in range(rounds):
                 note(f"migration {number + 1} of {rounds}")
                 seconds, _ = measure(BARE, (source, target), all_pages(source.pages))
                 there = NODES[(number + 1) % len(NODES)]
-                record = await cluster.ended(await cluster.migrate("bench", there))
-                moves.append(_move(record, memory_bytes / seconds))
-    return moves
+                record = await cluster.wait_ended(await cluster.migrate("bench", there))
+                samples.append(_sample(record, memory_bytes / seconds))
+    return samples
 
 
-def _move(record: dict[str, Any], bare_bytes_per_s: float) -> Move:
+def _sample(record: dict[str, Any], bare_bytes_per_s: float) -> MigrationSample:
     if record["outcome"] != "completed":
         raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
     first = record["rounds"][0]
     goodput = first["pages"] * PAGE_BYTES / first["seconds"]
     blackout = record["blackout"]
-    return Move(
+    return MigrationSample(
         goodput / bare_bytes_per_s,
         goodput,
         bare_bytes_per_s,
@@ -81,11 +81,11 @@ def _move(record: dict[str, Any], bare_bytes_per_s: float) -> Move:
     )
 
 
-def as_data(moves: list[Move]) -> dict[str, Any]:
+def as_data(samples: list[MigrationSample]) -> dict[str, Any]:
     return {
-        "ratio": spread([move.ratio for move in moves]),
-        "goodput_bytes_per_s": spread([move.goodput_bytes_per_s for move in moves]),
-        "copy_s": spread([move.copy_s for move in moves]),
-        "total_s": spread([move.total_s for move in moves]),
-        "migrations": [asdict(move) for move in moves],
+        "ratio": spread([sample.ratio for sample in samples]),
+        "goodput_bytes_per_s": spread([sample.goodput_bytes_per_s for sample in samples]),
+        "copy_s": spread([sample.copy_s for sample in samples]),
+        "total_s": spread([sample.total_s for sample in samples]),
+        "migrations": [asdict(sample) for sample in samples],
     }

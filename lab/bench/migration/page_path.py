@@ -28,13 +28,13 @@ from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
 from agent.memory.page_runs import Runs, all_pages, batches, minus, runs_from_map, stripes
 from agent.migration.stream.batches import PAGES_MAX
 from agent.migration.stream.io.connection import CONGESTION_CONTROL, VECTORS_MAX, Stream
-from agent.migration.stream.io.pages import sums_in, vectors_of
+from agent.migration.stream.io.pages import build_iovecs, piece_checksums
 from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import STRIPE_PAGES, PageSender
-from agent.vm.io.fill import filled
+from agent.vm.io.fill import fill_memory
 from protocol.names import PAGE_BYTES, AttemptId, Fill
 
-PIECE_BYTES = 1024 * 1024
+CHUNK_BYTES = 1024 * 1024
 GIB = 1024**3
 WIPED = 0xA5A5_A5A5_A5A5_A5A5
 SCATTERED_SHARE = 0.1
@@ -52,7 +52,7 @@ Receiving = Callable[[Socks, VmMemory], None]
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class TransferMethod:
     """A method of transferring pages between processes. The first in a list is the baseline."""
 
     name: str
@@ -66,7 +66,7 @@ class Way:
 class Result:
     """The results of one method, with one value per round."""
 
-    way: Way
+    way: TransferMethod
     bytes_per_s: list[float] = field(default_factory=list)
     ratios: list[float] = field(default_factory=list)
     cpu_s_per_gib: list[float] = field(default_factory=list)
@@ -78,14 +78,14 @@ class Result:
 def send_bare(socks: Socks, memory: VmMemory, runs: Runs, guest: VmMemory) -> None:
     """Send the memory as a plain buffer, without any page protocol."""
     socks[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, CONGESTION_CONTROL)
-    for start in range(0, memory.memory_bytes, PIECE_BYTES):
-        socks[0].sendall(memory.view[start : start + PIECE_BYTES])
+    for start in range(0, memory.memory_bytes, CHUNK_BYTES):
+        socks[0].sendall(memory.view[start : start + CHUNK_BYTES])
 
 
 def receive_bare(socks: Socks, memory: VmMemory) -> None:
     got = 0
     while got < memory.memory_bytes:
-        count = socks[0].recv_into(memory.view[got : got + PIECE_BYTES])
+        count = socks[0].recv_into(memory.view[got : got + CHUNK_BYTES])
         assert count, "the sender disconnected"
         got += count
 
@@ -125,7 +125,7 @@ def receive_pages(socks: Socks, memory: VmMemory) -> None:
         receiver.close()
 
 
-def each_its_part(send: bool, scattered: bool) -> Callable[..., None]:
+def upper_bound_transfer(send: bool, scattered: bool) -> Callable[..., None]:
     """Return a sender or receiver that gives the upper bound set by the kernel and memory reads.
 
     One thread per stream transfers its share of the pages, and checksums them unless they are
@@ -136,17 +136,17 @@ def each_its_part(send: bool, scattered: bool) -> Callable[..., None]:
         stream = Stream(sock, DEADLINE_S)
         for piece in batches(share, VECTORS_MAX if scattered else PAGES_MAX):
             if send and not scattered:
-                sums_in(memory.array, piece)
+                piece_checksums(memory.array, piece)
                 for start, count in zip(piece.starts.tolist(), piece.counts.tolist(), strict=True):
                     stream.send_file(memory.fd, start * PAGE_BYTES, count * PAGE_BYTES)
             else:
                 call = stream.send_vectors if send else stream.receive_vectors
-                call(vectors_of(piece, memory.array))
+                call(build_iovecs(piece, memory.array))
             if not send and not scattered:
-                sums_in(memory.array, piece)
+                piece_checksums(memory.array, piece)
 
     def move_all(socks: Socks, memory: VmMemory, *_: object) -> None:
-        runs = some_pages(memory.pages) if scattered else all_pages(memory.pages)
+        runs = scattered_pages(memory.pages) if scattered else all_pages(memory.pages)
         shares = stripes(runs, len(socks), STRIPE_PAGES)
         with concurrent.futures.ThreadPoolExecutor(len(socks)) as pool:
             list(pool.map(move, socks, [memory] * len(socks), shares))
@@ -154,19 +154,19 @@ def each_its_part(send: bool, scattered: bool) -> Callable[..., None]:
     return move_all
 
 
-def bound(name: str, streams: int, *, scattered: bool = False) -> Way:
-    ends = [each_its_part(send, scattered) for send in (True, False)]
-    return Way(name, ends[0], ends[1], streams, scattered)
+def bound(name: str, streams: int, *, scattered: bool = False) -> TransferMethod:
+    ends = [upper_bound_transfer(send, scattered) for send in (True, False)]
+    return TransferMethod(name, ends[0], ends[1], streams, scattered)
 
 
 PAGE_PATH = (
-    Way("bare loop, 1 MiB", send_bare, receive_bare),
-    Way("pages, 1 stream", send_pages, receive_pages),
-    Way("pages, 2 streams", send_pages, receive_pages, streams=2),
-    Way("checked, 1 stream", send_checked_pages, receive_pages),
-    Way("checked, 2 streams", send_checked_pages, receive_pages, streams=2),
-    Way("10 %, 1 stream", send_pages, receive_pages, scattered=True),
-    Way("10 %, 2 streams", send_pages, receive_pages, streams=2, scattered=True),
+    TransferMethod("bare loop, 1 MiB", send_bare, receive_bare),
+    TransferMethod("pages, 1 stream", send_pages, receive_pages),
+    TransferMethod("pages, 2 streams", send_pages, receive_pages, streams=2),
+    TransferMethod("checked, 1 stream", send_checked_pages, receive_pages),
+    TransferMethod("checked, 2 streams", send_checked_pages, receive_pages, streams=2),
+    TransferMethod("10 %, 1 stream", send_pages, receive_pages, scattered=True),
+    TransferMethod("10 %, 2 streams", send_pages, receive_pages, streams=2, scattered=True),
     bound("bound: sums and no protocol, 1 stream", 1),
     bound("bound: sums and no protocol, 2 streams", 2),
     bound("bound: vectors and no protocol, 10 %, 2 streams", 2, scattered=True),
@@ -177,7 +177,7 @@ PAGE_PATH = (
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class TransferTimes:
     """The start time, end time and CPU time of one side of a transfer."""
 
     began: float
@@ -185,38 +185,38 @@ class Moment:
     cpu_s: float
 
 
-def measure(way: Way, ends: Ends, runs: Runs) -> tuple[float, float]:
+def measure(method: TransferMethod, ends: Ends, runs: Runs) -> tuple[float, float]:
     """Return the seconds from the first byte sent to the last received, and both sides' CPU
     seconds.
     """
     source, target = ends
-    server = socket.create_server(("127.0.0.1", 0), backlog=way.streams)
+    server = socket.create_server(("127.0.0.1", 0), backlog=method.streams)
 
     def send() -> tuple[Socks, Callable[[], None]]:
-        socks = [socket.create_connection(server.getsockname()) for _ in range(way.streams)]
+        socks = [socket.create_connection(server.getsockname()) for _ in range(method.streams)]
         source.populate()
         guest = VmMemory(source.fd, source.memory_bytes)
         guest.map_populated(lambda _: True)
         track_writes(guest.address, guest.memory_bytes)
-        PagemapScan(os.getpid(), guest.address, guest.pages).written(protect=True)
-        return socks, lambda: way.send(socks, source, runs, guest)
+        PagemapScan(os.getpid(), guest.address, guest.pages).scan(protect=True)
+        return socks, lambda: method.send(socks, source, runs, guest)
 
     def receive() -> tuple[Socks, Callable[[], None]]:
-        socks = [server.accept()[0] for _ in range(way.streams)]
+        socks = [server.accept()[0] for _ in range(method.streams)]
         target.populate()
-        return socks, lambda: way.receive(socks, target)
+        return socks, lambda: method.receive(socks, target)
 
     with closing(server), _forked(receive) as receiving, _forked(send) as sending:
         for end in (receiving, sending):
-            _hear(end)  # its memory is mapped and its sockets are connected
+            _receive(end)  # its memory is mapped and its sockets are connected
         for end in (receiving, sending):
             end.send("go")
-        moments: list[Moment] = [_hear(end) for end in (sending, receiving)]
-    sent, received = moments
+        times: list[TransferTimes] = [_receive(end) for end in (sending, receiving)]
+    sent, received = times
     return received.ended - sent.began, sent.cpu_s + received.cpu_s
 
 
-def _hear(end: multiprocessing.connection.Connection) -> Any:
+def _receive(end: multiprocessing.connection.Connection) -> Any:
     if not end.poll(DEADLINE_S):
         raise TimeoutError(f"one side of a transfer did not respond within {DEADLINE_S:g} s")
     return end.recv()
@@ -232,19 +232,19 @@ def _forked(
     fork = multiprocessing.get_context("fork")
     here, there = fork.Pipe()
 
-    def live() -> None:
+    def run_child() -> None:
         socks, job = prepare()
         there.send("ready")
         there.recv()
         cpu_s = _cpu_s()
         began = time.monotonic()
         job()
-        there.send(Moment(began, time.monotonic(), _cpu_s() - cpu_s))
+        there.send(TransferTimes(began, time.monotonic(), _cpu_s() - cpu_s))
         there.recv()  # the sockets stay open until both ends are done
         for sock in socks:
             sock.close()
 
-    process = fork.Process(target=live)
+    process = fork.Process(target=run_child)
     process.start()
     there.close()  # so that a read sees EOF at once if the child dies
     try:
@@ -276,13 +276,13 @@ def verify(ends: Ends, runs: Runs) -> None:
 # The benchmark
 
 
-def some_pages(pages: int) -> Runs:
+def scattered_pages(pages: int) -> Runs:
     return runs_from_map(np.random.default_rng(1).random(pages) < SCATTERED_SHARE)
 
 
-def page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
+def measure_page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> list[Result]:
     """Compare a full round and a round of scattered pages with the bare loop."""
-    results = [Result(way) for way in PAGE_PATH]
+    results = [Result(method) for method in PAGE_PATH]
     with (
         closing(VmMemory.create("bench-source", memory_bytes)) as source,
         closing(VmMemory.create("bench-target", memory_bytes)) as target,
@@ -290,9 +290,9 @@ def page_path(memory_bytes: int, rounds: int, note: Callable[[str], None]) -> li
         note(f"filling {memory_bytes / GIB:g} GiB")
         source.populate()
         target.populate()
-        for _ in filled(source, Fill.RANDOM, seed=1):
+        for _ in fill_memory(source, Fill.RANDOM, seed=1):
             pass
-        some = some_pages(source.pages)
+        some = scattered_pages(source.pages)
         whole = all_pages(source.pages)
         for round_no in range(rounds):
             note(f"round {round_no + 1} of {rounds}")
@@ -339,9 +339,9 @@ def as_table(title: str, results: list[Result]) -> rich.table.Table:
             result.ratios,
             result.cpu_s_per_gib,
         )
-        table.add_row(result.way.name, *map(in_words, columns))
+        table.add_row(result.way.name, *map(format_spread, columns))
     return table
 
 
-def in_words(figures: list[float]) -> str:
+def format_spread(figures: list[float]) -> str:
     return f"{statistics.median(figures):.2f} ({min(figures):.2f} - {max(figures):.2f})"

@@ -7,19 +7,19 @@ from typing import Any
 
 import uvloop
 
-from cli.errors import ShellError
-from lab.bench.figures import Spread
+from cli.errors import CliError
 from lab.bench.iperf import iperf_bytes_per_s
-from lab.bench.migration import client_gaps, comparing, growth, page_path, tracking
-from lab.bench.migration.comparing import Compared, compared
-from lab.bench.migration.goals import COMPARISONS, Goal, Row
-from lab.bench.migration.verdicts import ROWS_OF, Book
-from lab.bench.report import Section, Table, section_of
+from lab.bench.migration import client_gaps, comparison_runner, growth, page_path, tracking
+from lab.bench.migration.comparison_runner import ComparisonResult, run_comparison
+from lab.bench.migration.goals import COMPARISONS, Goal, GoalResult
+from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
+from lab.bench.report import Section, Table, comparison_section
+from lab.bench.stats import Spread
 from lab.errors import LabError
 from protocol.io.clock import boottime
 
 Note = Callable[[str], None]
-HEADS = ("goal", "limit", "measured", "samples", "verdict", "notes")
+HEADINGS = ("goal", "limit", "measured", "samples", "verdict", "notes")
 PATHS = (
     ("pages, 1 stream", 0.9),
     ("checked, 1 stream", 0.75),
@@ -31,50 +31,50 @@ PATHS = (
 
 
 @dataclass(slots=True)
-class Judged:
+class GoalReport:
     """The goal results and the comparisons behind them."""
 
-    rows: list[Row] = field(default_factory=list)
-    compared: list[Compared] = field(default_factory=list)
+    rows: list[GoalResult] = field(default_factory=list)
+    compared: list[ComparisonResult] = field(default_factory=list)
 
     def table(self, title: str = "Migration goals") -> Table:
         caption = (
             "Median (min to max). Verdicts use the median, except for memory and for 1,000 "
             "clients, which use the maximum."
         )
-        return Table(title, HEADS, [row.cells for row in self.rows], caption)
+        return Table(title, HEADINGS, [row.cells for row in self.rows], caption)
 
     def sections(self) -> list[Section]:
-        held = sum(row.is_held for row in self.rows)
+        held = sum(row.is_met for row in self.rows)
         about = f"Goals met: {held} of {len(self.rows)}."
-        behind = [section_of(one) for one in self.compared]
+        behind = [comparison_section(one) for one in self.compared]
         named = [replace(section, title=f"goals: {section.title}") for section in behind]
         return [Section("goals", about, [self.table()]), *named]
 
     def as_data(self) -> dict[str, Any]:
-        found = {one.comparison.name: comparing.as_data(one) for one in self.compared}
+        found = {one.comparison.name: comparison_runner.as_data(one) for one in self.compared}
         return {"rows": [row.as_data() for row in self.rows], "comparisons": found}
 
 
-def judged(
+def measure_goals(
     memory_bytes: int, rounds: int, folder: Path, note: Note, only: Sequence[str] = ()
-) -> Judged:
+) -> GoalReport:
     """Measure the goals in `only`, or all of them. Each gets a fresh lab if it needs one."""
-    result = Judged()
+    result = GoalReport()
     comparisons = {comparison.name: comparison for comparison in COMPARISONS}
     for name in only or NAMES:
         began = boottime()
         if name in comparisons:
-            work = compared(comparisons[name], memory_bytes, rounds, folder / name, note)
+            work = run_comparison(comparisons[name], memory_bytes, rounds, folder / name, note)
             found = uvloop.run(work)
             result.compared.append(found)
-            rows = ROWS_OF[name](Book(found))
+            rows = EVALUATORS[name](CaseIndex(found))
         else:
-            rows = ALONE[name](memory_bytes, rounds, folder, note)
+            rows = STANDALONE[name](memory_bytes, rounds, folder, note)
         result.rows += rows
         # Report at once, so that an interrupted run still shows its results.
         for row in rows:
-            note(": ".join(word for word in row.cells if word))
+            note(": ".join(cell for cell in row.cells if cell))
         note(f"{name} took {boottime() - began:.0f} s")
     return result
 
@@ -82,53 +82,57 @@ def judged(
 TRACKED = Goal("steps of an unpaced guest, tracked beside untracked", 0.9, at_least=True)
 
 
-def _tried(goal: Goal, measure: Callable[[], list[Row]]) -> list[Row]:
+def _or_missing(goal: Goal, measure: Callable[[], list[GoalResult]]) -> list[GoalResult]:
     try:
         return measure()
-    except (LabError, ShellError, OSError) as error:
-        return [Row(goal, missing=str(error))]
+    except (LabError, CliError, OSError) as error:
+        return [GoalResult(goal, missing=str(error))]
 
 
-def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[Row]:
+def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[GoalResult]:
     """Compare page transfer with the bare loop, noting the iperf3 throughput."""
-    results = {one.way.name: one for one in page_path.page_path(memory_bytes, rounds, note)}
+    results = {one.way.name: one for one in page_path.measure_page_path(memory_bytes, rounds, note)}
     try:
-        wire = f"iperf3: {Spread.of(iperf_bytes_per_s() for _ in range(3)).times(1e-9)} GB/s"
+        wire = f"iperf3: {Spread.of(iperf_bytes_per_s() for _ in range(3)).scaled(1e-9)} GB/s"
     except LabError as error:
         wire = str(error)
     rows = []
     for name, limit in PATHS:
         goal = Goal(f"{name}, beside the bare loop", limit, at_least=True)
         if name in results:
-            rate = Spread.of(results[name].bytes_per_s).times(1e-9)
-            rows.append(Row(goal, results[name].ratios, beside=f"{rate} GB/s; {wire}"))
+            rate = Spread.of(results[name].bytes_per_s).scaled(1e-9)
+            rows.append(GoalResult(goal, results[name].ratios, beside=f"{rate} GB/s; {wire}"))
         else:
-            rows.append(Row(goal, missing="unknown transfer method"))
+            rows.append(GoalResult(goal, missing="unknown transfer method"))
     return rows
 
 
-def _lag_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[Row]:
-    moved = growth.in_turns(growth.WRITING, memory_bytes, rounds, folder / "writing", note)
-    return _tried(growth.LAG, lambda: growth.lag_rows(*uvloop.run(moved)))
+def _lag_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
+    moved = growth.measure_interleaved(
+        growth.WRITING, memory_bytes, rounds, folder / "writing", note
+    )
+    return _or_missing(growth.LAG, lambda: growth.lag_rows(*uvloop.run(moved)))
 
 
-def _large_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[Row]:
-    moved = growth.in_turns(growth.IDLE, memory_bytes, rounds, folder / "idle", note)
-    return _tried(growth.GOODPUT, lambda: growth.goodput_rows(*uvloop.run(moved)))
+def _large_rows(memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
+    moved = growth.measure_interleaved(growth.IDLE, memory_bytes, rounds, folder / "idle", note)
+    return _or_missing(growth.GOODPUT, lambda: growth.goodput_rows(*uvloop.run(moved)))
 
 
-def _tracked_rows(_memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[Row]:
-    return _tried(TRACKED, lambda: [Row(TRACKED, tracking.tracked_to_untracked(rounds, note))])
+def _tracked_rows(_memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[GoalResult]:
+    return _or_missing(
+        TRACKED, lambda: [GoalResult(TRACKED, tracking.tracked_to_untracked(rounds, note))]
+    )
 
 
-def _client_rows(_memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[Row]:
+def _client_rows(_memory_bytes: int, rounds: int, folder: Path, note: Note) -> list[GoalResult]:
     try:
-        return uvloop.run(client_gaps.measured(rounds, folder / "clients", note))
+        return uvloop.run(client_gaps.measure_client_gaps(rounds, folder / "clients", note))
     except (LabError, OSError) as error:
-        return [Row(goal, missing=str(error)) for goal in client_gaps.OVER.values()]
+        return [GoalResult(goal, missing=str(error)) for goal in client_gaps.WAIT_GOALS.values()]
 
 
-ALONE: dict[str, Callable[[int, int, Path, Note], list[Row]]] = {
+STANDALONE: dict[str, Callable[[int, int, Path, Note], list[GoalResult]]] = {
     "page-path": path_rows,
     "event-loop": _lag_rows,
     "large": _large_rows,
@@ -137,5 +141,5 @@ ALONE: dict[str, Callable[[int, int, Path, Note], list[Row]]] = {
 }
 """The goals that are not based on a comparison."""
 
-NAMES = ("page-path", *ROWS_OF, "event-loop", "large", "tracking", "clients")
+NAMES = ("page-path", *EVALUATORS, "event-loop", "large", "tracking", "clients")
 """The names that `--only` accepts, in the default order."""

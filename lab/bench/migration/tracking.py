@@ -10,12 +10,12 @@ from contextlib import closing
 from agent.guests import Writer
 from agent.memory.io.dirty_tracker import KernelTracker
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.hot_page_tracker import sparing
+from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.io.uffd_write_protect import track_writes
 from protocol.names import PAGE_BYTES, Workload
 
 SET_BYTES = 64 << 20
-SCAN_EVERY_S = 0.1
+SCAN_INTERVAL_S = 0.1
 SECONDS = 2.0
 STEP_PAGES = 256
 
@@ -36,24 +36,24 @@ def tracked_to_untracked(rounds: int, note: Callable[[str], None]) -> list[float
 def _steps(tracked: bool) -> float:
     """Return the steps per second of a guest with a 64 MiB working set."""
     fork = multiprocessing.get_context("fork")
-    here, there = fork.Pipe()
+    parent_end, child_end = fork.Pipe()
     with closing(VmMemory.create("bench-tracked", SET_BYTES + PAGE_BYTES)) as memory:
         memory.populate()
-        child = fork.Process(target=_guest, args=(memory, tracked, there))
+        child = fork.Process(target=_guest, args=(memory, tracked, child_end))
         child.start()
         try:
-            address: int = here.recv()
+            address: int = parent_end.recv()
             assert child.pid is not None
             tracker = None
             if tracked:
                 kernel = KernelTracker(child.pid, address, memory.pages)
-                tracker = sparing(kernel, memory.pages)
+                tracker = with_hot_page_tracking(kernel, memory.pages)
                 tracker.begin()
-            here.send("go")
-            while not here.poll(SCAN_EVERY_S):
+            parent_end.send("go")
+            while not parent_end.poll(SCAN_INTERVAL_S):
                 if tracker is not None:
                     tracker.collect()
-            steps, seconds = here.recv()
+            steps, seconds = parent_end.recv()
             if tracker is not None:
                 tracker.close()
             return float(steps / seconds)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Self
 
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
-from lab.bench.qemu.qmp import QemuLoad, QemuWay, read_version
+from lab.bench.qemu.qmp import QemuConfig, QemuLoad, read_version
 from lab.errors import LabError
 
 PROGRAM = "qemu-system-x86_64"
@@ -23,7 +23,7 @@ _COMPILE = (
     *("-fno-stack-protector", "-fno-asynchronous-unwind-tables", "-mgeneral-regs-only"),
     "-Wl,--build-id=none",
 )
-_ALONE = ("-m32", "-march=i686", "-Os", "-Wl,-m,elf_i386", "-Wl,--no-warn-rwx-segments")
+_BARE_METAL_FLAGS = ("-m32", "-march=i686", "-Os", "-Wl,-m,elf_i386", "-Wl,--no-warn-rwx-segments")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,44 +37,46 @@ class Qemu:
     linux: Path | None = None
 
     @classmethod
-    def found(cls, folder: Path) -> Self:
+    def locate(cls, folder: Path) -> Self:
         """Locate QEMU and build the guests. Raise LabError that names any missing dependency."""
         program = shutil.which(os.environ.get("HVLAB_QEMU", PROGRAM))
         if program is None or shutil.which("gcc") is None:
-            lacks = "gcc" if program else PROGRAM
-            raise LabError(f"{lacks} is not installed: install Debian's {PACKAGES}.")
+            missing = "gcc" if program else PROGRAM
+            raise LabError(f"{missing} is not installed: install Debian's {PACKAGES}.")
         try:
             import qemu.qmp  # noqa: F401 - from the `bench` extra
         except ImportError:
             raise LabError(
                 "The Python package qemu.qmp is not installed: install hvlab[bench]."
             ) from None
-        said = subprocess.run([program, "--version"], capture_output=True, text=True, check=True)
+        output = subprocess.run([program, "--version"], capture_output=True, text=True, check=True)
         folder.mkdir(parents=True, exist_ok=True)
         here = Path(__file__).parent
-        _compile([*_ALONE, f"-Wl,-T,{here / 'qemu_guest.ld'}"], here / "qemu_guest.c", folder)
+        _compile(
+            [*_BARE_METAL_FLAGS, f"-Wl,-T,{here / 'qemu_guest.ld'}"], here / "qemu_guest.c", folder
+        )
         linux = Path(os.environ.get("HVLAB_QEMU_LINUX", LINUX))
         tools = all(shutil.which(name) for name in ("unshare", "nsenter", "ip"))
         return cls(
             program,
-            read_version(said.stdout),
+            read_version(output.stdout),
             folder,
             tools and os.geteuid() == 0,
-            linux if linux.is_file() and _packed(here / "qemu_init.c", folder) else None,
+            linux if linux.is_file() and _build_initrd(here / "qemu_init.c", folder) else None,
         )
 
-    def boot(self, way: QemuWay, load: QemuLoad) -> Sequence[str]:
+    def boot(self, config: QemuConfig, load: QemuLoad) -> Sequence[str]:
         """Return QEMU's boot arguments.
 
         Raise LabError if a Linux guest is needed but unavailable.
         """
-        if not way.on_linux:
-            return "-kernel", str(self.folder / "qemu_guest"), "-append", f"guest {load.words}"
+        if not config.on_linux:
+            return "-kernel", str(self.folder / "qemu_guest"), "-append", f"guest {load.guest_args}"
         if self.linux is None:
-            lacks = f"QEMU's Linux guest needs a kernel at {LINUX} and cpio"
-            raise LabError(f"{lacks}: `make bench-setup` installs both.")
-        words = f"quiet console=null -- {load.words}"
-        return "-kernel", str(self.linux), "-initrd", str(self.folder / "initrd"), "-append", words
+            missing = f"QEMU's Linux guest needs a kernel at {LINUX} and cpio"
+            raise LabError(f"{missing}: `make bench-setup` installs both.")
+        args = f"quiet console=null -- {load.guest_args}"
+        return "-kernel", str(self.linux), "-initrd", str(self.folder / "initrd"), "-append", args
 
     @property
     def congestion(self) -> str:
@@ -89,19 +91,19 @@ class Qemu:
 
 
 def _compile(options: Sequence[str], source: Path, folder: Path) -> None:
-    words = [*_COMPILE, *options, "-o", str(folder / source.stem), str(source)]
-    done = subprocess.run(words, capture_output=True, text=True)
+    args = [*_COMPILE, *options, "-o", str(folder / source.stem), str(source)]
+    done = subprocess.run(args, capture_output=True, text=True)
     if done.returncode:
         raise LabError(f"QEMU's guest cannot be compiled: {done.stderr.strip()[:200]}")
 
 
-def _packed(source: Path, folder: Path) -> bool:
+def _build_initrd(source: Path, folder: Path) -> bool:
     """Build the Linux guest's initramfs. Return False if cpio is missing."""
     if shutil.which("cpio") is None:
         return False
     _compile(["-m64", "-O2"], source, folder)
     (folder / source.stem).rename(folder / "init")
     with (folder / "initrd").open("wb") as archive:
-        words = ["cpio", "--quiet", "-o", "-H", "newc"]
-        subprocess.run(words, cwd=folder, input=b"init\n", stdout=archive, check=True)
+        args = ["cpio", "--quiet", "-o", "-H", "newc"]
+        subprocess.run(args, cwd=folder, input=b"init\n", stdout=archive, check=True)
     return True

@@ -14,11 +14,11 @@ LOST = 0x80
 _COUNT = 0x7F
 NO_LIMIT_BYTES_PER_S = 1 << 40
 
-Word = Mapping[str, Any]
+QmpObject = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class QemuWay:
+class QemuConfig:
     """A QEMU migration configuration. `post_copy_after` is the number of pre-copy rounds."""
 
     name: str
@@ -33,7 +33,7 @@ class QemuWay:
     """Run the guest program on Linux instead of on bare metal."""
 
     @property
-    def capabilities(self) -> list[Word]:
+    def capabilities(self) -> list[QmpObject]:
         wanted = ["events"]
         wanted += ["multifd"] if self.streams else []
         wanted += ["postcopy-ram"] if self.post_copy_after is not None else []
@@ -41,20 +41,20 @@ class QemuWay:
 
     @property
     def parameters(self) -> dict[str, Any]:
-        words: dict[str, Any] = {
+        values: dict[str, Any] = {
             "max-bandwidth": self.rate_bytes_per_s,
             "downtime-limit": self.downtime_ms,
         }
         if self.streams:
-            words |= {"multifd-channels": self.streams, "multifd-compression": self.compression}
-        return words
+            values |= {"multifd-channels": self.streams, "multifd-compression": self.compression}
+        return values
 
 
-PLAIN = QemuWay("QEMU plain")
-MULTIFD = QemuWay("QEMU multifd", streams=2)
-PACKED = QemuWay("QEMU multifd, zstd", streams=2, compression="zstd")
-POST_COPY = QemuWay("QEMU post-copy", post_copy_after=1)
-TIGHT = QemuWay("QEMU plain, 5 ms", downtime_ms=5)
+PLAIN = QemuConfig("QEMU plain")
+MULTIFD = QemuConfig("QEMU multifd", streams=2)
+MULTIFD_ZSTD = QemuConfig("QEMU multifd, zstd", streams=2, compression="zstd")
+POST_COPY = QemuConfig("QEMU post-copy", post_copy_after=1)
+TIGHT = QemuConfig("QEMU plain, 5 ms", downtime_ms=5)
 TIGHT_LINUX = replace(TIGHT, name="QEMU plain, 5 ms, Linux", on_linux=True)
 POST_COPY_LINUX = replace(POST_COPY, name="QEMU post-copy, Linux", on_linux=True)
 
@@ -67,7 +67,7 @@ class QemuLoad:
     set_bytes: int = 0
 
     @property
-    def words(self) -> str:
+    def guest_args(self) -> str:
         """The guest's arguments: pages per tick, and pages in the working set."""
         per_tick = round(self.rate_bytes_per_s / TICKS_PER_S / PAGE_BYTES)
         return f"{per_tick} {self.set_bytes // PAGE_BYTES}"
@@ -79,7 +79,7 @@ class QemuLoad:
 
 
 @dataclass(slots=True)
-class Heard:
+class HeartbeatLog:
     """The heartbeats received on a serial port, with their arrival times."""
 
     moments: list[float] = field(default_factory=list)
@@ -91,7 +91,7 @@ class Heard:
 
 
 @dataclass(frozen=True, slots=True)
-class QemuMove:
+class QemuResult:
     """The result of one QEMU migration.
 
     `gap_s` runs from the last heartbeat on the source to the first on the target and includes about
@@ -122,11 +122,11 @@ def argv(
     ]
 
 
-def gap_s(source: Heard, target: Heard) -> float:
+def gap_s(source: HeartbeatLog, target: HeartbeatLog) -> float:
     return target.moments[0] - source.moments[-1]
 
 
-def why_not_well(source: Heard, target: Heard) -> str:
+def check_guest(source: HeartbeatLog, target: HeartbeatLog) -> str:
     """Return what is wrong with the migrated guest, or an empty string."""
     if not target.beats:
         return "The guest sent no heartbeat on the target."
@@ -139,8 +139,8 @@ def why_not_well(source: Heard, target: Heard) -> str:
 
 def read_version(text: str) -> tuple[int, int]:
     """Parse output such as `QEMU emulator version 10.0.2 (Debian ...)`."""
-    words = text.split("version", 1)
-    if len(words) < 2:
+    values = text.split("version", 1)
+    if len(values) < 2:
         raise ValueError(f"no QEMU version in {text[:60]!r}")
-    major, minor, *_ = words[1].split()[0].split(".")
+    major, minor, *_ = values[1].split()[0].split(".")
     return int(major), int(minor)

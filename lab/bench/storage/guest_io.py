@@ -15,9 +15,9 @@ from typing import Any
 
 import rich.table
 
-from cli.errors import ShellError
-from lab.bench.cluster.failover_bounds import Case, Dies, until_view_s
-from lab.cluster import Cluster, running
+from cli.errors import CliError
+from lab.bench.cluster.failover_bounds import Case, Victim, view_bound_s
+from lab.cluster import Cluster, running_cluster
 from lab.deploy.supervisor import kill_node, restart_node
 from lab.errors import LabError
 from lab.home import Home
@@ -38,8 +38,8 @@ GUESTS = {FAST: f"ledger:rate=4GB/s,entry={ENTRY_BYTES}", SLOW: "ledger:rate=400
 """The fast guest measures throughput; the slow one reveals pauses."""
 
 MEASURED_S = 3.0
-PAUSE_LOOK_S = 0.002
-WITHIN_S = 60.0
+PAUSE_POLL_INTERVAL_S = 0.002
+TIMEOUT_S = 60.0
 REDIRECTED_MIN = 0.4
 MOVE_MAX_S = 2.0
 DEATHS_MAX = 3
@@ -47,7 +47,7 @@ DEATHS_MAX = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Storage:
+class GuestIoResult:
     """Throughputs in bytes per second and pauses in seconds."""
 
     direct: list[float]
@@ -76,7 +76,7 @@ class Storage:
 
 def death_max_s() -> float:
     """Return the pause limit: detection, lease expiry and arbitration, plus two seconds."""
-    return until_view_s(Case(QuorumMode.NODE_MAJORITY, len(NODES), Dies.ANY), TIMING) + 2.0
+    return view_bound_s(Case(QuorumMode.NODE_MAJORITY, len(NODES), Victim.ANY), TIMING) + 2.0
 
 
 def topology() -> Topology:
@@ -94,33 +94,33 @@ def topology() -> Topology:
     )
 
 
-async def storage(rounds: int, folder: Path, note: Callable[[str], None]) -> Storage:
+async def measure_guest_io(rounds: int, folder: Path, note: Callable[[str], None]) -> GuestIoResult:
     """Measure interleaved direct and redirected writes, then owner moves, then owner failures."""
     direct, redirected, moves, deaths = list[float](), list[float](), list[float](), list[float]()
-    async with running(topology(), Home(folder / "home")) as cluster:
-        owner = await owner_of(cluster)
+    async with running_cluster(topology(), Home(folder / "home")) as cluster:
+        owner = await volume_owner(cluster)
         guest_node = next(node for node in NODES if node != owner)
         await create_guest(cluster, FAST, guest_node)
         for number in range(1, rounds + 1):
-            direct.append(await _speed(cluster, on=False))
-            redirected.append(await _speed(cluster, on=True))
+            direct.append(await _measure_throughput(cluster, on=False))
+            redirected.append(await _measure_throughput(cluster, on=True))
             note(f"round {number} of {rounds}: redirected {redirected[-1] / direct[-1]:.2f}")
         await redirect(cluster, on=False)
         await cluster.api.post(f"/vms/{FAST}/stop", {})
         await create_guest(cluster, SLOW, guest_node)
         for number in range(1, rounds + 1):
-            moves.append(await _pause(cluster, partial(_move, cluster, guest_node)))
+            moves.append(await _measure_pause(cluster, partial(_move, cluster, guest_node)))
             note(f"move {number} of {rounds}: {moves[-1]:.3f} s")
         for number in range(1, min(rounds, DEATHS_MAX) + 1):
-            if await owner_of(cluster) == guest_node:
+            if await volume_owner(cluster) == guest_node:
                 await _move(cluster, guest_node)
-            victim = await owner_of(cluster)
-            deaths.append(await _pause(cluster, partial(kill_node, cluster.lab, victim)))
+            victim = await volume_owner(cluster)
+            deaths.append(await _measure_pause(cluster, partial(kill_node, cluster.lab, victim)))
             note(f"owner failure {number}: {deaths[-1]:.3f} s")
             cluster.lab = await restart_node(cluster.lab, victim)
-            await cluster.until_node(victim, "Up", WITHIN_S)
+            await cluster.wait_for_node(victim, "Up", TIMEOUT_S)
             await _until_direct(cluster)
-    return Storage(direct, redirected, moves, deaths)
+    return GuestIoResult(direct, redirected, moves, deaths)
 
 
 async def create_guest(cluster: Cluster, name: str, node: str) -> None:
@@ -137,10 +137,10 @@ async def create_guest(cluster: Cluster, name: str, node: str) -> None:
             "disks": [512 << 20],
         },
     )
-    await cluster.online(name, 0, within_s=WITHIN_S)
+    await cluster.wait_online(name, 0, within_s=TIMEOUT_S)
 
 
-async def owner_of(cluster: Cluster) -> str:
+async def volume_owner(cluster: Cluster) -> str:
     (volume,) = await cluster.api.get("/volumes")
     return str(volume["owner"])
 
@@ -151,30 +151,30 @@ async def redirect(cluster: Cluster, on: bool) -> None:
     if now["redirected"] is not on:
         await cluster.api.post("/volumes/Volume1/redirect", {"on": on})
 
-    async def look() -> bool | None:
+    async def check() -> bool | None:
         (volume,) = await cluster.api.get("/volumes")
         owner = volume["owner"]
-        ways = {way["access"] for way in volume["nodes"] if way["node"] != owner}
-        return True if ways == wanted else None
+        modes = {entry["access"] for entry in volume["nodes"] if entry["node"] != owner}
+        return True if modes == wanted else None
 
-    await until(f"not all nodes are {wanted}", look, WITHIN_S)
+    await until(f"not all nodes are {wanted}", check, TIMEOUT_S)
 
 
 async def _until_direct(cluster: Cluster) -> None:
-    async def look() -> bool | None:
-        with contextlib.suppress(ShellError):
+    async def check() -> bool | None:
+        with contextlib.suppress(CliError):
             (volume,) = await cluster.api.get("/volumes")
-            ways = [way["access"] for way in volume["nodes"]]
-            return True if ways and set(ways) == {"direct"} and volume["owner"] else None
+            modes = [entry["access"] for entry in volume["nodes"]]
+            return True if modes and set(modes) == {"direct"} and volume["owner"] else None
         return None
 
-    await until("not all nodes reach the volume directly", look, WITHIN_S)
+    await until("not all nodes reach the volume directly", check, TIMEOUT_S)
 
 
-async def _speed(cluster: Cluster, on: bool) -> float:
+async def _measure_throughput(cluster: Cluster, on: bool) -> float:
     """Return the guest's durable write rate in bytes per second."""
     await redirect(cluster, on)
-    with guest_of(cluster, FAST) as guest:
+    with probe_guest(cluster, FAST) as guest:
         began_s, began = boottime(), guest.steps
         await asyncio.sleep(MEASURED_S)
         return (guest.steps - began) * ENTRY_BYTES / (boottime() - began_s)
@@ -182,25 +182,25 @@ async def _speed(cluster: Cluster, on: bool) -> float:
 
 async def _move(cluster: Cluster, guest_node: str) -> None:
     """Move the volume to a node that is neither its owner nor the guest's node."""
-    before = await owner_of(cluster)
+    before = await volume_owner(cluster)
     to = next(node for node in NODES if node not in (before, guest_node))
     await cluster.api.post("/volumes/Volume1/move", {"to": to})
 
-    async def look() -> bool | None:
-        return True if await owner_of(cluster) == to else None
+    async def check() -> bool | None:
+        return True if await volume_owner(cluster) == to else None
 
-    await until("the volume did not move", look, WITHIN_S)
+    await until("the volume did not move", check, TIMEOUT_S)
     await _until_direct(cluster)
 
 
-async def _pause(cluster: Cluster, deed: Callable[[], Any]) -> float:
+async def _measure_pause(cluster: Cluster, action: Callable[[], Any]) -> float:
     """Run `action` and return the guest's longest I/O stall until it has recovered."""
-    with guest_of(cluster, SLOW) as guest:
-        task = asyncio.ensure_future(deed())
+    with probe_guest(cluster, SLOW) as guest:
+        task = asyncio.ensure_future(action())
         longest_s, since_s, steps, began_s = 0.0, boottime(), guest.steps, boottime()
         least_s = began_s + 1.0
         while True:
-            await asyncio.sleep(PAUSE_LOOK_S)
+            await asyncio.sleep(PAUSE_POLL_INTERVAL_S)
             now_s = boottime()
             if guest.steps != steps:
                 longest_s, since_s = max(longest_s, now_s - since_s), now_s
@@ -209,13 +209,13 @@ async def _pause(cluster: Cluster, deed: Callable[[], Any]) -> float:
             if task.done() and quiet and longest_s > 0.0 and await _is_served(cluster):
                 await task
                 return longest_s
-            if now_s - began_s > WITHIN_S:
+            if now_s - began_s > TIMEOUT_S:
                 raise LabError(f"the guest has completed no write for {now_s - since_s:.1f} s")
 
 
 async def _is_served(cluster: Cluster) -> bool:
     """Return whether the volume is in direct mode with an owner that is up."""
-    with contextlib.suppress(ShellError):
+    with contextlib.suppress(CliError):
         (volume,) = await cluster.api.get("/volumes")
         nodes = {row["name"]: row["state"] for row in await cluster.api.get("/nodes")}
         return bool(volume["state"] == "direct" and nodes.get(volume["owner"]) == "Up")
@@ -223,7 +223,7 @@ async def _is_served(cluster: Cluster) -> bool:
 
 
 @contextlib.contextmanager
-def guest_of(cluster: Cluster, vm: str) -> Iterator[WorkerProbe]:
+def probe_guest(cluster: Cluster, vm: str) -> Iterator[WorkerProbe]:
     """Yield a probe on the shared memory of the VM's only worker."""
     found: list[WorkerProbe] = workers(cluster.lab, vm)
     try:
@@ -242,7 +242,7 @@ def spread(figures: Sequence[float], unit: float = 1.0) -> str:
     return f"{median(scaled):.3f} ({min(scaled):.3f} - {max(scaled):.3f})"
 
 
-def as_table(found: Storage) -> rich.table.Table:
+def as_table(found: GuestIoResult) -> rich.table.Table:
     table = rich.table.Table(title="A guest on a shared volume", caption="median (min - max)")
     for heading, side in (("what", "left"), ("figure", "right"), ("limit", "right")):
         table.add_column(heading, justify=side)  # type: ignore[arg-type]

@@ -25,7 +25,7 @@ from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from hvlab._root import child_environment
 from lab.bench.labels import label
-from lab.bench.migration.page_path import in_words
+from lab.bench.migration.page_path import format_spread
 from lab.bench.tgtd import TARGET, tgtd
 
 LUN_BYTES = 256 << 20
@@ -38,7 +38,7 @@ IQN = "iqn.2026-01.hvlab:bench"
 
 
 @dataclass(slots=True)
-class Duel:
+class PairedResult:
     """The throughput of both sides under one workload, in bytes per second for each round."""
 
     name: str
@@ -61,7 +61,7 @@ class Duel:
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class TargetAddress:
     """A target's port and LUN number."""
 
     port: int
@@ -69,37 +69,37 @@ class Place:
 
 
 @contextmanager
-def foreign(folder: Path) -> Iterator[Place]:
+def run_tgtd(folder: Path) -> Iterator[TargetAddress]:
     with tgtd(folder, (LUN_BYTES,)) as running:
-        yield Place(running.ports[0], 1)
+        yield TargetAddress(running.ports[0], 1)
 
 
 @contextmanager
-def own(folder: Path, lun_bytes: int = LUN_BYTES) -> Iterator[Place]:
-    ready_fd, told_fd = os.pipe()
-    words = [sys.executable, "-m", "san", "--name", "san", "--state-dir", str(folder / "san")]
-    words += ["--target", TARGET, "--lun", f"one={lun_bytes}", "--portal", "127.0.0.1:0"]
+def run_san(folder: Path, lun_bytes: int = LUN_BYTES) -> Iterator[TargetAddress]:
+    ready_fd, write_fd = os.pipe()
+    argv = [sys.executable, "-m", "san", "--name", "san", "--state-dir", str(folder / "san")]
+    argv += ["--target", TARGET, "--lun", f"one={lun_bytes}", "--portal", "127.0.0.1:0"]
     with (folder / "san.log").open("wb") as log:
-        words += ["--ready-fd", str(told_fd)]
+        argv += ["--ready-fd", str(write_fd)]
         process = subprocess.Popen(
-            words, pass_fds=(told_fd,), stdout=log, stderr=log, env=child_environment()
+            argv, pass_fds=(write_fd,), stdout=log, stderr=log, env=child_environment()
         )
-    os.close(told_fd)
+    os.close(write_fd)
     try:
-        with os.fdopen(ready_fd) as told:
-            said = json.loads(told.readline().removeprefix("ready "))
-        yield Place(int(said["portals"][0].rpartition(":")[2]), 0)
+        with os.fdopen(ready_fd) as pipe:
+            reported = json.loads(pipe.readline().removeprefix("ready "))
+        yield TargetAddress(int(reported["portals"][0].rpartition(":")[2]), 0)
     finally:
         process.terminate()
         process.wait()
 
 
-def libiscsi(place: Place, length: int, depth: int, scattered: bool) -> float:
+def libiscsi(address: TargetAddress, length: int, depth: int, scattered: bool) -> float:
     """Return the read throughput of `iscsi-perf` in bytes per second."""
-    url = f"iscsi://127.0.0.1:{place.port}/{TARGET}/{place.lun}"
-    words = ["iscsi-perf", "-m", str(depth), "-b", str(length // 512), *["-r"] * scattered, url]
+    url = f"iscsi://127.0.0.1:{address.port}/{TARGET}/{address.lun}"
+    argv = ["iscsi-perf", "-m", str(depth), "-b", str(length // 512), *["-r"] * scattered, url]
     began = time.monotonic()
-    process = subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
+    process = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)
     try:
         text, _ = process.communicate(timeout=RUN_S)
     except subprocess.TimeoutExpired:
@@ -116,9 +116,9 @@ def libiscsi(place: Place, length: int, depth: int, scattered: bool) -> float:
 def fio(path: Path, length: int, scattered: bool, writes: bool = False) -> float:
     """Return the throughput of one `fio` thread on the backing file, in bytes per second."""
     how = ("rand" if scattered else "") + ("write" if writes else "read")
-    words = ["fio", "--name=file", f"--filename={path}", f"--rw={how}", f"--bs={length}"]
-    words += ["--ioengine=psync", "--time_based", f"--runtime={RUN_S:g}", "--output-format=json"]
-    found = subprocess.run(words, capture_output=True, text=True, check=True)
+    argv = ["fio", "--name=file", f"--filename={path}", f"--rw={how}", f"--bs={length}"]
+    argv += ["--ioengine=psync", "--time_based", f"--runtime={RUN_S:g}", "--output-format=json"]
+    found = subprocess.run(argv, capture_output=True, text=True, check=True)
     job = json.loads(found.stdout)["jobs"][0]
     return float(job["write" if writes else "read"]["bw_bytes"])
 
@@ -126,7 +126,7 @@ def fio(path: Path, length: int, scattered: bool, writes: bool = False) -> float
 Load = Callable[[IscsiLun, int], Coroutine[None, None, None]]
 
 
-async def _all(load: Load, depth: int, lun: IscsiLun, length: int) -> float:
+async def _run_concurrently(load: Load, depth: int, lun: IscsiLun, length: int) -> float:
     """Run `load` at queue depth `depth` for RUN_S and return bytes per second."""
     done = 0
     end = time.monotonic() + RUN_S
@@ -142,78 +142,84 @@ async def _all(load: Load, depth: int, lun: IscsiLun, length: int) -> float:
     return done / (time.monotonic() - began)
 
 
-async def _measured(place: Place, length: int, depth: int, scattered: bool, writes: bool) -> float:
-    portals = [Portal("127.0.0.1", place.port)]
+async def _measure(
+    address: TargetAddress, length: int, depth: int, scattered: bool, writes: bool
+) -> float:
+    portals = [Portal("127.0.0.1", address.port)]
     luns = IscsiLuns(portals, Account(IQN, TARGET), Settings(unguarded=True))
     await luns.start()
     try:
         (lun,) = luns.luns.values()
         buffers = [memoryview(bytearray(length)) for _ in range(depth)]
         count, blocks = LUN_BYTES // length, length // lun.block_bytes
-        chosen, turn = random.Random(7), iter(range(1 << 40))
+        chosen, index = random.Random(7), iter(range(1 << 40))
 
         async def load(lun: IscsiLun, number: int) -> None:
-            at = (chosen.randrange(count) if scattered else next(turn) % count) * blocks
+            at = (chosen.randrange(count) if scattered else next(index) % count) * blocks
             if writes:
                 await lun.write(at, [buffers[number]])
             else:
                 await lun.read_into(at, buffers[number])
 
-        return await _all(load, depth, lun, length)
+        return await _run_concurrently(load, depth, lun, length)
     finally:
         await luns.close()
 
 
-def ours(place: Place, length: int, depth: int, scattered: bool, writes: bool = False) -> float:
+def hvlab_initiator(
+    address: TargetAddress, length: int, depth: int, scattered: bool, writes: bool = False
+) -> float:
     """Return the throughput of hvlab's initiator in bytes per second."""
-    return uvloop.run(_measured(place, length, depth, scattered, writes))
+    return uvloop.run(_measure(address, length, depth, scattered, writes))
 
 
-def initiators(rounds: int, note: Callable[[str], None]) -> list[Duel]:
+def compare_initiators(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
     """Compare hvlab's initiator with libiscsi on one tgtd."""
-    small = Duel("4 KiB random reads, initiators on tgtd", GOAL_INITIATOR)
-    large = Duel("1 MiB sequential reads, initiators on tgtd", GOAL_INITIATOR)
+    small = PairedResult("4 KiB random reads, initiators on tgtd", GOAL_INITIATOR)
+    large = PairedResult("1 MiB sequential reads, initiators on tgtd", GOAL_INITIATOR)
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        with foreign(Path(folder)) as place:
-            filled(place)
-            for turn in range(min(rounds, ROUNDS_MAX)):
-                note(f"initiators, round {turn + 1}")
-                small.theirs.append(libiscsi(place, SMALL_BYTES, SMALL_DEPTH, True))
-                small.ours.append(ours(place, SMALL_BYTES, SMALL_DEPTH, True))
-                large.theirs.append(libiscsi(place, LARGE_BYTES, LARGE_DEPTH, False))
-                large.ours.append(ours(place, LARGE_BYTES, LARGE_DEPTH, False))
+        with run_tgtd(Path(folder)) as address:
+            fill_disk(address)
+            for index in range(min(rounds, ROUNDS_MAX)):
+                note(f"initiators, round {index + 1}")
+                small.theirs.append(libiscsi(address, SMALL_BYTES, SMALL_DEPTH, True))
+                small.ours.append(hvlab_initiator(address, SMALL_BYTES, SMALL_DEPTH, True))
+                large.theirs.append(libiscsi(address, LARGE_BYTES, LARGE_DEPTH, False))
+                large.ours.append(hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False))
     return [small, large]
 
 
-def filled(place: Place) -> None:
+def fill_disk(address: TargetAddress) -> None:
     """Write the whole disk so that the first round does not read holes."""
-    ours(place, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
+    hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
 
 
-def targets(rounds: int, note: Callable[[str], None]) -> list[Duel]:
+def compare_targets(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
     """Compare hvlab's target with tgtd: large transfers by hvlab's initiator, small reads by
     libiscsi.
     """
-    reads = Duel("1 MiB sequential reads, targets by our initiator", GOAL_TARGET)
-    writes = Duel("1 MiB sequential writes, targets by our initiator", GOAL_TARGET)
-    small = Duel("4 KiB random reads, targets by libiscsi", GOAL_TARGET_SMALL)
+    reads = PairedResult("1 MiB sequential reads, targets by our initiator", GOAL_TARGET)
+    writes = PairedResult("1 MiB sequential writes, targets by our initiator", GOAL_TARGET)
+    small = PairedResult("4 KiB random reads, targets by libiscsi", GOAL_TARGET_SMALL)
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hvlab-bench-")))
-        places = (stack.enter_context(own(folder)), stack.enter_context(foreign(folder)))
-        for place in places:
-            filled(place)
-        for turn in range(min(rounds, ROUNDS_MAX)):
-            note(f"targets, round {turn + 1}")
-            for place, side in zip(places, ("ours", "theirs"), strict=True):
-                getattr(reads, side).append(ours(place, LARGE_BYTES, LARGE_DEPTH, False))
-                getattr(writes, side).append(
-                    ours(place, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
+        addresses = (stack.enter_context(run_san(folder)), stack.enter_context(run_tgtd(folder)))
+        for address in addresses:
+            fill_disk(address)
+        for index in range(min(rounds, ROUNDS_MAX)):
+            note(f"targets, round {index + 1}")
+            for address, side in zip(addresses, ("ours", "theirs"), strict=True):
+                getattr(reads, side).append(
+                    hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False)
                 )
-                getattr(small, side).append(libiscsi(place, SMALL_BYTES, SMALL_DEPTH, True))
+                getattr(writes, side).append(
+                    hvlab_initiator(address, LARGE_BYTES, LARGE_DEPTH, False, writes=True)
+                )
+                getattr(small, side).append(libiscsi(address, SMALL_BYTES, SMALL_DEPTH, True))
     return [reads, writes, small]
 
 
-def files(rounds: int, note: Callable[[str], None]) -> list[Duel]:
+def compare_with_fio(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
     """Compare iSCSI with `fio` on the same backing file. This is an upper bound, not a goal."""
     if shutil.which("fio") is None:
         note("fio is not installed (Debian package fio): skipping the backing file baseline")
@@ -223,29 +229,34 @@ def files(rounds: int, note: Callable[[str], None]) -> list[Duel]:
         "1 MiB sequential writes": (LARGE_BYTES, LARGE_DEPTH, False, True),
         "4 KiB random reads": (SMALL_BYTES, SMALL_DEPTH, True, False),
     }
-    duels = {name: Duel(f"{name}, over iSCSI beside fio on the file", 0.0) for name in loads}
-    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder, own(Path(folder)) as place:
-        filled(place)
+    pairs = {
+        name: PairedResult(f"{name}, over iSCSI beside fio on the file", 0.0) for name in loads
+    }
+    with (
+        tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder,
+        run_san(Path(folder)) as address,
+    ):
+        fill_disk(address)
         (file,) = (Path(folder) / "san" / "luns").glob("*.img")
-        for turn in range(min(rounds, ROUNDS_MAX)):
-            note(f"backing file, round {turn + 1}")
+        for index in range(min(rounds, ROUNDS_MAX)):
+            note(f"backing file, round {index + 1}")
             for name, (length, depth, scattered, writes) in loads.items():
-                duels[name].ours.append(ours(place, length, depth, scattered, writes))
-                duels[name].theirs.append(fio(file, length, scattered, writes))
-    return list(duels.values())
+                pairs[name].ours.append(hvlab_initiator(address, length, depth, scattered, writes))
+                pairs[name].theirs.append(fio(file, length, scattered, writes))
+    return list(pairs.values())
 
 
-def as_table(title: str, duels: list[Duel]) -> rich.table.Table:
+def as_table(title: str, pairs: list[PairedResult]) -> rich.table.Table:
     table = rich.table.Table(title=title, caption="median (min - max)")
     table.add_column("load")
     for heading in ("measured, MB/s", "baseline, MB/s", "ratio", "goal"):
         table.add_column(heading, justify="right")
-    for duel in duels:
+    for pair in pairs:
         table.add_row(
-            label(duel.name),
-            in_words([rate / 1e6 for rate in duel.ours]),
-            in_words([rate / 1e6 for rate in duel.theirs]),
-            in_words(duel.ratios),
-            f">= {duel.goal:g}" if duel.goal else "",
+            label(pair.name),
+            format_spread([rate / 1e6 for rate in pair.ours]),
+            format_spread([rate / 1e6 for rate in pair.theirs]),
+            format_spread(pair.ratios),
+            f">= {pair.goal:g}" if pair.goal else "",
         )
     return table

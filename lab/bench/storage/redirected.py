@@ -17,10 +17,10 @@ import uvloop
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client import Phase
-from agent.storage.csv.io.client import VolumeUse
-from agent.storage.csv.io.mount import blocks_of, carry_out, read_blocks
+from agent.storage.csv.io.client import ClientDriver
+from agent.storage.csv.io.mount import capacity_blocks, read_blocks, write_transaction
 from agent.storage.csv.io.owner_link import RemoteLink
-from agent.storage.csv.io.ownership import Ownership
+from agent.storage.csv.io.ownership import OwnerDriver
 from agent.storage.csv.io.server import VolumeServer
 from agent.storage.csv.io.volumes import VhdFile, Volumes
 from agent.storage.csv.owner import VolumeOwner
@@ -31,9 +31,9 @@ from agent.storage.iscsi.io.device import IscsiLun
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from hvlab._root import child_environment
 from lab.bench.storage import initiators
-from lab.bench.storage.initiators import Duel
+from lab.bench.storage.initiators import PairedResult
 from lab.bench.tgtd import TARGET
-from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_of_life
+from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_prefix
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
 
 CLUSTER, EPOCH, VOLUME = ClusterId("bench"), Epoch(1), VolumeName("Volume1")
@@ -43,7 +43,7 @@ LUN_BYTES = 512 << 20
 VHD_BYTES = 256 << 20
 REQUEST_BYTES, DEPTH = 1 << 20, 4
 RUN_S = 2.0
-SETTLED_WITHIN_S = 10.0
+SETTLE_TIMEOUT_S = 10.0
 GOAL_REDIRECTED, GOAL_FIRST = 0.4, 0.5
 
 
@@ -57,9 +57,11 @@ async def _disk(port: int, me: Incarnation, formats: bool = False) -> AsyncItera
         (lun,) = luns.luns.values()
         if formats:
             head = await read_blocks(lun, 0, HEAD_BLOCKS)
-            await carry_out(lun, format_volume(head, blocks_of(lun), bytes(16), VOLUME, 1))
-        lun.use(RegistrationKey(key_of_life(CLUSTER, me) + b"\1"))
-        async with asyncio.timeout(SETTLED_WITHIN_S):
+            await write_transaction(
+                lun, format_volume(head, capacity_blocks(lun), bytes(16), VOLUME, 1)
+            )
+        lun.use(RegistrationKey(key_prefix(CLUSTER, me) + b"\1"))
+        async with asyncio.timeout(SETTLE_TIMEOUT_S):
             while not lun.is_usable:
                 lun.admit(lun.registrations)
                 await asyncio.sleep(0.01)
@@ -68,42 +70,44 @@ async def _disk(port: int, me: Incarnation, formats: bool = False) -> AsyncItera
         await luns.close()
 
 
-async def own(port: int) -> None:
+async def serve_volume(port: int) -> None:
     """Serve the volume as its owner until standard input closes."""
     loop = asyncio.get_running_loop()
     async with _disk(port, OWNER, formats=True) as lun:
-        key = RegistrationKey(key_of_life(CLUSTER, OWNER) + b"\1")
+        key = RegistrationKey(key_prefix(CLUSTER, OWNER) + b"\1")
         owner = VolumeOwner(CLUSTER, OWNER, key, EPOCH, {OWNER, CLIENT})
-        ownership = Ownership(owner, lun, lambda: True, lambda _: None)
-        ownership.begin(VOLUME)
-        if not await ownership.settled():
+        ownership = OwnerDriver(owner, lun, lambda: True, lambda _: None)
+        ownership.start(VOLUME)
+        if not await ownership.wait_owned():
             raise RuntimeError("the volume cannot be mounted")
         server = VolumeServer(lambda _: ownership)
         print(json.dumps({"port": await server.listen(["127.0.0.1"], 0), "disk": lun.disk}))
         sys.stdout.flush()
         await loop.run_in_executor(None, sys.stdin.read)
         await server.close()
-        await ownership.end()
+        await ownership.stop()
 
 
 class Client:
     """A volume client that can switch between direct and redirected mode."""
 
-    def __init__(self, use: VolumeUse, port: int) -> None:
+    def __init__(self, use: ClientDriver, port: int) -> None:
         self.use = use
         self.volumes = Volumes(lambda _: use)
         self._addresses = (("127.0.0.1", "127.0.0.1", port),)
 
-    async def go(self, mode: VolumeMode) -> None:
+    async def set_mode(self, mode: VolumeMode) -> None:
         self.use.feed(
-            client_events.Placed(client_events.Place(EPOCH, OWNER, mode, self._addresses))
+            client_events.PlacementChanged(
+                client_events.Placement(EPOCH, OWNER, mode, self._addresses)
+            )
         )
         wanted = Phase.DIRECT if mode is VolumeMode.DIRECT else Phase.REDIRECTED
-        async with asyncio.timeout(SETTLED_WITHIN_S):
+        async with asyncio.timeout(SETTLE_TIMEOUT_S):
             while self.use.client.phase is not wanted:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
 
-    async def opened(self) -> VhdFile:
+    async def open_new_disk(self) -> VhdFile:
         """Create and open a new, unwritten virtual disk."""
         await self.volumes.remove_folder(VOLUME, "/vm1")
         await self.volumes.make_vhd(VOLUME, VHD, VHD_BYTES)
@@ -113,30 +117,30 @@ class Client:
 @asynccontextmanager
 async def _client(target_port: int, owner_port: int, disk: DiskId) -> AsyncIterator[Client]:
     async with _disk(target_port, CLIENT) as lun:
-        use = VolumeUse(
+        use = ClientDriver(
             CLIENT,
             lambda: lun,
             lambda place, feed: RemoteLink(CLUSTER, disk, CLIENT, place, feed),
             lambda _: None,
             lambda access, reason: None,
         )
-        use.feed(client_events.DiskSeen(1, is_usable=True))
+        use.feed(client_events.DiskAccessChanged(1, is_usable=True))
         client = Client(use, owner_port)
-        await client.go(VolumeMode.DIRECT)
+        await client.set_mode(VolumeMode.DIRECT)
         yield client
-        await use.end()
+        await use.stop()
 
 
-async def _moved(file: VhdFile, writes: bool) -> float:
+async def _measure_throughput(file: VhdFile, writes: bool) -> float:
     """Return sequential throughput at queue depth DEPTH, in bytes per second."""
     buffers = [memoryview(bytearray(REQUEST_BYTES)) for _ in range(DEPTH)]
-    done, turn, count = 0, iter(range(1 << 40)), VHD_BYTES // REQUEST_BYTES
+    done, index, count = 0, iter(range(1 << 40)), VHD_BYTES // REQUEST_BYTES
     began = time.monotonic()
 
     async def work(buffer: memoryview) -> None:
         nonlocal done
         while time.monotonic() < began + RUN_S:
-            offset = next(turn) % count * REQUEST_BYTES
+            offset = next(index) % count * REQUEST_BYTES
             if writes:
                 await file.write(offset, [buffer])
             else:
@@ -147,13 +151,13 @@ async def _moved(file: VhdFile, writes: bool) -> float:
     return done / (time.monotonic() - began)
 
 
-async def _filled(file: VhdFile) -> float:
+async def _measure_fill(file: VhdFile) -> float:
     """Write and flush the whole disk once, and return bytes per second."""
-    buffer, turn = memoryview(bytes(REQUEST_BYTES)), iter(range(0, VHD_BYTES, REQUEST_BYTES))
+    buffer, index = memoryview(bytes(REQUEST_BYTES)), iter(range(0, VHD_BYTES, REQUEST_BYTES))
     began = time.monotonic()
 
     async def work() -> None:
-        for offset in turn:
+        for offset in index:
             await file.write(offset, [buffer])
 
     await asyncio.gather(*(work() for _ in range(DEPTH)))
@@ -163,39 +167,45 @@ async def _filled(file: VhdFile) -> float:
 
 async def _rounds(
     target_port: int, owner_port: int, disk: DiskId, rounds: int, note: Callable[[str], None]
-) -> list[Duel]:
-    reads = Duel("1 MiB sequential reads of a VHD, redirected beside direct", GOAL_REDIRECTED)
-    writes = Duel("1 MiB sequential writes of a VHD, redirected beside direct", GOAL_REDIRECTED)
-    first = Duel("first writes of a VHD beside later ones, direct", GOAL_FIRST)
+) -> list[PairedResult]:
+    reads = PairedResult(
+        "1 MiB sequential reads of a VHD, redirected beside direct", GOAL_REDIRECTED
+    )
+    writes = PairedResult(
+        "1 MiB sequential writes of a VHD, redirected beside direct", GOAL_REDIRECTED
+    )
+    first = PairedResult("first writes of a VHD beside later ones, direct", GOAL_FIRST)
     async with _client(target_port, owner_port, disk) as client:
-        for turn in range(rounds):
-            note(f"redirected, round {turn + 1}")
-            file = await client.opened()
-            first.ours.append(await _filled(file))
-            first.theirs.append(await _filled(file))
-            for duel, is_write in ((reads, False), (writes, True)):
-                await client.go(VolumeMode.DIRECT)
-                duel.theirs.append(await _moved(file, is_write))
-                await client.go(VolumeMode.REDIRECTED)
-                duel.ours.append(await _moved(file, is_write))
-            await client.go(VolumeMode.DIRECT)
+        for index in range(rounds):
+            note(f"redirected, round {index + 1}")
+            file = await client.open_new_disk()
+            first.ours.append(await _measure_fill(file))
+            first.theirs.append(await _measure_fill(file))
+            for pair, is_write in ((reads, False), (writes, True)):
+                await client.set_mode(VolumeMode.DIRECT)
+                pair.theirs.append(await _measure_throughput(file, is_write))
+                await client.set_mode(VolumeMode.REDIRECTED)
+                pair.ours.append(await _measure_throughput(file, is_write))
+            await client.set_mode(VolumeMode.DIRECT)
             await file.close()
     return [reads, writes, first]
 
 
-def redirected(rounds: int, note: Callable[[str], None]) -> list[Duel]:
+def compare_redirected(rounds: int, note: Callable[[str], None]) -> list[PairedResult]:
     """Compare redirected ("ours") with direct ("theirs") I/O, and first writes with overwrites."""
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        with initiators.own(Path(folder), LUN_BYTES) as place:
-            words = [sys.executable, "-m", "lab.bench.storage.redirected", str(place.port)]
+        with initiators.run_san(Path(folder), LUN_BYTES) as place:
+            argv = [sys.executable, "-m", "lab.bench.storage.redirected", str(place.port)]
             owner = subprocess.Popen(
-                words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
+                argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
             )
             assert owner.stdin is not None
             assert owner.stdout is not None
             try:
-                said = json.loads(owner.stdout.readline())
-                work = _rounds(place.port, int(said["port"]), DiskId(said["disk"]), rounds, note)
+                reported = json.loads(owner.stdout.readline())
+                work = _rounds(
+                    place.port, int(reported["port"]), DiskId(reported["disk"]), rounds, note
+                )
                 return uvloop.run(work)
             finally:
                 owner.stdin.close()
@@ -204,4 +214,4 @@ def redirected(rounds: int, note: Callable[[str], None]) -> list[Duel]:
 
 
 if __name__ == "__main__":
-    uvloop.run(own(int(sys.argv[1])))
+    uvloop.run(serve_volume(int(sys.argv[1])))

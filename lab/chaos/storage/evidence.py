@@ -11,11 +11,11 @@ from dataclasses import dataclass
 
 from lab.scenarios.expectations import Verdict
 from protocol.disks import KEY_BYTES
-from san.io.evidence import KeysSeen, Kind, Seen, WriteSeen
+from san.io.write_log import KeysEntry, Kind, WriteEntry, WriteLogEntry
 
 
 @dataclass(frozen=True, slots=True)
-class EntryFound:
+class LedgerEntry:
     """A ledger entry found on a LUN. `xxh64` is the hash of its blocks."""
 
     owner: int
@@ -29,33 +29,33 @@ class EntryFound:
 
 
 @dataclass(frozen=True, slots=True)
-class Owned:
+class Ownership:
     """A disk came online at `epoch` on the node incarnation whose keys begin with `key_prefix`."""
 
     lun: int
     epoch: int
-    life: bytes
+    key_prefix: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Findings:
     """The violations found, and the reasons why the check is inconclusive."""
 
-    wrong: tuple[str, ...]
-    unknown: tuple[str, ...]
+    violations: tuple[str, ...]
+    inconclusive: tuple[str, ...]
 
     @property
     def verdict(self) -> Verdict:
-        if self.wrong:
+        if self.violations:
             return Verdict.FAIL
-        return Verdict.INCONCLUSIVE if self.unknown else Verdict.PASS
+        return Verdict.INCONCLUSIVE if self.inconclusive else Verdict.PASS
 
 
-def judged(
-    log: Sequence[Seen],
-    entries: Sequence[EntryFound],
-    counted: Mapping[int, int],
-    owners: Sequence[Owned],
+def check_storage(
+    log: Sequence[WriteLogEntry],
+    entries: Sequence[LedgerEntry],
+    acknowledged: Mapping[int, int],
+    owners: Sequence[Ownership],
     window: int,
     head_blocks: int,
 ) -> Findings:
@@ -65,103 +65,110 @@ def judged(
     observed, and `window` how many more may be on disk. `head_blocks` is the size of the LUN's
     header, where the owner writes its signature.
     """
-    wrong = [*unregistered(log), *owners_out_of_turn(log, owners, head_blocks)]
-    unknown = []
-    by_ledger: dict[int, list[EntryFound]] = {}
+    violations = [*check_registrations(log), *check_owner_order(log, owners, head_blocks)]
+    inconclusive = []
+    by_ledger: dict[int, list[LedgerEntry]] = {}
     for entry in entries:
         by_ledger.setdefault(entry.owner, []).append(entry)
-    for ledger in sorted({*by_ledger, *counted}):
+    for ledger in sorted({*by_ledger, *acknowledged}):
         found = sorted(by_ledger.get(ledger, []), key=lambda entry: entry.sequence)
-        wrong += broken_chain(ledger, found, counted.get(ledger, 0), window)
-        late, missing = epochs_out_of_turn(ledger, found, log)
-        wrong += late
-        unknown += missing
-        if ledger not in counted:
-            unknown.append(
+        violations += check_chain(ledger, found, acknowledged.get(ledger, 0), window)
+        stale, missing = check_epoch_order(ledger, found, log)
+        violations += stale
+        inconclusive += missing
+        if ledger not in acknowledged:
+            inconclusive.append(
                 f"the number of acknowledged entries of ledger {ledger:x} was not observed"
             )
-    if not any(isinstance(seen, KeysSeen) for seen in log):
-        unknown.append("the SAN's log has no registrations")
-    if not any(counted.values()):
-        unknown.append("no guest had an entry acknowledged")
-    return Findings(tuple(wrong), tuple(unknown))
+    if not any(isinstance(logged, KeysEntry) for logged in log):
+        inconclusive.append("the SAN's log has no registrations")
+    if not any(acknowledged.values()):
+        inconclusive.append("no guest had an entry acknowledged")
+    return Findings(tuple(violations), tuple(inconclusive))
 
 
-def unregistered(log: Iterable[Seen]) -> list[str]:
+def check_registrations(log: Iterable[WriteLogEntry]) -> list[str]:
     """Find writes with a key that was not registered at the time. LUNs without keys are skipped."""
     keys: dict[int, set[tuple[str, int]]] = {}
-    wrong = []
-    for seen in log:
-        if isinstance(seen, KeysSeen):
-            keys[seen.lun] = set(seen.keys)
-        elif keys.get(seen.lun) and (seen.writer, seen.key) not in keys[seen.lun]:
-            wrong.append(
-                f"LUN {seen.lun} accepted a write from {seen.writer} at block {seen.lba} with the "
-                f"unregistered key {seen.key:016x} (at {seen.at_ns / 1000000000.0:.6f} s)"
+    violations = []
+    for logged in log:
+        if isinstance(logged, KeysEntry):
+            keys[logged.lun] = set(logged.keys)
+        elif keys.get(logged.lun) and (logged.writer, logged.key) not in keys[logged.lun]:
+            violations.append(
+                f"LUN {logged.lun} accepted a write from {logged.writer} at block {logged.lba} "
+                f"with the unregistered key {logged.key:016x} (at "
+                f"{logged.at_ns / 1000000000.0:.6f} s)"
             )
-    return wrong
+    return violations
 
 
-def owners_out_of_turn(log: Iterable[Seen], owners: Iterable[Owned], head_blocks: int) -> list[str]:
+def check_owner_order(
+    log: Iterable[WriteLogEntry], owners: Iterable[Ownership], head_blocks: int
+) -> list[str]:
     """Check that only owners write a LUN's header, in epoch order, and never after being
     replaced.
     """
-    wrong = []
+    violations = []
     turns: dict[int, list[bytes]] = {}
-    for owned in sorted(owners, key=lambda one: one.epoch):
-        turns.setdefault(owned.lun, []).append(owned.life)
+    for ownership in sorted(owners, key=lambda one: one.epoch):
+        turns.setdefault(ownership.lun, []).append(ownership.key_prefix)
     at: dict[int, int] = {}
-    for seen in log:
-        if not isinstance(seen, WriteSeen) or seen.lba >= head_blocks or not seen.key:
+    for logged in log:
+        if not isinstance(logged, WriteEntry) or logged.lba >= head_blocks or not logged.key:
             continue
-        life = seen.key.to_bytes(KEY_BYTES, "big")[:-1]
-        wanted, now = turns.get(seen.lun, []), at.get(seen.lun, 0)
-        later = [number for number in range(now, len(wanted)) if wanted[number] == life]
+        key_prefix = logged.key.to_bytes(KEY_BYTES, "big")[:-1]
+        wanted, now = turns.get(logged.lun, []), at.get(logged.lun, 0)
+        later = [number for number in range(now, len(wanted)) if wanted[number] == key_prefix]
         if later:
-            at[seen.lun] = later[0]
+            at[logged.lun] = later[0]
         elif wanted:
-            what = "had been replaced as its owner" if life in wanted else "never owned it"
-            wrong.append(
-                f"LUN {seen.lun} accepted a signature from incarnation {life.hex()}, which {what} "
-                f"(at {seen.at_ns / 1000000000.0:.6f} s)"
+            what = "had been replaced as its owner" if key_prefix in wanted else "never owned it"
+            violations.append(
+                f"LUN {logged.lun} accepted a signature from incarnation {key_prefix.hex()}, "
+                f"which {what} (at {logged.at_ns / 1000000000.0:.6f} s)"
             )
-    return wrong
+    return violations
 
 
-def broken_chain(ledger: int, found: Sequence[EntryFound], counted: int, window: int) -> list[str]:
+def check_chain(
+    ledger: int, found: Sequence[LedgerEntry], acknowledged: int, window: int
+) -> list[str]:
     """Check that each acknowledged entry exists once, links to its predecessor and has no lower
     epoch.
 
     Up to `window` unacknowledged entries may follow.
     """
-    by_number: dict[int, EntryFound] = {}
-    wrong = []
+    by_number: dict[int, LedgerEntry] = {}
+    violations = []
     for entry in found:
-        twin = by_number.setdefault(entry.sequence, entry)
-        if twin is not entry:
-            wrong.append(f"ledger {ledger:x} has entry {entry.sequence} twice")
-    for number in range(1, counted + 1):
-        here, before = by_number.get(number), by_number.get(number - 1)
-        if here is None:
-            wrong.append(f"entry {number} of ledger {ledger:x} was acknowledged but is lost")
-        elif before is not None and here.link != before.sum:
-            wrong.append(f"entry {number} of ledger {ledger:x} does not link to entry {number - 1}")
-        elif before is not None and here.epoch < before.epoch:
-            wrong.append(
-                f"entry {number} of ledger {ledger:x} has epoch {here.epoch}, but the previous "
+        existing = by_number.setdefault(entry.sequence, entry)
+        if existing is not entry:
+            violations.append(f"ledger {ledger:x} has entry {entry.sequence} twice")
+    for number in range(1, acknowledged + 1):
+        current, before = by_number.get(number), by_number.get(number - 1)
+        if current is None:
+            violations.append(f"entry {number} of ledger {ledger:x} was acknowledged but is lost")
+        elif before is not None and current.link != before.sum:
+            violations.append(
+                f"entry {number} of ledger {ledger:x} does not link to entry {number - 1}"
+            )
+        elif before is not None and current.epoch < before.epoch:
+            violations.append(
+                f"entry {number} of ledger {ledger:x} has epoch {current.epoch}, but the previous "
                 f"one has epoch {before.epoch}"
             )
     last = max(by_number, default=0)
-    if last > counted + window:
-        wrong.append(
+    if last > acknowledged + window:
+        violations.append(
             f"ledger {ledger:x} has entry {last} on disk, but the last acknowledged one is "
-            f"{counted}"
+            f"{acknowledged}"
         )
-    return wrong
+    return violations
 
 
-def epochs_out_of_turn(
-    ledger: int, found: Iterable[EntryFound], log: Iterable[Seen]
+def check_epoch_order(
+    ledger: int, found: Iterable[LedgerEntry], log: Iterable[WriteLogEntry]
 ) -> tuple[list[str], list[str]]:
     """Check in the SAN's log that no entry of an older epoch was accepted after one of a newer
     epoch.
@@ -169,9 +176,9 @@ def epochs_out_of_turn(
     Return the violations, and messages for the entries that are missing from the log.
     """
     written: dict[tuple[int, int, int], list[int]] = {}
-    for turn, seen in enumerate(log):
-        if isinstance(seen, WriteSeen) and seen.kind is Kind.WRITE:
-            written.setdefault((seen.lun, seen.lba, seen.xxh64), []).append(turn)
+    for position, logged in enumerate(log):
+        if isinstance(logged, WriteEntry) and logged.kind is Kind.WRITE:
+            written.setdefault((logged.lun, logged.lba, logged.xxh64), []).append(position)
     first: dict[int, int] = {}
     last: dict[int, tuple[int, int]] = {}
     missing = []
@@ -185,12 +192,12 @@ def epochs_out_of_turn(
         first[entry.epoch] = min(first.get(entry.epoch, turns[0]), turns[0])
         newest = last.get(entry.epoch, (-1, 0))
         last[entry.epoch] = max(newest, (turns[-1], entry.sequence))
-    wrong = []
-    for epoch, (turn, sequence) in sorted(last.items()):
-        newer = [other for other, began in first.items() if other > epoch and began < turn]
+    violations = []
+    for epoch, (position, sequence) in sorted(last.items()):
+        newer = [other for other, began in first.items() if other > epoch and began < position]
         if newer:
-            wrong.append(
+            violations.append(
                 f"the SAN accepted entry {sequence} of ledger {ledger:x} at epoch {epoch} after "
                 f"epoch {min(newer)} had begun"
             )
-    return wrong, missing
+    return violations, missing

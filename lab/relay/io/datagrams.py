@@ -6,9 +6,9 @@ import socket
 from dataclasses import dataclass
 
 from lab.links.link import Delivery
-from lab.relay.faults import Way
+from lab.relay.faults import NetworkPath
 from lab.relay.io.switch import Switch
-from lab.relay.plan import Door
+from lab.relay.plan import Listener
 
 BUFFER_BYTES = 1 << 20
 """Large enough that datagrams are delayed rather than dropped while the relay is busy."""
@@ -21,59 +21,65 @@ HEADERS_BYTES = 42
 class Datagram:
     """A datagram in flight. It leaves the relay from the sender's address."""
 
-    out: "Ear"
+    out: "UdpEndpoint"
     to: tuple[str, int]
 
-    def arrived(self, content: bytes, delivery: Delivery) -> None:
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         del delivery
         if self.out.transport is not None and not self.out.transport.is_closing():
             with contextlib.suppress(OSError):
                 self.out.transport.sendto(content, self.to)
 
 
-class Ear(asyncio.DatagramProtocol):
+class UdpEndpoint(asyncio.DatagramProtocol):
     """The socket at one host's address: receives datagrams for the host and sends those from it."""
 
-    def __init__(self, door: Door, switch: Switch, ears: "Ears") -> None:
-        self.door, self.switch, self.ears = door, switch, ears
+    def __init__(self, listener: Listener, switch: Switch, proxy: "UdpProxy") -> None:
+        self.listener, self.switch, self.proxy = listener, switch, proxy
         self.transport: asyncio.DatagramTransport | None = None
 
     def datagram_received(self, data: bytes, addr: tuple[str | object, int]) -> None:
-        sender = self.ears.host_at(str(addr[0]))
-        out = None if sender is None else self.ears.by_host.get((sender, self.door.port))
+        sender = self.proxy.host_at(str(addr[0]))
+        out = None if sender is None else self.proxy.by_host.get((sender, self.listener.port))
         if sender is None or out is None:
             return  # not a host on this network
-        way = Way(self.door.network, sender, self.door.host)
-        to = Datagram(out, (self.door.behind, self.door.port))
-        self.switch.send(way, data, to, HEADERS_BYTES, kind=self.door.kind)
+        way = NetworkPath(self.listener.network, sender, self.listener.host)
+        to = Datagram(out, (self.listener.behind, self.listener.port))
+        self.switch.send(way, data, to, HEADERS_BYTES, kind=self.listener.kind)
 
     def error_received(self, exc: Exception) -> None:
         """Ignore the error: a datagram for a backend that is not listening is simply lost."""
 
 
-class Ears:
+class UdpProxy:
     """All UDP endpoints of one network."""
 
-    def __init__(self, doors: list[Door], switch: Switch) -> None:
-        self._doors, self._switch = [door for door in doors if not door.is_stream], switch
-        self._hosts = {door.behind: door.host for door in doors}
-        self.by_host: dict[tuple[str, int], Ear] = {}
+    def __init__(self, listeners: list[Listener], switch: Switch) -> None:
+        self._listeners, self._switch = (
+            [listener for listener in listeners if not listener.is_stream],
+            switch,
+        )
+        self._hosts = {listener.behind: listener.host for listener in listeners}
+        self.by_host: dict[tuple[str, int], UdpEndpoint] = {}
 
     def host_at(self, address: str) -> str | None:
         return self._hosts.get(address)
 
     async def open(self) -> None:
         loop = asyncio.get_running_loop()
-        for door in self._doors:
+        for listener in self._listeners:
             sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
             sock.setblocking(False)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
-            sock.bind((door.address, door.port))
-            ear = Ear(door, self._switch, self)
-            ear.transport, _ = await loop.create_datagram_endpoint(lambda ear=ear: ear, sock=sock)  # type: ignore[misc]
-            self.by_host[door.host, door.port] = ear
+            sock.bind((listener.address, listener.port))
+            endpoint = UdpEndpoint(listener, self._switch, self)
+            endpoint.transport, _ = await loop.create_datagram_endpoint(
+                lambda endpoint=endpoint: endpoint,  # type: ignore[misc]
+                sock=sock,
+            )
+            self.by_host[listener.host, listener.port] = endpoint
 
     def close(self) -> None:
-        for ear in self.by_host.values():
-            if ear.transport is not None:
-                ear.transport.close()
+        for endpoint in self.by_host.values():
+            if endpoint.transport is not None:
+                endpoint.transport.close()

@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from lab.errors import LabError
-from lab.fabric.layout import USUAL_PORTS
+from lab.fabric.layout import DEFAULT_PORTS
 from lab.links.link import Delivery
-from lab.netns.detours import mark
 from lab.netns.plan import port_of
+from lab.netns.relayed import mark
 from lab.netns.shaping import ports_of
-from lab.relay.faults import Way
-from lab.relay.frames import ABOUT, About, kind_of
+from lab.relay.faults import NetworkPath
+from lab.relay.frames import VNET_HEADER, VnetHeader, classify
 from lab.relay.io.switch import Switch
 from lab.topology.networks import TrafficClass
 
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
 TO_RELAY, AT_RELAY = "to.relay", "at.relay"
 MTU = 65535
-FRAME_BYTES_MAX = ABOUT.size + MTU + 14
-AT_ONCE = 64
+FRAME_BYTES_MAX = VNET_HEADER.size + MTU + 14
+READ_BATCH = 64
 """The maximum number of frames to read before delivering those that are due."""
 
 BUFFER_BYTES = 64 << 20
@@ -43,7 +43,7 @@ SO_SNDBUFFORCE, SO_RCVBUFFORCE, SO_RCVMARK = 32, 33, 75
 class Path:
     """A path between two switch ports, with the socket of its output port."""
 
-    way: Way
+    way: NetworkPath
     out: socket.socket
 
 
@@ -51,79 +51,82 @@ class Path:
 class Frame:
     """A frame in flight, with its virtio_net_hdr."""
 
-    words: bytes
+    vnet_header: bytes
     out: socket.socket
 
-    def arrived(self, content: bytes, delivery: Delivery) -> None:
-        if delivery.flipped_bit is not None and About.of(self.words).is_unsummed:
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
+        if delivery.flipped_bit is not None and VnetHeader.parse(self.vnet_header).needs_checksum:
             return  # a later checksum would hide the corruption; a real receiver would drop it
         with contextlib.suppress(OSError):  # the queue is full: drop it, as a switch would
-            self.out.sendmsg([self.words, content])
+            self.out.sendmsg([self.vnet_header, content])
 
 
-class Frames:
+class FrameForwarder:
     """Forwards all diverted frames. Must run in the switch namespace."""
 
     def __init__(self, topology: "Topology", switch: Switch) -> None:
         self._topology, self._switch = topology, switch
-        self._told = {ports_of(kind, USUAL_PORTS): kind for kind in TrafficClass}
+        self._class_by_port = {ports_of(kind, DEFAULT_PORTS): kind for kind in TrafficClass}
         self._paths: dict[int, Path] = {}
         self._outs: dict[str, socket.socket] = {}
-        self._ear: socket.socket | None = None
+        self._input: socket.socket | None = None
 
     def open(self) -> None:
         """Open the sockets and start diverting. Raises LabError if the kernel lacks support."""
-        from lab.netns import diverting
+        from lab.netns import redirect
 
-        for way in self._switch.wires.ways():
+        for way in self._switch.wires.paths():
             port = port_of(self._topology, way.receiver, way.network)
             if port not in self._outs:
-                self._outs[port] = _packets(port, 0, SO_SNDBUFFORCE, socket.SO_SNDBUF)
+                self._outs[port] = _open_packet_socket(port, 0, SO_SNDBUFFORCE, socket.SO_SNDBUF)
             self._paths[mark(self._topology, way)] = Path(way, self._outs[port])
-        diverting.pair(TO_RELAY, AT_RELAY, MTU)
-        self._ear = _packets(AT_RELAY, ETH_P_ALL, SO_RCVBUFFORCE, socket.SO_RCVBUF)
+        redirect.create_veth_pair(TO_RELAY, AT_RELAY, MTU)
+        self._input = _open_packet_socket(AT_RELAY, ETH_P_ALL, SO_RCVBUFFORCE, socket.SO_RCVBUF)
         try:
-            self._ear.setsockopt(socket.SOL_SOCKET, SO_RCVMARK, 1)
+            self._input.setsockopt(socket.SOL_SOCKET, SO_RCVMARK, 1)
         except OSError as exc:
             raise LabError(
                 "this kernel does not report packet marks (SO_RCVMARK): delays on the netns "
                 "fabric need Linux 5.19; use --fabric loopback"
             ) from exc
-        asyncio.get_running_loop().add_reader(self._ear, self._hear)
-        diverting.divert(tuple(self._outs), TO_RELAY)
+        asyncio.get_running_loop().add_reader(self._input, self._on_readable)
+        redirect.divert(tuple(self._outs), TO_RELAY)
 
     def close(self) -> None:
-        if self._ear is not None:
-            asyncio.get_running_loop().remove_reader(self._ear)
-            self._ear.close()
+        if self._input is not None:
+            asyncio.get_running_loop().remove_reader(self._input)
+            self._input.close()
         for out in self._outs.values():
             out.close()
 
-    def _hear(self) -> None:
-        assert self._ear is not None
+    def _on_readable(self) -> None:
+        assert self._input is not None
         wires, now = self._switch.wires, self._switch.now
-        for _ in range(AT_ONCE):
+        for _ in range(READ_BATCH):
             try:
-                heard, words, _, _ = self._ear.recvmsg(FRAME_BYTES_MAX, 64)
+                data, ancillary, _, _ = self._input.recvmsg(FRAME_BYTES_MAX, 64)
             except BlockingIOError:
                 break
-            path = self._paths.get(int.from_bytes(words[0][2], "little")) if words else None
+            path = self._paths.get(int.from_bytes(ancillary[0][2], "little")) if ancillary else None
             if path is None:
                 continue
-            about, frame = heard[: ABOUT.size], heard[ABOUT.size :]
-            more, kind = About.of(about).more_bytes(len(frame)), kind_of(frame, self._told)
-            wires.offer(path.way, frame, Frame(about, path.out), now(), more, kind=kind)
-        self._switch.look()
+            header, frame = data[: VNET_HEADER.size], data[VNET_HEADER.size :]
+            overhead, kind = (
+                VnetHeader.parse(header).overhead_bytes(len(frame)),
+                classify(frame, self._class_by_port),
+            )
+            wires.offer(path.way, frame, Frame(header, path.out), now(), overhead, kind=kind)
+        self._switch.deliver_due()
 
 
-def _packets(interface: str, protocol: int, force: int, usual: int) -> socket.socket:
+def _open_packet_socket(interface: str, protocol: int, force: int, fallback: int) -> socket.socket:
     """Open a packet socket on an interface, with the largest buffer permitted."""
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
     sock.setblocking(False)
     try:
         sock.setsockopt(socket.SOL_SOCKET, force, BUFFER_BYTES)
     except PermissionError:  # in a user namespace
-        sock.setsockopt(socket.SOL_SOCKET, usual, BUFFER_BYTES)
+        sock.setsockopt(socket.SOL_SOCKET, fallback, BUFFER_BYTES)
     sock.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)
     sock.bind((interface, protocol))
     return sock

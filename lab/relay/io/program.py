@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab.relay.io.relay import Relay
-from lab.relay.plan import Door, VmNetwork
+from lab.relay.plan import Listener, VmNetwork
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
 
-class FineSelector(selectors.EpollSelector):
+class PreciseSelector(selectors.EpollSelector):
     """A selector with microsecond timeouts.
 
     epoll rounds timeouts up to milliseconds, which would turn a 0.5 ms delay into 1.5 ms.
@@ -32,7 +32,7 @@ class FineSelector(selectors.EpollSelector):
 
 def run(
     topology: "Topology",
-    doors: list[Door] | None,
+    listeners: list[Listener] | None,
     vm_networks: list[VmNetwork],
     control: Path,
     ready_fd: int | None,
@@ -41,13 +41,15 @@ def run(
 
     If `listeners` is None, the relay runs in a netns switch and forwards diverted frames.
     """
-    with asyncio.Runner(loop_factory=lambda: asyncio.SelectorEventLoop(FineSelector())) as runner:
-        runner.run(_live(topology, doors, vm_networks, control, ready_fd))
+    with asyncio.Runner(
+        loop_factory=lambda: asyncio.SelectorEventLoop(PreciseSelector())
+    ) as runner:
+        runner.run(_serve(topology, listeners, vm_networks, control, ready_fd))
 
 
-async def _live(
+async def _serve(
     topology: "Topology",
-    doors: list[Door] | None,
+    listeners: list[Listener] | None,
     vm_networks: list[VmNetwork],
     control: Path,
     ready_fd: int | None,
@@ -55,17 +57,17 @@ async def _live(
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
-    relay = Relay(topology, doors, topology.name, vm_networks)
+    relay = Relay(topology, listeners, topology.name, vm_networks)
     await relay.open(control)
     try:
-        _ready(ready_fd, {"pid": os.getpid(), "doors": len(doors or ())})
+        _notify_ready(ready_fd, {"pid": os.getpid(), "doors": len(listeners or ())})
         await stop.wait()
     finally:
         await relay.close()
 
 
-def _ready(fd: int | None, words: dict[str, object]) -> None:
-    line = f"ready {json.dumps(words)}\n".encode()
+def _notify_ready(fd: int | None, details: dict[str, object]) -> None:
+    line = f"ready {json.dumps(details)}\n".encode()
     if fd is None:
         sys.stdout.buffer.write(line)
         sys.stdout.flush()

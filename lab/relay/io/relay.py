@@ -12,15 +12,15 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from lab.netns.detours import left_over
+from lab.netns.relayed import relay_topology
 from lab.relay.faults import load
-from lab.relay.io.datagrams import Ears
-from lab.relay.io.frames import Frames
-from lab.relay.io.streams import Gate
+from lab.relay.io.datagrams import UdpProxy
+from lab.relay.io.frames import FrameForwarder
+from lab.relay.io.streams import TcpAcceptor
 from lab.relay.io.switch import Switch
 from lab.relay.io.vm_ports import VmPorts
-from lab.relay.plan import Door, VmNetwork
-from lab.relay.wires import Wires
+from lab.relay.network import NetworkModel
+from lab.relay.plan import Listener, VmNetwork
 from protocol.io.unix_path import short_path
 
 if TYPE_CHECKING:
@@ -38,37 +38,41 @@ class Relay:
     def __init__(
         self,
         topology: "Topology",
-        doors: list[Door] | None,
+        listeners: list[Listener] | None,
         seed: str = "",
         vm_networks: Sequence[VmNetwork] = (),
     ) -> None:
-        in_switch = doors is None
-        of = left_over(topology) if in_switch else topology
-        self.switch = Switch(Wires(of, seed, are_counted=not in_switch))
-        self._frames = Frames(topology, self.switch) if in_switch else None
-        self._ears: list[Ears] = []
-        self._gates: list[Gate] = []
-        doors = doors or []
-        for network in dict.fromkeys(door.network for door in doors):
-            on = [door for door in doors if door.network == network]
-            hosts = {door.behind: (door.host, door.address) for door in on}
-            self._ears.append(Ears(on, self.switch))
-            self._gates += [Gate(door, hosts, self.switch) for door in on if door.is_stream]
+        in_switch = listeners is None
+        modelled = relay_topology(topology) if in_switch else topology
+        self.switch = Switch(NetworkModel(modelled, seed, are_counted=not in_switch))
+        self._frames = FrameForwarder(topology, self.switch) if in_switch else None
+        self._udp_proxies: list[UdpProxy] = []
+        self._acceptors: list[TcpAcceptor] = []
+        listeners = listeners or []
+        for network in dict.fromkeys(listener.network for listener in listeners):
+            on_network = [listener for listener in listeners if listener.network == network]
+            hosts = {listener.behind: (listener.host, listener.address) for listener in on_network}
+            self._udp_proxies.append(UdpProxy(on_network, self.switch))
+            self._acceptors += [
+                TcpAcceptor(listener, hosts, self.switch)
+                for listener in on_network
+                if listener.is_stream
+            ]
         self._vm_ports = [VmPorts(network) for network in vm_networks]
         self._server: asyncio.Server | None = None
 
     async def open(self, control: Path) -> None:
         if self._frames is not None:
             self._frames.open()
-        for ears in self._ears:
-            await ears.open()
-        for gate in self._gates:
-            await gate.open()
+        for proxy in self._udp_proxies:
+            await proxy.open()
+        for acceptor in self._acceptors:
+            await acceptor.open()
         for ports in self._vm_ports:
             await ports.open()
-        with short_path(control) as place:
+        with short_path(control) as path:
             self._server = await asyncio.start_unix_server(
-                self._serve, place, limit=REQUEST_BYTES_MAX
+                self._serve, path, limit=REQUEST_BYTES_MAX
             )
 
     async def close(self) -> None:
@@ -76,59 +80,59 @@ class Relay:
             self._server.close()
         if self._frames is not None:
             self._frames.close()
-        for ears in self._ears:
-            ears.close()
-        for gate in self._gates:
-            await gate.close()
+        for proxy in self._udp_proxies:
+            proxy.close()
+        for acceptor in self._acceptors:
+            await acceptor.close()
         for ports in self._vm_ports:
             await ports.close()
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(ConnectionError, asyncio.LimitOverrunError, ValueError):
             while line := await reader.readline():
-                writer.write(json.dumps(self.answer(line)).encode() + b"\n")
+                writer.write(json.dumps(self.handle_request(line)).encode() + b"\n")
                 await writer.drain()
         writer.close()
 
-    def answer(self, line: bytes) -> dict[str, Any]:
+    def handle_request(self, line: bytes) -> dict[str, Any]:
         """Return the reply to a request line. For an invalid request it has an `error` key."""
         try:
-            return self._do(json.loads(line))
+            return self._dispatch(json.loads(line))
         except (ValueError, KeyError, TypeError, AttributeError) as exc:
             return {"error": f"invalid relay request: {exc}"}
 
-    def _do(self, request: dict[str, Any]) -> dict[str, Any]:
+    def _dispatch(self, request: dict[str, Any]) -> dict[str, Any]:
         match request["do"]:
             case "hurt":
                 faults = load(request["faults"])
-                ways = self.switch.wires.hurt(faults, self.switch.now())
-                self.switch.look()
+                ways = self.switch.wires.set_faults(faults, self.switch.now())
+                self.switch.deliver_due()
                 return {"ways": ways}
             case "counters":
-                seen = {"delivered": self.switch.delivered, "late": self.switch.late}
-                return {**seen, "wires": self._counted()}
+                totals = {"delivered": self.switch.delivered, "late": self.switch.late}
+                return {**totals, "wires": self._counter_rows()}
             case other:
                 raise ValueError(f"unknown operation {other!r}: expected hurt or counters")
 
-    def _counted(self) -> list[dict[str, Any]]:
+    def _counter_rows(self) -> list[dict[str, Any]]:
         return [
             {
-                **{"network": network, "host": host, "way": turn, "kind": kind.value},
+                **{"network": network, "host": host, "way": direction, "kind": kind.value},
                 **dataclasses.asdict(counters),
             }
-            for network, host, turn, kind, counters in self.switch.wires.counted()
+            for network, host, direction, kind, counters in self.switch.wires.nic_counters()
         ]
 
 
-async def ask(control: Path, request: dict[str, Any]) -> dict[str, Any]:
+async def send_request(control: Path, request: dict[str, Any]) -> dict[str, Any]:
     """Send a request to the relay at `control`. Raises ValueError if it replies with an error."""
-    with short_path(control) as place:
-        reader, writer = await asyncio.open_unix_connection(place, limit=1 << 22)
+    with short_path(control) as path:
+        reader, writer = await asyncio.open_unix_connection(path, limit=1 << 22)
     try:
         writer.write(json.dumps(request).encode() + b"\n")
-        answer: dict[str, Any] = json.loads(await reader.readline())
+        reply: dict[str, Any] = json.loads(await reader.readline())
     finally:
         writer.close()
-    if "error" in answer:
-        raise ValueError(answer["error"])
-    return answer
+    if "error" in reply:
+        raise ValueError(reply["error"])
+    return reply

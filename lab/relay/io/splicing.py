@@ -10,7 +10,7 @@ PIPE_BYTES = 1 << 20
 _FLAGS = os.SPLICE_F_NONBLOCK | os.SPLICE_F_MOVE
 
 
-async def readable(sock: socket.socket) -> None:
+async def wait_readable(sock: socket.socket) -> None:
     """Wait until `sock` has data or is at EOF."""
     loop = asyncio.get_running_loop()
     future = loop.create_future()
@@ -21,7 +21,7 @@ async def readable(sock: socket.socket) -> None:
         loop.remove_reader(sock)
 
 
-async def writable(sock: socket.socket) -> None:
+async def wait_writable(sock: socket.socket) -> None:
     """Wait until `sock` accepts data."""
     loop = asyncio.get_running_loop()
     future = loop.create_future()
@@ -65,5 +65,5 @@ class Splice:
             try:
                 left -= os.splice(self._reader, self._sink.fileno(), left, flags=_FLAGS)
             except BlockingIOError:
-                await writable(self._sink)
+                await wait_writable(self._sink)
         return moved

@@ -13,23 +13,23 @@ import socket
 import struct
 from dataclasses import dataclass
 
-from lab.links.chances import SEGMENT_BYTES
 from lab.links.link import Delivery
-from lab.relay.faults import Way
-from lab.relay.io.splicing import Splice, readable, writable
+from lab.links.randomness import SEGMENT_BYTES
+from lab.relay.faults import NetworkPath
+from lab.relay.io.splicing import Splice, wait_readable, wait_writable
 from lab.relay.io.switch import Switch
-from lab.relay.plan import RATE_BYTES_PER_S_MAX, Door
-from lab.relay.wires import SEGMENT_HEADERS_BYTES
+from lab.relay.network import SEGMENT_HEADERS_BYTES
+from lab.relay.plan import RATE_BYTES_PER_S_MAX, Listener
 
-PIECE_S = 0.001
+CHUNK_S = 0.001
 """The transmission time of one chunk, and thus the wait of a higher-priority packet behind it."""
 
-PIECE_BYTES_MIN, PIECE_BYTES_MAX = 4 * SEGMENT_BYTES, 176 * SEGMENT_BYTES
-UNDER_WAY_BYTES_MIN, UNDER_WAY_BYTES_MAX = 1 << 20, 32 << 20
+CHUNK_BYTES_MIN, CHUNK_BYTES_MAX = 4 * SEGMENT_BYTES, 176 * SEGMENT_BYTES
+IN_FLIGHT_BYTES_MIN, IN_FLIGHT_BYTES_MAX = 1 << 20, 32 << 20
 """Bounds on the bytes in flight, like a socket buffer: enough for a long link, but finite."""
 
-CONNECT_WITHIN_S = 10.0
-MOVES_IN_A_ROW = 16
+CONNECT_TIMEOUT_S = 10.0
+SPLICES_PER_STEP = 16
 RESET = struct.pack("ii", 1, 0)
 
 
@@ -39,18 +39,18 @@ class Reset:
 
     connection: "Connection"
 
-    def arrived(self, content: bytes, delivery: Delivery) -> None:
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         del content, delivery
         self.connection.abort()
 
 
 @dataclass(slots=True, eq=False)
-class Knock:
+class Handshake:
     """A handshake packet in flight."""
 
     heard: asyncio.Event
 
-    def arrived(self, content: bytes, delivery: Delivery) -> None:
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         del content, delivery
         self.heard.set()
 
@@ -59,14 +59,19 @@ class Pump:
     """One direction of a connection."""
 
     def __init__(
-        self, way: Way, door: Door, source: socket.socket, sink: socket.socket, switch: Switch
+        self,
+        way: NetworkPath,
+        listener: Listener,
+        source: socket.socket,
+        sink: socket.socket,
+        switch: Switch,
     ) -> None:
-        self.way, self._kind, self._switch = way, door.kind, switch
+        self.way, self._kind, self._switch = way, listener.kind, switch
         self._source, self._sink = source, sink
         self._out: collections.deque[memoryview] = collections.deque()
-        self._news = asyncio.Event()
-        self._under_way = 0
-        self._ends = False
+        self._changed = asyncio.Event()
+        self._in_flight_bytes = 0
+        self._is_eof = False
 
     async def run(self) -> None:
         """Forward until the source reaches EOF and all data has been delivered."""
@@ -85,75 +90,79 @@ class Pump:
 
     async def _step(self, splice: Splice) -> bool:
         """Forward the data that the source has available. Return False at EOF."""
-        if not self._under_way and self._switch.wires.is_clean(self.way, self._kind):
-            for _ in range(MOVES_IN_A_ROW):
+        if not self._in_flight_bytes and self._switch.wires.is_clean(self.way, self._kind):
+            for _ in range(SPLICES_PER_STEP):
                 moved = await splice.move()
                 if moved == 0:
                     return False
                 if moved < 0:
-                    await readable(self._source)
+                    await wait_readable(self._source)
                     return True
-                self._switch.wires.passed(self.way, self._kind, moved)
+                self._switch.wires.count_bypassed(self.way, self._kind, moved)
             await asyncio.sleep(0)
             return True
-        on_way = self._switch.wires.whole(self.way, self._kind)
-        rate = on_way.rate_bytes_per_s
-        fills_it = int(2 * (rate or RATE_BYTES_PER_S_MAX) * on_way.delay_s)
-        while self._under_way >= min(max(UNDER_WAY_BYTES_MIN, fills_it), UNDER_WAY_BYTES_MAX):
-            self._news.clear()
-            await self._news.wait()
-        piece = int(rate * PIECE_S) if rate else PIECE_BYTES_MAX
+        impairment = self._switch.wires.path_impairment(self.way, self._kind)
+        rate = impairment.rate_bytes_per_s
+        bandwidth_delay_bytes = int(2 * (rate or RATE_BYTES_PER_S_MAX) * impairment.delay_s)
+        while self._in_flight_bytes >= min(
+            max(IN_FLIGHT_BYTES_MIN, bandwidth_delay_bytes), IN_FLIGHT_BYTES_MAX
+        ):
+            self._changed.clear()
+            await self._changed.wait()
+        chunk_bytes = int(rate * CHUNK_S) if rate else CHUNK_BYTES_MAX
         try:
-            content = self._source.recv(min(max(piece, PIECE_BYTES_MIN), PIECE_BYTES_MAX))
+            content = self._source.recv(min(max(chunk_bytes, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX))
         except BlockingIOError:
-            await readable(self._source)
+            await wait_readable(self._source)
             return True
         if content:
             self._offer(content)
         return bool(content)
 
     def _offer(self, content: bytes) -> None:
-        self._under_way += len(content)
+        self._in_flight_bytes += len(content)
         headers_bytes = SEGMENT_HEADERS_BYTES * -(-len(content) // SEGMENT_BYTES)
         self._switch.send(
             self.way, content, self, headers_bytes, kind=self._kind, flow=self, is_stream=True
         )
 
-    def arrived(self, content: bytes, delivery: Delivery) -> None:
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         """Queue delivered data for the sink. Empty `content` means EOF."""
         del delivery
         if content:
             self._out.append(memoryview(content))
         else:
-            self._ends = True
-        self._news.set()
+            self._is_eof = True
+        self._changed.set()
 
     async def _write(self) -> None:
-        while self._out or not self._ends:
+        while self._out or not self._is_eof:
             if not self._out:
-                self._news.clear()
-                await self._news.wait()
+                self._changed.clear()
+                await self._changed.wait()
                 continue
             try:
                 sent = self._sink.send(self._out[0])
             except BlockingIOError:
-                await writable(self._sink)
+                await wait_writable(self._sink)
                 continue
-            self._under_way -= sent
+            self._in_flight_bytes -= sent
             rest = self._out.popleft()[sent:]
             if rest:
                 self._out.appendleft(rest)
-            self._news.set()
+            self._changed.set()
         self._sink.shutdown(socket.SHUT_WR)
 
 
 class Connection:
     """A proxied connection: the client's socket and the relay's socket to the backend."""
 
-    def __init__(self, door: Door, sender: str, here: str, switch: Switch) -> None:
-        self.way = Way(door.network, sender, door.host)
-        self._back = Way(door.network, door.host, sender)
-        self._door, self._here, self._switch = door, here, switch
+    def __init__(
+        self, listener: Listener, sender: str, source_address: str, switch: Switch
+    ) -> None:
+        self.way = NetworkPath(listener.network, sender, listener.host)
+        self._back = NetworkPath(listener.network, listener.host, sender)
+        self._listener, self._source_address, self._switch = listener, source_address, switch
         self._socks: list[socket.socket] = []
         self._task: asyncio.Task[None] | None = None
 
@@ -169,32 +178,32 @@ class Connection:
                 sock.setblocking(False)
                 sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             server.setsockopt(socket.IPPROTO_IP, socket.IP_BIND_ADDRESS_NO_PORT, 1)
-            server.bind((self._here, 0))
-            await self._shake_hands()
-            async with asyncio.timeout(CONNECT_WITHIN_S):
-                address = (self._door.behind, self._door.port)
+            server.bind((self._source_address, 0))
+            await self._handshake()
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                address = (self._listener.behind, self._listener.port)
                 await asyncio.get_running_loop().sock_connect(server, address)
-            await self._both(client, server)
+            await self._pump_both(client, server)
         except (OSError, TimeoutError):
-            await self._tell_reset()
+            await self._send_reset()
         finally:
             for sock in self._socks:
                 sock.close()
 
-    async def _shake_hands(self) -> None:
+    async def _handshake(self) -> None:
         """Simulate the handshake, so that the backend sees no connection unless both directions
         work.
         """
         for way in (self.way, self._back):
-            knock = Knock(asyncio.Event())
-            words = {"kind": self._door.kind, "flow": knock, "is_stream": True}
-            self._switch.send(way, b"", knock, SEGMENT_HEADERS_BYTES, **words)
-            await knock.heard.wait()
+            handshake = Handshake(asyncio.Event())
+            fields = {"kind": self._listener.kind, "flow": handshake, "is_stream": True}
+            self._switch.send(way, b"", handshake, SEGMENT_HEADERS_BYTES, **fields)
+            await handshake.heard.wait()
 
-    async def _both(self, client: socket.socket, server: socket.socket) -> None:
+    async def _pump_both(self, client: socket.socket, server: socket.socket) -> None:
         pumps = (
-            Pump(self.way, self._door, client, server, self._switch),
-            Pump(self._back, self._door, server, client, self._switch),
+            Pump(self.way, self._listener, client, server, self._switch),
+            Pump(self._back, self._listener, server, client, self._switch),
         )
         tasks = [asyncio.ensure_future(pump.run()) for pump in pumps]
         try:
@@ -204,49 +213,51 @@ class Connection:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _tell_reset(self) -> None:
+    async def _send_reset(self) -> None:
         """Send a reset through the links and wait for it.
 
         It does not arrive while the path is cut.
         """
-        told = Reset(self)
-        self._heard = asyncio.Event()
+        reset = Reset(self)
+        self._reset_delivered = asyncio.Event()
         self._switch.send(
             self.way,
             b"",
-            told,
+            reset,
             SEGMENT_HEADERS_BYTES,
-            kind=self._door.kind,
-            flow=told,
+            kind=self._listener.kind,
+            flow=reset,
             is_stream=True,
         )
-        await self._heard.wait()
+        await self._reset_delivered.wait()
 
     def abort(self) -> None:
         """Reset both sockets."""
         for sock in self._socks:
             with contextlib.suppress(OSError):
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
-        self._heard.set()
+        self._reset_delivered.set()
 
 
-class Gate:
+class TcpAcceptor:
     """Accepts TCP connections for one listener."""
 
-    def __init__(self, door: Door, addresses: dict[str, tuple[str, str]], switch: Switch) -> None:
+    def __init__(
+        self, listener: Listener, addresses: dict[str, tuple[str, str]], switch: Switch
+    ) -> None:
         """`addresses` maps each backend address to the host's name and its relay-owned address."""
-        self._door, self._addresses, self._switch = door, addresses, switch
+        self._listener, self._addresses, self._switch = listener, addresses, switch
         self._sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def open(self) -> None:
         self._sock.setblocking(False)
         self._sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self._sock.bind((self._door.address, self._door.port))
+        self._sock.bind((self._listener.address, self._listener.port))
         self._sock.listen(128)
-        self._keep(self._accept())
+        self._spawn(self._accept())
 
-    def _keep(self, work: "collections.abc.Coroutine[object, object, None]") -> None:
+    def _spawn(self, work: "collections.abc.Coroutine[object, object, None]") -> None:
         task = asyncio.ensure_future(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -259,8 +270,10 @@ class Gate:
                 client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
                 client.close()
                 continue
-            sender, here = known
-            self._keep(Connection(self._door, sender, here, self._switch).run(client))
+            sender, source_address = known
+            self._spawn(
+                Connection(self._listener, sender, source_address, self._switch).run(client)
+            )
 
     async def close(self) -> None:
         for task in tuple(self._tasks):

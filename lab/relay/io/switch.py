@@ -5,19 +5,19 @@ from typing import Any, Protocol
 
 from lab.links.link import Delivery
 from lab.links.measured import LATE_S
-from lab.relay.faults import Way
-from lab.relay.wires import Wires
+from lab.relay.faults import NetworkPath
+from lab.relay.network import NetworkModel
 
 
 class Receiver(Protocol):
-    def arrived(self, content: bytes, delivery: Delivery) -> None:
+    def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         """Handle a packet that has passed its last link."""
 
 
 class Switch:
     """Feeds packets to the network model and sets a timer for the next delivery."""
 
-    def __init__(self, wires: Wires) -> None:
+    def __init__(self, wires: NetworkModel) -> None:
         self.wires = wires
         self.delivered = self.late = 0
         """Counts of datagrams delivered, and of those delivered more than `LATE_S` late.
@@ -27,35 +27,35 @@ class Switch:
 
         self._loop = asyncio.get_running_loop()
         self._timer: asyncio.TimerHandle | None = None
-        self._looks = False
+        self._is_delivering = False
 
     def now(self) -> float:
         return self._loop.time()
 
     def send(
-        self, way: Way, content: bytes, to: Receiver, headers_bytes: int, **fields: Any
+        self, way: NetworkPath, content: bytes, to: Receiver, headers_bytes: int, **fields: Any
     ) -> None:
         self.wires.offer(way, content, to, self.now(), headers_bytes, **fields)
-        self.look()
+        self.deliver_due()
 
-    def look(self) -> None:
+    def deliver_due(self) -> None:
         """Deliver the packets that are due and re-arm the timer."""
         now = self.now()
-        if self._looks:  # a receiver may send from within its callback
+        if self._is_delivering:  # a receiver may send from within its callback
             return
-        self._looks = True
+        self._is_delivering = True
         try:
             for to, content, delivery in self.wires.deliver(now):
                 if not delivery.packet.is_stream:
                     self.delivered += 1
                     self.late += now - delivery.at_s > LATE_S
-                to.arrived(content, delivery)
+                to.on_delivery(content, delivery)
         finally:
-            self._looks = False
+            self._is_delivering = False
         due_s = self.wires.due_s()
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         if due_s is not None:
             wait_s = max(0.0, due_s - self.now())
-            self._timer = self._loop.call_later(wait_s, self.look)
+            self._timer = self._loop.call_later(wait_s, self.deliver_due)

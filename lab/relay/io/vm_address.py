@@ -14,13 +14,13 @@ from lab.relay.plan import client_port
 from lab.relay.ports import Port
 from protocol.errors import BadFrame
 from protocol.io.clock import boottime
-from protocol.messages import Carried, Datagram, PluggedIn
+from protocol.messages import Datagram, TunnelData, TunnelOpen
 from protocol.proxy_stream import WINDOW_BYTES
 
 if TYPE_CHECKING:
-    from lab.relay.io.vm_ports import Cable
+    from lab.relay.io.vm_ports import AdapterTunnel
 
-ABSENT_MAX_S = 60.0
+DETACHED_TIMEOUT_S = 60.0
 """Clients are reset after the VM has been detached this long. A migration may pause it for 30 s."""
 
 BACKLOG = 512
@@ -31,47 +31,47 @@ class ClientLink(asyncio.Protocol):
 
     def __init__(self, vm: "VmAddress", port: int) -> None:
         self._vm, self._port = vm, port
-        self._is_full = self._is_held = False
+        self._is_full = self._is_reading_paused = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._number = self._vm.port.come(self._port)
+        self._number = self._vm.port.add_client(self._port)
         self._end = self._vm.port.ends[self._number]
         self._vm.links[self._number] = self
 
     def data_received(self, data: bytes) -> None:
-        self._end.say(data)
+        self._end.write(data)
         if self._end.room_bytes <= 0:
-            self._is_held = True
+            self._is_reading_paused = True
             self._transport.pause_reading()
-        self._vm.speak(self._number)
+        self._vm.flush_client(self._number)
 
     def eof_received(self) -> bool:
-        self._end.end()
-        self._vm.speak(self._number)
+        self._end.write_eof()
+        self._vm.flush_client(self._number)
         return True  # half-close: the client may still be reading
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._end.leave()
+        self._end.close()
         self._vm.links.pop(self._number, None)
-        self._vm.speak(self._number)
+        self._vm.flush_client(self._number)
 
     def pause_writing(self) -> None:
         self._is_full = True
 
     def resume_writing(self) -> None:
         self._is_full = False
-        self.go_on()
-        self._vm.speak(self._number)
+        self.pump()
+        self._vm.flush_client(self._number)
 
-    def go_on(self) -> None:
+    def pump(self) -> None:
         """Write pending data to the client, and resume reading if the window has room."""
         if self._transport.is_closing():
             return
-        if self._is_held and self._end.room_bytes > 0:
-            self._is_held = False
+        if self._is_reading_paused and self._end.room_bytes > 0:
+            self._is_reading_paused = False
             self._transport.resume_reading()
-        while not self._is_full and (data := self._end.hear(WINDOW_BYTES)) is not None:
+        while not self._is_full and (data := self._end.read(WINDOW_BYTES)) is not None:
             if not data:
                 self._transport.close()
                 return
@@ -87,7 +87,7 @@ class ClientLink(asyncio.Protocol):
         self._transport.abort()
 
 
-class TurnedAway(asyncio.Protocol):
+class RejectConnection(asyncio.Protocol):
     """Aborts a connection that exceeds the client limit."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -101,26 +101,26 @@ class VmAddress:
         self.port = Port()
         self.links: dict[int, ClientLink] = {}
         self._address = address
-        self._cable: Cable | None = None
-        self._absent: asyncio.TimerHandle | None = None
+        self._tunnel: AdapterTunnel | None = None
+        self._detached_timer: asyncio.TimerHandle | None = None
         self._servers: list[asyncio.Task[asyncio.Server]] = []
         self._datagrams: socket.socket | None = None
 
-    def plug(self, cable: "Cable", plug: PluggedIn) -> None:
+    def plug(self, tunnel: "AdapterTunnel", plug: TunnelOpen) -> None:
         """Attach an adapter in place of the previous one.
 
         Raises BadFrame if it is rejected, and OSError if the address cannot be bound.
         """
-        if why := self.port.refusal(plug, boottime()):
-            raise BadFrame(f"adapter rejected for {self._address}: {why}")
-        if self._cable is not None:
-            self._cable.pull_out()
-        if self._absent is not None:
-            self._absent.cancel()
+        if reason := self.port.rejection_reason(plug, boottime()):
+            raise BadFrame(f"adapter rejected for {self._address}: {reason}")
+        if self._tunnel is not None:
+            self._tunnel.abort()
+        if self._detached_timer is not None:
+            self._detached_timer.cancel()
         self._listen()
-        self._cable = cable
+        self._tunnel = tunnel
         answer, lost = self.port.plug(plug)
-        cable.say(answer)
+        tunnel.send(answer)
         for client in lost:
             if client in self.links:
                 self.links[client].reset()
@@ -143,51 +143,51 @@ class VmAddress:
             serving = loop.create_server(partial(self._link, port), sock=sock, backlog=BACKLOG)
             self._servers.append(loop.create_task(serving))
         self._datagrams = datagrams
-        loop.add_reader(datagrams, self._throw, datagrams)
+        loop.add_reader(datagrams, self._on_client_datagram, datagrams)
 
     def _link(self, port: int) -> asyncio.Protocol:
-        return TurnedAway() if self.port.is_full else ClientLink(self, port)
+        return RejectConnection() if self.port.is_full else ClientLink(self, port)
 
-    def _throw(self, datagrams: socket.socket) -> None:
+    def _on_client_datagram(self, datagrams: socket.socket) -> None:
         """Forward one datagram to the guest, or drop it if no adapter is attached."""
         with contextlib.suppress(OSError):
             data, (host, port) = datagrams.recvfrom(DATAGRAM_BYTES_MAX)
-            if self._cable is not None:
-                self._cable.throw(Datagram(host, port, data))
+            if self._tunnel is not None:
+                self._tunnel.send_datagram(Datagram(host, port, data))
 
-    def thrown(self, datagram: Datagram) -> None:
+    def on_guest_datagram(self, datagram: Datagram) -> None:
         """Forward a datagram from the guest."""
         if self._datagrams is not None:
             with contextlib.suppress(OSError, OverflowError, ValueError):  # datagrams may be lost
                 host = str(IPv4Address(datagram.host))  # reject names, to avoid a DNS lookup
                 self._datagrams.sendto(datagram.data, (host, datagram.port))
 
-    def unplugged(self, cable: "Cable") -> None:
+    def on_unplugged(self, tunnel: "AdapterTunnel") -> None:
         """Detach the tunnel. Clients wait up to `DETACHED_TIMEOUT_S` for the next one."""
-        if cable is self._cable:
-            self._cable = None
+        if tunnel is self._tunnel:
+            self._tunnel = None
             self.port.unplug()
             loop = asyncio.get_running_loop()
-            self._absent = loop.call_later(ABSENT_MAX_S, self.close)
+            self._detached_timer = loop.call_later(DETACHED_TIMEOUT_S, self.close)
 
-    def arrived(self, said: Carried) -> None:
-        self.port.arrived(said)
-        if said.client in self.links:
-            self.links[said.client].go_on()
+    def on_message(self, message: TunnelData) -> None:
+        self.port.on_message(message)
+        if message.client in self.links:
+            self.links[message.client].pump()
 
-    def speak(self, client: int) -> None:
+    def flush_client(self, client: int) -> None:
         """Send a client's pending messages to the guest."""
-        self.port.touch(client)
+        self.port.mark_pending(client)
         self.flush()
 
     def flush(self) -> None:
-        if self._cable is not None:
-            self._cable.say(*self.port.next())
+        if self._tunnel is not None:
+            self._tunnel.send(*self.port.pending_messages())
 
     def close(self) -> None:
         """Stop listening and reset all clients."""
-        if self._absent is not None:
-            self._absent.cancel()
+        if self._detached_timer is not None:
+            self._detached_timer.cancel()
         for serving in self._servers:
             serving.add_done_callback(lambda done: done.result().close())
         self._servers.clear()

@@ -11,13 +11,13 @@ from protocol.codec import encode_frame
 from protocol.errors import BadFrame, ProtocolError
 from protocol.framing import FrameReader
 from protocol.io.clock import boottime
-from protocol.messages import Carried, Datagram, Message, PluggedIn, Renewed
+from protocol.messages import Datagram, Message, TunnelData, TunnelOpen, TunnelRenew
 
-WAITING_BYTES_MAX = 1 << 20
+BUFFERED_BYTES_MAX = 1 << 20
 """Datagrams for the guest are dropped once this many bytes are buffered."""
 
 
-class Cable(asyncio.Protocol):
+class AdapterTunnel(asyncio.Protocol):
     """The relay's end of the tunnel to one VM adapter."""
 
     def __init__(self, ports: "VmPorts") -> None:
@@ -27,53 +27,53 @@ class Cable(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self._ports.cables.add(self)
+        self._ports.tunnels.add(self)
 
     def data_received(self, data: bytes) -> None:
         try:
             for message in self._reader.feed(data):
-                self._obey(message)
+                self._handle(message)
         except (ProtocolError, OSError):
-            self.pull_out()
+            self.abort()
         else:
             if self._vm is not None:
                 self._vm.flush()
 
-    def _obey(self, message: Message) -> None:
+    def _handle(self, message: Message) -> None:
         match message:
-            case PluggedIn() if self._vm is None:
-                vm = self._ports.at(message.address)
+            case TunnelOpen() if self._vm is None:
+                vm = self._ports.get_address(message.address)
                 vm.plug(self, message)
                 self._vm = vm
-            case Renewed(until_s) if self._vm is not None:
+            case TunnelRenew(until_s) if self._vm is not None:
                 self._vm.port.renew(until_s)
-            case Carried() if self._vm is not None and self._vm.port.may_speak(boottime()):
-                self._vm.arrived(message)
-            case Datagram() if self._vm is not None and self._vm.port.may_speak(boottime()):
-                self._vm.thrown(message)
+            case TunnelData() if self._vm is not None and self._vm.port.has_valid_lease(boottime()):
+                self._vm.on_message(message)
+            case Datagram() if self._vm is not None and self._vm.port.has_valid_lease(boottime()):
+                self._vm.on_guest_datagram(message)
             case _:
                 raise BadFrame(f"unexpected {type(message).__name__} message for the relay")
 
-    def say(self, *messages: Message) -> None:
+    def send(self, *messages: Message) -> None:
         if messages and not self._transport.is_closing():
             self._transport.write(b"".join(map(encode_frame, messages)))
 
-    def throw(self, datagram: Datagram) -> None:
-        if self._transport.get_write_buffer_size() < WAITING_BYTES_MAX:
-            self.say(datagram)
+    def send_datagram(self, datagram: Datagram) -> None:
+        if self._transport.get_write_buffer_size() < BUFFERED_BYTES_MAX:
+            self.send(datagram)
 
-    def pull_out(self) -> None:
+    def abort(self) -> None:
         """Abort the tunnel and ignore anything else that it sends."""
         self._transport.abort()
-        self._left()
+        self._detach()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._ports.cables.discard(self)
-        self._left()
+        self._ports.tunnels.discard(self)
+        self._detach()
 
-    def _left(self) -> None:
+    def _detach(self) -> None:
         if self._vm is not None:
-            self._vm.unplugged(self)
+            self._vm.on_unplugged(self)
             self._vm = None
 
 
@@ -85,14 +85,16 @@ class VmPorts:
         self._at = network.behind, network.port
         self._vms: dict[str, VmAddress] = {}
         self._server: asyncio.Server | None = None
-        self.cables: set[Cable] = set()
+        self.tunnels: set[AdapterTunnel] = set()
 
     async def open(self) -> None:
         """Start listening. Raises OSError if the address cannot be bound."""
         loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: Cable(self), *self._at, backlog=BACKLOG)
+        self._server = await loop.create_server(
+            lambda: AdapterTunnel(self), *self._at, backlog=BACKLOG
+        )
 
-    def at(self, address: str) -> VmAddress:
+    def get_address(self, address: str) -> VmAddress:
         """Return the state of a VM address. Raises BadFrame if it is outside the subnet."""
         with contextlib.suppress(ValueError):
             if IPv4Address(address) in self._subnet:
@@ -102,7 +104,7 @@ class VmPorts:
     async def close(self) -> None:
         if self._server is not None:
             self._server.close()
-        for cable in tuple(self.cables):
-            cable.pull_out()
+        for tunnel in tuple(self.tunnels):
+            tunnel.abort()
         for vm in self._vms.values():
             vm.close()

@@ -9,22 +9,22 @@ from pathlib import Path
 from cli.io.client import Client
 from lab.cluster import Cluster
 from lab.containers import faults as container_faults
-from lab.containers.deeds import deeds_on
-from lab.deploy.leaders import led_by
+from lab.containers.process_ops import operations_for
+from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import COORDINATOR
 from lab.errors import LabError
 from lab.fabric.layout import COMPOSE
 from lab.faults import clock_control, process_ops, san_admin
 from lab.home import read_record
 from lab.netns.cuts import Cut
-from lab.process.procfs import send
+from lab.process.procfs import send_signal
 from lab.recording import worker_probe
 from lab.scenarios.aliases import standard_form
 from lab.scenarios.live.lab import WITNESS
 from lab.topology.san import SAN
 from lab.wires import faults as network_faults
 
-DEEDS = {
+PROCESS_OPERATIONS = {
     "kill": "kill",
     "restart": "restart",
     "pause": "pause",
@@ -33,10 +33,10 @@ DEEDS = {
 }
 """The operation of `process_ops` for each script verb."""
 
-NAP_S = 0.3
+MIN_PAUSE_S = 0.3
 """The minimum length of a pause: peers miss a heartbeat, but no lease expires."""
 
-SCRIPTS_COORDINATOR = "c1"
+SCRIPT_COORDINATOR_HOST = "c1"
 """The name that scripts use for the host of the first coordinator."""
 
 
@@ -45,32 +45,32 @@ class LiveFaults:
 
     def __init__(self, cluster: Cluster, timeout_s: float) -> None:
         self.cluster, self._timeout_s = cluster, timeout_s
-        self._hurt = ""
+        self._faulted_coordinator = ""
         """The coordinator that was last killed or paused."""
 
-        self._held = ""
-        self._asleep_since_s: dict[str, float] = {}
+        self._paused_leader = ""
+        self._paused_at_s: dict[str, float] = {}
         self._cuts: dict[tuple[str, ...], tuple[Cut, ...]] = {}
         self._unplugged: set[str] = set()
-        self._in_the_way: list[Path] = []
+        self._blocking_dirs: list[Path] = []
 
-    async def do(self, words: Sequence[str]) -> None:
+    async def execute(self, tokens: Sequence[str]) -> None:
         """Execute a fault command. Raises ValueError if the command is unknown."""
-        match standard_form(words):
+        match standard_form(tokens):
             case ["sync"]:
                 pass  # the runner has already waited for the expected state
-            case [how, "coordinator"]:
-                await self._coordinator(how)
-            case [how, node] if how in DEEDS:
-                await self._program(how, node)
+            case [verb, "coordinator"]:
+                await self._control_coordinator(verb)
+            case [verb, node] if verb in PROCESS_OPERATIONS:
+                await self._control_program(verb, node)
             case ["kill-guest", vm]:
                 await self._kill_guest(vm)
             case ["clock", node, rate]:
-                clock_control.turn(self.cluster.lab, node, float(rate))
+                clock_control.set_rate(self.cluster.lab, node, float(rate))
             case ["storage-fails", node]:
                 self._block_storage(node)
-            case ["witness", "down" | "up" as how]:
-                await self._witness(is_down=how == "down")
+            case ["witness", "down" | "up" as verb]:
+                await self._set_witness(is_down=verb == "down")
             case ["cut-witness", node]:
                 await san_admin.cut(self.cluster.lab, node)
             case ["heal", "cut-witness", node]:
@@ -88,72 +88,78 @@ class LiveFaults:
                 await container_faults.plug(self.cluster.lab, node)
                 self._unplugged.remove(node)
             case ["isolate", node]:
-                self._begin((node,), network_faults.wanted(self.cluster.lab, self._host(node)))
-            case ["drop-outbound" | "drop-inbound" as how, node]:
-                way = "out" if how == "drop-outbound" else "in"
-                wires = network_faults.wanted(self.cluster.lab, self._host(node), way=way)
-                self._begin((how, node), wires)
+                self._apply_cuts(
+                    (node,), network_faults.build_cuts(self.cluster.lab, self._resolve_host(node))
+                )
+            case ["drop-outbound" | "drop-inbound" as verb, node]:
+                direction = "out" if verb == "drop-outbound" else "in"
+                links = network_faults.build_cuts(
+                    self.cluster.lab, self._resolve_host(node), way=direction
+                )
+                self._apply_cuts((verb, node), links)
             case ["partition", *groups]:
                 self._cut(tuple(groups), *(group.split(",") for group in groups))
             case ["heal", *names]:
                 cuts = self._cuts.pop(tuple(names), ())  # the cut's trigger may not have fired
                 network_faults.heal(self.cluster.lab, cuts)
             case _:
-                raise ValueError(f"unknown command for a live lab: {' '.join(words)}")
+                raise ValueError(f"unknown command for a live lab: {' '.join(tokens)}")
 
     # ---- programs
 
-    async def _program(self, how: str, target: str) -> None:
+    async def _control_program(self, verb: str, target: str) -> None:
         lab, loop = self.cluster.lab, asyncio.get_running_loop()
-        if how == "unpause" and target in self._asleep_since_s:
-            await asyncio.sleep(self._asleep_since_s.pop(target) + NAP_S - loop.time())
-        await deeds_on(lab)[DEEDS[how]](lab, target, how == "pause-agent")
-        if how in ("pause", "pause-agent"):
-            self._asleep_since_s[target] = loop.time()
-        if how == "restart":
+        if verb == "unpause" and target in self._paused_at_s:
+            await asyncio.sleep(self._paused_at_s.pop(target) + MIN_PAUSE_S - loop.time())
+        await operations_for(lab)[PROCESS_OPERATIONS[verb]](lab, target, verb == "pause-agent")
+        if verb in ("pause", "pause-agent"):
+            self._paused_at_s[target] = loop.time()
+        if verb == "restart":
             self.cluster.lab = read_record(lab.state_dir) or lab
 
     @contextlib.asynccontextmanager
-    async def leader_held(self) -> AsyncIterator[None]:
+    async def leader_paused(self) -> AsyncIterator[None]:
         """Pause the leading coordinator during the block.
 
         If the block kills or pauses it, it is not resumed afterwards.
         """
-        self._held = await process_ops.named(self.cluster.lab, COORDINATOR)
-        await self._program("pause", self._held)
+        self._paused_leader = await process_ops.resolve_name(self.cluster.lab, COORDINATOR)
+        await self._control_program("pause", self._paused_leader)
         try:
             yield
         finally:
-            if self._held:
-                await self._program("unpause", self._held)
-                self._held = ""
+            if self._paused_leader:
+                await self._control_program("unpause", self._paused_leader)
+                self._paused_leader = ""
 
-    async def _coordinator(self, how: str) -> None:
-        if how == "takeover":
-            await self._follow_rival()
-        elif how in ("kill", "pause", "pause-agent"):
-            self._hurt = self._held or await process_ops.named(self.cluster.lab, COORDINATOR)
-            self._held = ""
-            await self._program(how, self._hurt)
+    async def _control_coordinator(self, verb: str) -> None:
+        if verb == "takeover":
+            await self._follow_new_leader()
+        elif verb in ("kill", "pause", "pause-agent"):
+            self._faulted_coordinator = self._paused_leader or await process_ops.resolve_name(
+                self.cluster.lab, COORDINATOR
+            )
+            self._paused_leader = ""
+            await self._control_program(verb, self._faulted_coordinator)
         else:
-            await self._program(how, self._hurt or COORDINATOR)
+            await self._control_program(verb, self._faulted_coordinator or COORDINATOR)
 
-    async def _follow_rival(self) -> None:
+    async def _follow_new_leader(self) -> None:
         """Wait for another coordinator to lead, which happens when the old leader's store lease
         expires, and switch to its API.
         """
-        found = await led_by(self.cluster.lab, self._timeout_s)
-        if found.name == self._hurt:
+        found = await wait_for_leader(self.cluster.lab, self._timeout_s)
+        if found.name == self._faulted_coordinator:
             raise LabError(f"{found.name} still leads: pause or kill it before a takeover")
-        self.cluster.api = Client(found.ready["api"], patience_s=self.cluster.api.timeout_s)
+        self.cluster.api = Client(found.ready["api"], timeout_s=self.cluster.api.timeout_s)
 
     async def _kill_guest(self, vm: str) -> None:
         killed = []
         for one in worker_probe.workers(self.cluster.lab, vm):
             with one:
-                if send(one.process, signal.SIGKILL):
+                if send_signal(one.process, signal.SIGKILL):
                     killed.append(one.process)
-        await process_ops.until_states(killed, "ZX")
+        await process_ops.wait_for_states(killed, "ZX")
 
     # ---- disks and the witness
 
@@ -163,33 +169,33 @@ class LiveFaults:
         That step writes the VM's configuration file, so put a directory in its place.
         """
         folder = self.cluster.lab.state_dir / "nodes" / node / "vms"
-        here = {path.name for path in folder.glob("*.json")}
+        local = {path.name for path in folder.glob("*.json")}
         for vm, copies in worker_probe.all_workers(self.cluster.lab).items():
             for one in copies:
                 one.close()
-            if f"{vm}.json" not in here:
+            if f"{vm}.json" not in local:
                 path = folder / f"{vm}.json"
                 path.mkdir(mode=0o700, parents=True)
-                self._in_the_way.append(path)
+                self._blocking_dirs.append(path)
 
-    def mend_storage(self) -> None:
+    def unblock_storage(self) -> None:
         """Undo `storage-fails`, which applies to one migration only."""
-        while self._in_the_way:
-            self._in_the_way.pop().rmdir()
+        while self._blocking_dirs:
+            self._blocking_dirs.pop().rmdir()
 
-    async def _witness(self, *, is_down: bool) -> None:
+    async def _set_witness(self, *, is_down: bool) -> None:
         """Take the witness down or bring it up: pause the SAN if the lab has one, else rename the
         witness folder.
         """
         if self.cluster.lab.sans:
-            await self._program("pause" if is_down else "unpause", SAN)
+            await self._control_program("pause" if is_down else "unpause", SAN)
             return
         path = self.cluster.lab.witness_path(WITNESS)
-        away = path.with_name(f"{path.name} that is down")
+        renamed = path.with_name(f"{path.name} that is down")
         if is_down:
-            path.rename(away)
+            path.rename(renamed)
         else:
-            away.rename(path)
+            renamed.rename(path)
 
     # ---- links
 
@@ -199,19 +205,19 @@ class LiveFaults:
         """
         lab = self.cluster.lab
         pairs = [
-            (self._host(here), self._host(there))
+            (self._resolve_host(local), self._resolve_host(remote))
             for number, group in enumerate(groups)
             for other in groups[number + 1 :]
-            for here in group
-            for there in other
+            for local in group
+            for remote in other
         ]
-        found = [network_faults.wanted(lab, here, peer=there) for here, there in pairs]
-        self._begin(names, tuple(cut for cuts in found for cut in cuts))
+        found = [network_faults.build_cuts(lab, local, peer=remote) for local, remote in pairs]
+        self._apply_cuts(names, tuple(cut for cuts in found for cut in cuts))
 
-    def _begin(self, names: tuple[str, ...], cuts: tuple[Cut, ...]) -> None:
+    def _apply_cuts(self, names: tuple[str, ...], cuts: tuple[Cut, ...]) -> None:
         network_faults.cut(self.cluster.lab, cuts)
         self._cuts[names] = cuts
 
-    def _host(self, word: str) -> str:
+    def _resolve_host(self, name: str) -> str:
         coordinators = self.cluster.lab.coordinators
-        return coordinators[0].name if word == SCRIPTS_COORDINATOR else word
+        return coordinators[0].name if name == SCRIPT_COORDINATOR_HOST else name

@@ -5,11 +5,11 @@ scripts that cannot run on one.
 import math
 from typing import Any
 
-from lab.cluster import topology_of
+from lab.cluster import make_topology
 from lab.errors import LabError
-from lab.scenarios.script import Line, Mistake, Script
+from lab.scenarios.script import Line, Script, ScriptError
 from lab.scenarios.triggers import Trigger
-from lab.topology.parts import WITNESS_OF
+from lab.topology.parts import WITNESS_KINDS
 from lab.topology.topology import Topology
 from protocol.migration_options import Marking
 from protocol.names import Fill, QuorumMode, Step, VmSpec
@@ -21,8 +21,8 @@ THRESHOLD = 5
 
 MIB = 2**20
 WITNESS = "witness"
-RIVALS = "coordinators: 2\nstore: etcd"
-LUN = f"{{name: {WITNESS}, size: 16MiB}}"
+TWO_COORDINATORS = "coordinators: 2\nstore: etcd"
+WITNESS_LUN = f"{{name: {WITNESS}, size: 16MiB}}"
 """A witness on a SAN LUN, for `cut-witness`.
 
 The default witness is a local folder, which has no path that could be cut.
@@ -38,16 +38,16 @@ ONLY_SIMULATED = {
 
 CUTS = ("cut", "isolate", "partition", "drop-outbound", "drop-inbound")
 
-CALM = VmSpec(16 * MIB, parse_workload("wave:rate=20MB/s"), Fill.RANDOM, 7)
-BUSY = VmSpec(16 * MIB, parse_workload("sweep:rate=100MB/s"), Fill.RANDOM, 7)
+LIGHT_GUEST = VmSpec(16 * MIB, parse_workload("wave:rate=20MB/s"), Fill.RANDOM, 7)
+BUSY_GUEST = VmSpec(16 * MIB, parse_workload("sweep:rate=100MB/s"), Fill.RANDOM, 7)
 """Dirties pages as fast as rounds send them, so that its migration passes through every step."""
 
-LEDGER = VmSpec(16 * MIB, parse_workload("ledger:rate=40KiB/s,entry=4096"), Fill.RANDOM, 7)
+LEDGER_GUEST = VmSpec(16 * MIB, parse_workload("ledger:rate=40KiB/s,entry=4096"), Fill.RANDOM, 7)
 DISK_BYTES = 64 * MIB
 """At the ledger's ten entries per second, this is room for about 27 minutes."""
 
 SWITCH = "external"
-SERVICE = VmSpec(16 * MIB, parse_workload("service"), Fill.RANDOM, 7, switch=SWITCH)
+SERVICE_GUEST = VmSpec(16 * MIB, parse_workload("service"), Fill.RANDOM, 7, switch=SWITCH)
 """Answers clients and writes little, so its migration is short."""
 
 MANY_ROUNDS = (("rate_bytes_per_s", 40_000_000),)
@@ -59,68 +59,68 @@ LONG_ROUNDS = (("rate_bytes_per_s", 16_000_000), ("marking", Marking.ROUND.value
 Progress is reported every 0.2 s.
 """
 
-LONG_SWITCH = (("rate_bytes_per_s", 12_000_000), ("downtime_s", 10.0))
+LONG_SWITCHOVER = (("rate_bytes_per_s", 12_000_000), ("downtime_s", 10.0))
 """One round, then a final transfer (S9) that keeps the guest paused for more than a second."""
 
-SWITCHING = frozenset({Step.LAST_PAGES, Step.COMMIT})
-SEEN = SWITCHING | {Step.CONNECT, Step.FIRST_ROUND, Step.ROUND}
+SWITCHOVER_STEPS = frozenset({Step.LAST_PAGES, Step.COMMIT})
+OBSERVABLE_STEPS = SWITCHOVER_STEPS | {Step.CONNECT, Step.FIRST_ROUND, Step.ROUND}
 """Steps that last, or can be made to last, long enough to be observed by polling."""
 
 
-def why_not(script: Script) -> Mistake | None:
+def check_live_support(script: Script) -> ScriptError | None:
     """Return the first thing in the script that only the simulation supports, or None."""
-    for word, why in ONLY_SIMULATED.items():
-        if word in script.made_of:
-            return Mistake(script.said_at[word], f"{word}: {why}")
+    for key, message in ONLY_SIMULATED.items():
+        if key in script.settings:
+            return ScriptError(script.setting_lines[key], f"{key}: {message}")
     for line in script.lines:
-        if reason := _why_not(line, script):
-            return Mistake(line.number, reason)
+        if reason := _check_line(line, script):
+            return ScriptError(line.number, reason)
     return None
 
 
-def _why_not(line: Line, script: Script) -> str:
-    has_lun = kind_of_witness(script) == "disk" and not script.has("quorum")
+def _check_line(line: Line, script: Script) -> str:
+    has_lun = witness_kind(script) == "disk" and not script.has_command("quorum")
     if line.command[0] == "cut-witness" and not has_lun:
-        return f"{line.words}: needs a disk witness and a quorum mode that does not change"
+        return f"{line.text}: needs a disk witness and a quorum mode that does not change"
     match line.when:
-        case Step() as step if step not in SEEN:
+        case Step() as step if step not in OBSERVABLE_STEPS:
             return (
                 f"step {step.value} ({step.description}) is too short to observe: choose S4, S5, "
                 "S6, S9 or S11"
             )
-        case Trigger(steps=steps) if hidden := steps - (SEEN - SWITCHING):
-            names = " and ".join(sorted(step.value for step in hidden))
+        case Trigger(steps=steps) if too_short := steps - (OBSERVABLE_STEPS - SWITCHOVER_STEPS):
+            names = " and ".join(sorted(step.value for step in too_short))
             return f"{names}: too short for a 'when' trigger to observe; choose S4, S5 or S6"
-        case Step() | Trigger(watches_a_migration=True) if script.asks_clients:
+        case Step() | Trigger(watches_a_migration=True) if script.needs_clients:
             return "the migration of a guest that answers clients is too short to trigger on"
         case Step() | Trigger(watches_a_migration=True) if not _follows_migrate(line, script):
             return "a trigger on a migration needs an earlier migrate or drain line"
     return ""
 
 
-def why_not_in_containers(script: Script) -> Mistake | None:
+def check_container_support(script: Script) -> ScriptError | None:
     """Return the first thing in the script that other live labs support but containers do not, or
     None.
     """
-    cut_off = set[str]()
+    isolated = set[str]()
     for line in script.lines:
         match line.command:
             case ["isolate", node]:
-                cut_off.add(node)
+                isolated.add(node)
             case ["heal", node]:
-                cut_off.discard(node)
-            case ["restart", node] if node in cut_off:
-                why = (
+                isolated.discard(node)
+            case ["restart", node] if node in isolated:
+                message = (
                     f"{node} is isolated, so its container would start without an address: heal "
                     "it first"
                 )
-                return Mistake(line.number, why)
+                return ScriptError(line.number, message)
     return None
 
 
 def _follows_migrate(line: Line, script: Script) -> bool:
-    asked = (one.number for one in script.lines if one.words.startswith(("migrate ", "drain ")))
-    return any(number < line.number for number in asked)
+    requests = (one.number for one in script.lines if one.text.startswith(("migrate ", "drain ")))
+    return any(number < line.number for number in requests)
 
 
 def topology_for(
@@ -130,53 +130,55 @@ def topology_for(
 
     Spare nodes are included. Raises LabError if the script cannot run on a live lab.
     """
-    if reason := why_not(script):
+    if reason := check_live_support(script):
         raise LabError(f"this script cannot run on a live lab: {reason}; use --fabric simulated")
-    made_of = script.made_of
-    grace_s = float(made_of.get("grace", "30")) * delay_s
-    mode = made_of.get("mode", QuorumMode.NODE_MAJORITY.value)
-    kind = kind_of_witness(script)
+    settings = script.settings
+    grace_s = float(settings.get("grace", "30")) * delay_s
+    mode = settings.get("mode", QuorumMode.NODE_MAJORITY.value)
+    kind = witness_kind(script)
     witness = f", witness: {{{kind}: {WITNESS}}}" if kind else ""
     properties = [f"QuorumGraceTime: {math.ceil(grace_s)}"]
-    if script.has("drain") and (travel := dict(travel_for(script))):
+    if script.has_command("drain") and (options := dict(migration_options_for(script))):
         # A drain takes no migration options, so set the rate for the whole cluster.
-        properties.append(f"MigrationRate: {travel['rate_bytes_per_s'] // 10**6}")
-    more = [
-        f"personality: {made_of.get('personality', '2008r2')}",
+        properties.append(f"MigrationRate: {options['rate_bytes_per_s'] // 10**6}")
+    sections = [
+        f"personality: {settings.get('personality', '2008r2')}",
         f"properties: {{{', '.join(properties)}}}",
         f"quorum: {{mode: {mode}{witness}}}",
-        f"relay: {'true' if any(map(script.has, CUTS)) else 'false'}",
+        f"relay: {'true' if any(map(script.has_command, CUTS)) else 'false'}",
     ]
-    more += [RIVALS] if script.has("takeover") else []
+    sections += [TWO_COORDINATORS] if script.has_command("takeover") else []
     luns = [VOLUME_LUN.format(number) for number, _ in enumerate(script.volumes, 1)]
-    luns += [LUN] if script.has("cut-witness") else []
-    more += [f"san: {{luns: [{', '.join(luns)}]}}"] if luns else []
-    return topology_of(
+    luns += [WITNESS_LUN] if script.has_command("cut-witness") else []
+    sections += [f"san: {{luns: [{', '.join(luns)}]}}"] if luns else []
+    return make_topology(
         len(script.nodes) + len(script.spares),
         name=name,
         delay=f"{round(delay_s * 1000)}ms",
         threshold=threshold,
-        switch=SWITCH if script.asks_clients else "",
-        clock="1.0" if script.has("clock") else "",
-        more="\n".join(more) + "\n",
+        switch=SWITCH if script.needs_clients else "",
+        clock="1.0" if script.has_command("clock") else "",
+        more="\n".join(sections) + "\n",
     )
 
 
-def kind_of_witness(script: Script) -> str:
+def witness_kind(script: Script) -> str:
     """Return the kind of the initial witness: `disk`, `share` or an empty string."""
-    return WITNESS_OF.get(script.made_of.get("mode", QuorumMode.NODE_MAJORITY.value), "")
+    return WITNESS_KINDS.get(script.settings.get("mode", QuorumMode.NODE_MAJORITY.value), "")
 
 
 def guest_for(script: Script) -> VmSpec:
     """Return the spec for all VMs of the script."""
-    if script.asks_clients:
-        return SERVICE
+    if script.needs_clients:
+        return SERVICE_GUEST
     if script.volumes:
-        return LEDGER
-    return BUSY if travel_for(script) and not script.limits_blackouts else CALM
+        return LEDGER_GUEST
+    return (
+        BUSY_GUEST if migration_options_for(script) and not script.limits_blackouts else LIGHT_GUEST
+    )
 
 
-def travel_for(script: Script) -> tuple[tuple[str, Any], ...]:
+def migration_options_for(script: Script) -> tuple[tuple[str, Any], ...]:
     """Return migration options that are slow enough for the script's triggers to observe a step or
     round.
     """
@@ -184,4 +186,4 @@ def travel_for(script: Script) -> tuple[tuple[str, Any], ...]:
         return LONG_ROUNDS
     if not script.steps:
         return ()
-    return LONG_SWITCH if script.steps & SWITCHING else MANY_ROUNDS
+    return LONG_SWITCHOVER if script.steps & SWITCHOVER_STEPS else MANY_ROUNDS

@@ -16,47 +16,47 @@ from lab.cluster import Cluster
 from lab.errors import LabError
 from lab.process.procfs import is_frozen, stat
 from lab.recording import worker_probe
-from lab.scenarios.conditions import Sight
-from lab.scenarios.history import Deed, History, Span, history_since
-from lab.scenarios.standing import Rows, Standing, places
+from lab.scenarios.conditions import Observation
+from lab.scenarios.history import ExecutedCommand, History, Span, build_history
+from lab.scenarios.lab_state import LabState, StoredState, group_by_vm
 from protocol.io.clock import boottime
 
 
-class Looks:
+class LabObserver:
     """Collects observations of one lab, starting when its cluster has formed."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self._began_s, self._began_wall_s = boottime(), time.time()
-        self._deeds: list[Deed] = []
+        self._commands: list[ExecutedCommand] = []
         self._spans: dict[tuple[str, float], Span] = {}
         """Keyed by copy and start time."""
 
-    def note(self, words: str) -> None:
+    def record_command(self, text: str) -> None:
         """Record that a script command runs now."""
-        self._deeds.append(Deed(boottime() - self._began_s, words))
+        self._commands.append(ExecutedCommand(boottime() - self._began_s, text))
 
     # ---- guests
 
-    def guests(self) -> Standing:
+    def sample_guests(self) -> LabState:
         """Return where guests exist and where they run. Raises LabError if a VM runs twice."""
         found = worker_probe.all_workers(self.cluster.lab)
         try:
             for vm, copies in found.items():
-                check_one_runs(vm, copies)
+                check_single_copy(vm, copies)
                 for one in copies:
-                    self._keep(one)
+                    self._update_spans(one)
             alive = [(vm, one) for vm, copies in found.items() for one in copies]
-            return Standing(
-                places((vm, one.node) for vm, one in alive if makes_steps(one)),
-                places((vm, one.node) for vm, one in alive),
+            return LabState(
+                group_by_vm((vm, one.node) for vm, one in alive if is_executing(one)),
+                group_by_vm((vm, one.node) for vm, one in alive),
             )
         finally:
             for copies in found.values():
                 for one in copies:
                     one.close()
 
-    def _keep(self, one: worker_probe.WorkerProbe) -> None:
+    def _update_spans(self, one: worker_probe.WorkerProbe) -> None:
         """Update a worker's spans from the start, stop and heartbeat times in its control block."""
         copy, control = str(one.process.pid), one.control
         changed_s, beat_s = one.changed_s - self._began_s, one.beat_s - self._began_s
@@ -70,12 +70,12 @@ class Looks:
 
     # ---- state reported by the coordinator
 
-    async def told(self) -> tuple[Rows | None, str]:
+    async def fetch_stored_state(self) -> tuple[StoredState | None, str]:
         """Return the stored state and the witness's holder from the API, or `(None, "")` if they
         are unavailable.
         """
         try:
-            api = Client(self.cluster.api.url, patience_s=0.0)
+            api = Client(self.cluster.api.url, timeout_s=0.0)
             status, vms = await api.get("/status"), await api.get("/vms")
             attempts, nodes = await api.get("/attempts"), await api.get("/nodes")
             quorum = await api.get("/quorum")
@@ -84,7 +84,7 @@ class Looks:
         view = status["view"]
         if view is None:
             return None, ""  # the coordinator has not loaded its store yet
-        rows = Rows(
+        rows = StoredState(
             {row["name"]: row["node"] for row in vms},
             tuple(sorted(view["members"])) if view["holds"] else (),
             tuple(sorted(row["name"] for row in nodes)),
@@ -93,31 +93,31 @@ class Looks:
         )
         return rows, (quorum["witness"] or {}).get("holder") or ""
 
-    async def sight(self) -> Sight:
+    async def observe(self) -> Observation:
         """Return the current observation, with all events so far."""
-        runs, (rows, _) = self.guests().runs, await self.told()
-        figures = {"running": float(len(runs))}
+        runs, (rows, _) = self.sample_guests().running_on, await self.fetch_stored_state()
+        metrics = {"running": float(len(runs))}
         if rows is not None and rows.members:
-            figures["members"] = float(len(rows.members))
+            metrics["members"] = float(len(rows.members))
         attempts = await self.cluster.api.get("/attempts")
         if attempts:
-            figures |= progress_of(attempts[0])  # newest first
+            metrics |= migration_progress(attempts[0])  # newest first
         outcomes = {attempt["attempt"]: attempt["outcome"] for attempt in attempts}
         live = {attempt["attempt"]: attempt["live"] for attempt in attempts}
         steps = {number: (now["step"],) for number, now in live.items() if now}
-        return Sight(figures, runs, await self._events(), outcomes, steps)
+        return Observation(metrics, runs, await self._events(), outcomes, steps)
 
     async def _events(self) -> list[dict[str, Any]]:
         return [one for one in await self.cluster.events() if one["at"] >= self._began_wall_s]
 
-    async def history(self, end: Standing) -> History:
+    async def history(self, end: LabState) -> History:
         attempts = await self.cluster.api.get("/attempts")
-        lasted_s = boottime() - self._began_s
-        what = (self._spans.values(), self._deeds, await self.cluster.events(), attempts, end)
-        return history_since(self._began_wall_s, lasted_s, *what)
+        duration_s = boottime() - self._began_s
+        parts = (self._spans.values(), self._commands, await self.cluster.events(), attempts, end)
+        return build_history(self._began_wall_s, duration_s, *parts)
 
 
-def progress_of(attempt: Mapping[str, Any]) -> dict[str, float]:
+def migration_progress(attempt: Mapping[str, Any]) -> dict[str, float]:
     """Return the current round and the fraction of its pages that were sent.
 
     The result is empty outside pre-copy.
@@ -130,14 +130,14 @@ def progress_of(attempt: Mapping[str, Any]) -> dict[str, float]:
     return {"round": float(len(rounds)), "sent": sent / max(1, pages)}
 
 
-def makes_steps(one: worker_probe.WorkerProbe) -> bool:
+def is_executing(one: worker_probe.WorkerProbe) -> bool:
     """Return whether the guest is running and its process is neither stopped nor frozen."""
     now = stat(one.process.pid)
     is_stopped = now is None or now.state in "Tt" or is_frozen(one.process.pid)
     return one.runs and not is_stopped
 
 
-def check_one_runs(vm: str, copies: Sequence[worker_probe.WorkerProbe]) -> None:
+def check_single_copy(vm: str, copies: Sequence[worker_probe.WorkerProbe]) -> None:
     """Raise LabError if copies of a VM run at once, that is, if each has a heartbeat later than the
     start of the others.
     """

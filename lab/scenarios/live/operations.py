@@ -3,7 +3,7 @@
 from typing import Any
 
 from cli.io.client import Client
-from coordinator.io.api.handlers.migration_options import TRAVEL
+from coordinator.io.api.handlers.migration_options import OPTION_FIELDS
 from coordinator.requests import (
     CancelAttempt,
     CreateVm,
@@ -28,10 +28,10 @@ from coordinator.requests import (
 from protocol.workload import format_workload
 
 
-async def put(api: Client, order: Request) -> dict[str, Any]:
+async def send_request(api: Client, request: Request) -> dict[str, Any]:
     """Send a request to the matching route and return the response body."""
     body: dict[str, Any]
-    match order:
+    match request:
         case CreateVm(vm, spec, node):
             body = {
                 "name": vm,
@@ -47,9 +47,11 @@ async def put(api: Client, order: Request) -> dict[str, Any]:
                 body["volume"] = spec.home
                 body["disks"] = [disk.size_bytes for disk in spec.disks]
             path = "/vms"
-        case MigrateVm(vm, to, policy, verify, travel):
+        case MigrateVm(vm, to, policy, verify, options):
             chosen = {
-                field: dict(travel)[name] for field, name in TRAVEL.items() if name in dict(travel)
+                field: dict(options)[name]
+                for field, name in OPTION_FIELDS.items()
+                if name in dict(options)
             }
             path = f"/vms/{vm}/migrate"
             body = {"to": to, "policy": policy, "verify": verify.value, **chosen}
@@ -78,29 +80,29 @@ async def put(api: Client, order: Request) -> dict[str, Any]:
         case ForceQuorum(nodes, oath):
             path, body = "/quorum/force", {"nodes": list(nodes), "oath": oath}
         case _:
-            return await _change(api, order)
-    answer: dict[str, Any] = await api.post(path, body)
-    return answer
+            return await _send_config_request(api, request)
+    response: dict[str, Any] = await api.post(path, body)
+    return response
 
 
-async def _change(api: Client, order: Request) -> dict[str, Any]:
-    answer: dict[str, Any]
-    match order:
+async def _send_config_request(api: Client, request: Request) -> dict[str, Any]:
+    response: dict[str, Any]
+    match request:
         case EvictNode(node):
-            answer = await api.delete(f"/nodes/{node}")
+            response = await api.delete(f"/nodes/{node}")
         case SetWeight(node, weight):
-            answer = await api.patch(f"/nodes/{node}", {"weight": weight})
+            response = await api.patch(f"/nodes/{node}", {"weight": weight})
         case SetProperties(settings):
             await api.patch("/cluster/properties", dict(settings))
-            answer = {}
+            response = {}
         case SetQuorum(mode, witness):
-            place = witness and {
+            witness_body = witness and {
                 "name": witness.name,
                 "kind": witness.kind.value,
                 "path": witness.path,
             }
-            body = {"mode": mode.value, **({"witness": place} if place else {})}
-            answer = await api.put("/quorum", body)
+            body = {"mode": mode.value, **({"witness": witness_body} if witness_body else {})}
+            response = await api.put("/quorum", body)
         case _:
-            raise ValueError(f"unsupported request for a live lab: {order}")
-    return answer
+            raise ValueError(f"unsupported request for a live lab: {request}")
+    return response

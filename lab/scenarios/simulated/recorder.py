@@ -4,11 +4,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from coordinator.migration.records import record_of
+from coordinator.migration.records import attempt_record
 from coordinator.store.rows import AttemptRow
-from lab.scenarios.conditions import Sight
-from lab.scenarios.history import Deed, History, Span, history_since
-from lab.scenarios.standing import Standing, places
+from lab.scenarios.conditions import Observation
+from lab.scenarios.history import ExecutedCommand, History, Span, build_history
+from lab.scenarios.lab_state import LabState, group_by_vm
 from lab.simulation.cluster import SimCluster
 from lab.simulation.guest import SimWorker
 from lab.simulation.migration import SourceStreams
@@ -17,18 +17,18 @@ from protocol.names import AttemptId
 EVENTS, ATTEMPTS = "event/", "attempt/"
 
 
-class Recorder:
+class HistoryRecorder:
     """Samples a simulated cluster after every simulation event."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self.cluster = cluster
-        self.deeds: list[Deed] = []
-        self.on_look: Callable[[Sight], None] | None = None
+        self.commands: list[ExecutedCommand] = []
+        self.on_observation: Callable[[Observation], None] | None = None
         """Called with every sample, and once more for each new log event."""
 
         self._began_s = 0.0
-        self._judge = cluster.world.after_event
-        self._open: dict[SimWorker, Span] = {}
+        self._previous_hook = cluster.world.after_event
+        self._open_spans: dict[SimWorker, Span] = {}
         """The unfinished span of each running worker."""
 
         self._running: list[SimWorker] | None = None
@@ -36,63 +36,65 @@ class Recorder:
 
         self._copies: dict[SimWorker, str] = {}
         self._spans: list[Span] = []
-        self._news: list[Mapping[str, Any]] = []
+        self._new_events: list[Mapping[str, Any]] = []
 
     def begin(self) -> None:
         """Start recording. Call this once the cluster has formed; times count from now."""
-        self._judge = self.cluster.world.after_event  # other hooks may have been added
+        self._previous_hook = self.cluster.world.after_event  # other hooks may have been added
         self._began_s = self.cluster.world.now
-        self.cluster.world.after_event = self._look
-        self.cluster.truth.on_change(EVENTS, lambda row: self._news.append(row.value or {}))
+        self.cluster.world.after_event = self._sample
+        self.cluster.store.on_change(EVENTS, lambda row: self._new_events.append(row.value or {}))
 
     @property
     def now_s(self) -> float:
         return self.cluster.world.now - self._began_s
 
-    def note(self, words: str) -> None:
-        self.deeds.append(Deed(self.now_s, words))
+    def record_command(self, text: str) -> None:
+        self.commands.append(ExecutedCommand(self.now_s, text))
 
-    def _look(self) -> None:
-        self._judge()
-        running = self.cluster.checker.steppers.now()
+    def _sample(self) -> None:
+        self._previous_hook()
+        running = self.cluster.checker.running_guests.get()
         if running is not self._running:
             self._running = running
-            for worker in [worker for worker in self._open if worker not in running]:
-                self._end(worker)
+            for worker in [worker for worker in self._open_spans if worker not in running]:
+                self._close_span(worker)
             for worker in running:
-                if worker not in self._open:
-                    self._open[worker] = self._begun(worker)
-        news, self._news = self._news, []
-        if self.on_look is not None:
-            for event in news:
-                self.on_look(self._sight(running, (event,)))
-            self.on_look(self._sight(running, ()))
+                if worker not in self._open_spans:
+                    self._open_spans[worker] = self._new_span(worker)
+        new_events, self._new_events = self._new_events, []
+        if self.on_observation is not None:
+            for event in new_events:
+                self.on_observation(self._observe(running, (event,)))
+            self.on_observation(self._observe(running, ()))
 
-    def _begun(self, worker: SimWorker) -> Span:
+    def _new_span(self, worker: SimWorker) -> Span:
         copy = self._copies.setdefault(worker, str(len(self._copies)))
         return Span(worker.vm, _node(worker), copy, worker.epoch, self.now_s, self.now_s)
 
-    def _end(self, worker: SimWorker) -> None:
+    def _close_span(self, worker: SimWorker) -> None:
         """Close a worker's span.
 
         Its lease may have expired between two events; a lease end of 0 means that it was revoked
         just now.
         """
-        span, ended_s = self._open.pop(worker), self.now_s
+        span, ended_s = self._open_spans.pop(worker), self.now_s
         if worker.lease.end_s:
-            ended_s = min(ended_s, worker.clock.in_world(worker.lease.end_s) - self._began_s)
+            ended_s = min(ended_s, worker.clock.to_world_time(worker.lease.end_s) - self._began_s)
         self._spans.append(replace(span, ended_s=max(span.began_s, ended_s)))
 
-    def _sight(self, running: list[SimWorker], events: tuple[Mapping[str, Any], ...]) -> Sight:
+    def _observe(
+        self, running: list[SimWorker], events: tuple[Mapping[str, Any], ...]
+    ) -> Observation:
         view = self.cluster.checker.view
-        runs = places((one.vm, _node(one)) for one in running)
-        figures = {"running": float(len(runs)), **self._progress()}
+        runs = group_by_vm((worker.vm, _node(worker)) for worker in running)
+        metrics = {"running": float(len(runs)), **self._progress()}
         if view is not None and view["held"]:
-            figures["members"] = float(len(view["members"]))
+            metrics["members"] = float(len(view["members"]))
         attempts = self.cluster.checker.attempts
         outcomes = {number: row["outcome"] for number, row in attempts.items()}
         steps = {int(number): (step.value,) for number, step in self.cluster.steps.items()}
-        return Sight(figures, runs, events, outcomes, steps)
+        return Observation(metrics, runs, events, outcomes, steps)
 
     def _progress(self) -> Mapping[str, float]:
         """Return the round of the newest migration and the fraction of it that was sent."""
@@ -103,17 +105,17 @@ class Recorder:
                 return {"round": float(progress[0]), "sent": progress[1]}
         return {}
 
-    def history(self, end: Standing) -> History:
+    def history(self, end: LabState) -> History:
         """Close all open spans and return the history since the cluster formed."""
-        for worker in list(self._open):
-            self._end(worker)
+        for worker in list(self._open_spans):
+            self._close_span(worker)
         self._running = None
-        truth = self.cluster.truth
+        truth = self.cluster.store
         events = [row.value for row in truth.range(EVENTS) if row.value is not None]
         attempts = [row.value for row in truth.range(ATTEMPTS) if row.value is not None]
-        records = [record_of(AttemptRow.read(value)) for value in attempts]
-        what = (self.now_s, self._spans, self.deeds, events, records, end)
-        return history_since(self._began_s, *what)
+        records = [attempt_record(AttemptRow.read(value)) for value in attempts]
+        parts = (self.now_s, self._spans, self.commands, events, records, end)
+        return build_history(self._began_s, *parts)
 
 
 def _node(worker: SimWorker) -> str:

@@ -10,38 +10,38 @@ from typing import Protocol
 
 from coordinator.requests import Accepted, CancelAttempt, JoinNode, Response
 from lab.simulation.cluster import SimCluster
-from lab.simulation.faults.clocks import SetWallClock, TurnClock
+from lab.simulation.faults.clocks import ClockDrift, StepWallClock
 from lab.simulation.faults.nodes import (
+    CrashWorker,
     Freeze,
     KillAgent,
     KillFrozen,
-    LoseState,
-    LoseWorker,
     StorageFails,
+    WipeState,
 )
 from lab.simulation.faults.quorum import (
-    SlyWitness,
+    FaultyWitness,
     WitnessDown,
+    change_quorum,
+    change_weight,
+    current_witness,
     evict,
-    new_quorum,
-    new_weight,
     stop_node,
-    witness_of,
 )
-from lab.simulation.net import Way
-from lab.simulation.store import Fate
-from lab.simulation.witness import way_to
+from lab.simulation.net import NetPath
+from lab.simulation.store import Outcome
+from lab.simulation.witness import witness_path
 from protocol.names import AttemptId, NodeName
 
-JOIN_AGAIN_S = 2.0
+JOIN_RETRY_S = 2.0
 
 
 class Fault(Protocol):
     """A fault that can be injected and healed. `inject` returns False if it is not possible now."""
 
-    def begin(self) -> bool: ...
+    def inject(self) -> bool: ...
 
-    def end(self) -> None: ...
+    def heal(self) -> None: ...
 
     def took_effect(self) -> bool: ...
 
@@ -51,24 +51,24 @@ class Cut:
     """Block a set of network paths."""
 
     cluster: SimCluster
-    ways: tuple[Way, ...]
+    paths: tuple[NetPath, ...]
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         self.before = self._lost()
-        for way in self.ways:
-            self.cluster.net.cut(way)
-        return bool(self.ways)
+        for path in self.paths:
+            self.cluster.net.cut(path)
+        return bool(self.paths)
 
-    def end(self) -> None:
-        for way in self.ways:
-            self.cluster.net.heal(way)
+    def heal(self) -> None:
+        for path in self.paths:
+            self.cluster.net.heal(path)
 
     def took_effect(self) -> bool:
         return self._lost() > self.before
 
     def _lost(self) -> int:
-        return sum(self.cluster.net.lost[way] for way in self.ways)
+        return sum(self.cluster.net.lost[path] for path in self.paths)
 
 
 @dataclass(slots=True)
@@ -78,16 +78,16 @@ class KillCoordinator:
     cluster: SimCluster
     name: str = ""
 
-    def begin(self) -> bool:
-        place = self.cluster.coordinators[self.cluster.leader]
-        if place.process is None or place.process.frozen:
+    def inject(self) -> bool:
+        coordinator = self.cluster.coordinators[self.cluster.leader]
+        if coordinator.process is None or coordinator.process.frozen:
             return False
-        self.name = place.name
-        place.kill()
+        self.name = coordinator.name
+        coordinator.kill()
         return True
 
-    def end(self) -> None:
-        self.cluster.start_a_coordinator(self.name)
+    def heal(self) -> None:
+        self.cluster.ensure_coordinator(self.name)
 
     def took_effect(self) -> bool:
         return bool(self.name)
@@ -98,49 +98,49 @@ class PauseCoordinator:
     """SIGSTOP the leader. With `with_takeover`, start the other coordinator meanwhile."""
 
     cluster: SimCluster
-    rival: bool
+    with_takeover: bool
     name: str = ""
     before: int = 0
 
-    def begin(self) -> bool:
-        place = self.cluster.coordinators[self.cluster.leader]
-        if place.process is None or place.process.frozen:
+    def inject(self) -> bool:
+        coordinator = self.cluster.coordinators[self.cluster.leader]
+        if coordinator.process is None or coordinator.process.frozen:
             return False
-        self.name, self.before = place.name, self.cluster.held_up[place.name]
-        place.freeze()
-        if self.rival:
-            self.cluster.coordinators[other_than(self.name)].start()
+        self.name, self.before = coordinator.name, self.cluster.delayed[coordinator.name]
+        coordinator.freeze()
+        if self.with_takeover:
+            self.cluster.coordinators[other_coordinator(self.name)].start()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.cluster.coordinators[self.name].thaw()
 
     def took_effect(self) -> bool:
-        return self.cluster.held_up[self.name] > self.before
+        return self.cluster.delayed[self.name] > self.before
 
 
 @dataclass(slots=True)
-class Rival:
+class Takeover:
     """Start a second coordinator while the first one leads."""
 
     cluster: SimCluster
     name: str = ""
     term: int = 0
 
-    def begin(self) -> bool:
-        self.name = other_than(self.cluster.leader)
-        place = self.cluster.coordinators[self.name]
-        if place.process is not None:
+    def inject(self) -> bool:
+        self.name = other_coordinator(self.cluster.leader)
+        coordinator = self.cluster.coordinators[self.name]
+        if coordinator.process is not None:
             return False
-        self.term = self.cluster.truth.term
-        place.start()
+        self.term = self.cluster.store.term
+        coordinator.start()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Do nothing: the new leader stays."""
 
     def took_effect(self) -> bool:
-        return self.cluster.truth.term > self.term
+        return self.cluster.store.term > self.term
 
 
 @dataclass(slots=True)
@@ -151,100 +151,100 @@ class StoreOutage:
     name: str = ""
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         self.name = self.cluster.leader
-        self.before = self._said_nothing()
+        self.before = self._indefinite_count()
         self.cluster.coordinators[self.name].store.begin_outage()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.cluster.coordinators[self.name].store.end_outage()
 
     def took_effect(self) -> bool:
-        return self._said_nothing() > self.before
+        return self._indefinite_count() > self.before
 
-    def _said_nothing(self) -> int:
-        fates = self.cluster.coordinators[self.name].store.fates
-        return sum(count for fate, count in fates.items() if fate is not Fate.ANSWERED)
+    def _indefinite_count(self) -> int:
+        outcomes = self.cluster.coordinators[self.name].store.outcomes
+        return sum(count for outcome, count in outcomes.items() if outcome is not Outcome.ANSWERED)
 
 
 @dataclass(slots=True)
-class SlyStore:
+class FaultyStore:
     """Make half of the leader's store requests indefinite: lost, unanswered or applied late."""
 
     cluster: SimCluster
     name: str = ""
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         self.name = self.cluster.leader
         store = self.cluster.coordinators[self.name].store
-        self.before = self._said_nothing()
-        store.trouble = replace(
-            store.trouble, answer_lost=0.2, request_lost=0.1, request_late=0.2, delay_s=(0.01, 0.5)
+        self.before = self._indefinite_count()
+        store.noise = replace(
+            store.noise, answer_lost=0.2, request_lost=0.1, request_late=0.2, delay_s=(0.01, 0.5)
         )
         return True
 
-    def end(self) -> None:
-        self.cluster.coordinators[self.name].store.trouble = self.cluster.setting.trouble
+    def heal(self) -> None:
+        self.cluster.coordinators[self.name].store.noise = self.cluster.config.store_noise
 
     def took_effect(self) -> bool:
-        return self._said_nothing() > self.before
+        return self._indefinite_count() > self.before
 
-    def _said_nothing(self) -> int:
-        fates = self.cluster.coordinators[self.name].store.fates
-        return sum(count for fate, count in fates.items() if fate is not Fate.ANSWERED)
+    def _indefinite_count(self) -> int:
+        outcomes = self.cluster.coordinators[self.name].store.outcomes
+        return sum(count for outcome, count in outcomes.items() if outcome is not Outcome.ANSWERED)
 
 
 @dataclass(slots=True)
-class Storm:
+class FaultyNetwork:
     """Drop, delay and duplicate datagrams."""
 
     cluster: SimCluster
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         self.before = self.cluster.net.disturbed.total()
-        self.cluster.net.weather = replace(
-            self.cluster.setting.weather, loss=0.1, late=0.25, duplicates=0.25, late_s=5.0
+        self.cluster.net.noise = replace(
+            self.cluster.config.network_noise, loss=0.1, late=0.25, duplicates=0.25, late_s=5.0
         )
         return True
 
-    def end(self) -> None:
-        self.cluster.net.weather = self.cluster.setting.weather
+    def heal(self) -> None:
+        self.cluster.net.noise = self.cluster.config.network_noise
 
     def took_effect(self) -> bool:
         return self.cluster.net.disturbed.total() > self.before + 5
 
 
 @dataclass(slots=True)
-class Join:
+class AddNode:
     """Add a spare node at a bad moment, which changes the votes."""
 
     cluster: SimCluster
     node: NodeName | None = None
     is_over: bool = False
 
-    def begin(self) -> bool:
-        spares = self.cluster.unjoined()
+    def inject(self) -> bool:
+        spares = self.cluster.unjoined_nodes()
         if not spares:
             return False
         self.node = spares[0]
-        self._ask()
+        self._submit()
         return True
 
-    def _ask(self) -> None:
+    def _submit(self) -> None:
         """Retry until the node has joined: another membership change may be in progress."""
-        if self.node in self.cluster.unjoined() and not self.is_over:
-            self.cluster.ask(JoinNode(self.node))
-            self.cluster.world.after(JOIN_AGAIN_S, self._ask)
+        if self.node in self.cluster.unjoined_nodes() and not self.is_over:
+            self.cluster.submit(JoinNode(self.node))
+            self.cluster.world.after(JOIN_RETRY_S, self._submit)
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Stop retrying. A node that has joined stays."""
         self.is_over = True
 
     def took_effect(self) -> bool:
-        return self.node is not None and self.node not in self.cluster.unjoined()
+        return self.node is not None and self.node not in self.cluster.unjoined_nodes()
 
 
 @dataclass(slots=True)
@@ -255,26 +255,26 @@ class CancelMigration:
     attempt: AttemptId
     accepted: bool = False
 
-    def begin(self) -> bool:
-        return self.cluster.ask(CancelAttempt(self.attempt), self._answered)
+    def inject(self) -> bool:
+        return self.cluster.submit(CancelAttempt(self.attempt), self._on_response)
 
-    def _answered(self, response: Response) -> None:
+    def _on_response(self, response: Response) -> None:
         self.accepted = isinstance(response, Accepted)
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Do nothing: a cancellation is instantaneous."""
 
     def took_effect(self) -> bool:
         return self.accepted
 
 
-def other_than(coordinator: str) -> str:
+def other_coordinator(coordinator: str) -> str:
     return "c2" if coordinator == "c1" else "c1"
 
 
-def ways_of(
+def paths_between(
     cluster: SimCluster, senders: Iterable[str], receivers: Iterable[str]
-) -> tuple[Way, ...]:
+) -> tuple[NetPath, ...]:
     """Return every path from one of `senders` to one of `receivers`, on all networks."""
     to = tuple(receivers)
     return tuple(
@@ -286,46 +286,56 @@ def ways_of(
     )
 
 
-def cut_off(cluster: SimCluster, node: NodeName) -> Cut:
+def isolate(cluster: SimCluster, node: NodeName) -> Cut:
     """Return a cut of all network traffic to and from the node."""
     others = cluster.hosts
-    return Cut(cluster, (*ways_of(cluster, [node], others), *ways_of(cluster, others, [node])))
+    return Cut(
+        cluster, (*paths_between(cluster, [node], others), *paths_between(cluster, others, [node]))
+    )
 
 
 def cut_between(cluster: SimCluster, one: str, other: str) -> Cut:
-    return Cut(cluster, (*ways_of(cluster, [one], [other]), *ways_of(cluster, [other], [one])))
+    return Cut(
+        cluster, (*paths_between(cluster, [one], [other]), *paths_between(cluster, [other], [one]))
+    )
 
 
 def drop_outbound(cluster: SimCluster, node: NodeName) -> Cut:
     """Return a cut of everything that the node sends."""
-    return Cut(cluster, ways_of(cluster, [node], cluster.hosts))
+    return Cut(cluster, paths_between(cluster, [node], cluster.hosts))
 
 
 def drop_inbound(cluster: SimCluster, node: NodeName) -> Cut:
     """Return a cut of everything that is sent to the node."""
-    return Cut(cluster, ways_of(cluster, cluster.hosts, [node]))
+    return Cut(cluster, paths_between(cluster, cluster.hosts, [node]))
 
 
 def cut_from_coordinators(cluster: SimCluster, node: NodeName) -> Cut:
-    homes = cluster.setting.homes
-    return Cut(cluster, (*ways_of(cluster, [node], homes), *ways_of(cluster, homes, [node])))
+    coordinator_hosts = cluster.config.coordinator_hosts
+    return Cut(
+        cluster,
+        (
+            *paths_between(cluster, [node], coordinator_hosts),
+            *paths_between(cluster, coordinator_hosts, [node]),
+        ),
+    )
 
 
 def cut_witness(cluster: SimCluster, node: NodeName) -> Cut:
     """Return a cut between the node and the witness. Other nodes are not affected."""
-    return Cut(cluster, (way_to(node),) if witness_of(cluster) is not None else ())
+    return Cut(cluster, (witness_path(node),) if current_witness(cluster) is not None else ())
 
 
 NODE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
     "kill": KillAgent,
-    "clock": TurnClock,
+    "clock": ClockDrift,
     "pause-agent": lambda cluster, node: Freeze(cluster, node, with_workers=False),
     "pause": lambda cluster, node: Freeze(cluster, node, with_workers=True),
     "kill-paused-agent": lambda cluster, node: KillFrozen(cluster, node, with_workers=False),
     "kill-paused-node": lambda cluster, node: KillFrozen(cluster, node, with_workers=True),
-    "wipe-state": LoseState,
-    "kill-guest": LoseWorker,
-    "isolate": cut_off,
+    "wipe-state": WipeState,
+    "kill-guest": CrashWorker,
+    "isolate": isolate,
     "drop-outbound": drop_outbound,
     "drop-inbound": drop_inbound,
     "cut-coordinator": cut_from_coordinators,
@@ -338,18 +348,18 @@ NODE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
 
 LAB_FAULTS: dict[str, Callable[[SimCluster], Fault]] = {
     "kill-coordinator": KillCoordinator,
-    "pause-coordinator": lambda cluster: PauseCoordinator(cluster, rival=False),
-    "pause-and-takeover": lambda cluster: PauseCoordinator(cluster, rival=True),
-    "takeover": Rival,
-    "step-wall-clock": SetWallClock,
+    "pause-coordinator": lambda cluster: PauseCoordinator(cluster, with_takeover=False),
+    "pause-and-takeover": lambda cluster: PauseCoordinator(cluster, with_takeover=True),
+    "takeover": Takeover,
+    "step-wall-clock": StepWallClock,
     "store-outage": StoreOutage,
-    "faulty-store": SlyStore,
-    "faulty-network": Storm,
-    "add-node": Join,
+    "faulty-store": FaultyStore,
+    "faulty-network": FaultyNetwork,
+    "add-node": AddNode,
     "witness-down": WitnessDown,
-    "faulty-witness": SlyWitness,
-    "set-quorum": new_quorum,
-    "set-weight": new_weight,
+    "faulty-witness": FaultyWitness,
+    "set-quorum": change_quorum,
+    "set-weight": change_weight,
 }
 """Faults of shared components, and cluster-wide changes."""
 

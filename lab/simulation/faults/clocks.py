@@ -10,35 +10,35 @@ WALL_JUMP_S = 288.0
 
 
 @dataclass(slots=True)
-class TurnClock:
+class ClockDrift:
     """Run a node's clock at the maximum drift that leases allow, opposite to its normal drift."""
 
     cluster: SimCluster
     node: NodeName
     began_s: float = 0.0
-    off_s: float = 0.0
+    error_s: float = 0.0
     """The error that accumulated during the fault."""
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         clock = self.cluster.machines[self.node].clock
-        if clock.rate != clock.own_rate:
+        if clock.rate != clock.base_rate:
             return False
-        drift = self.cluster.setting.timing.drift_rate
+        drift = self.cluster.config.timing.drift_rate
         self.began_s = self.cluster.world.now
-        clock.turn(1.0 - drift if clock.own_rate >= 1.0 else 1.0 + drift)
-        return clock.rate != clock.own_rate
+        clock.set_rate(1.0 - drift if clock.base_rate >= 1.0 else 1.0 + drift)
+        return clock.rate != clock.base_rate
 
-    def end(self) -> None:
+    def heal(self) -> None:
         clock = self.cluster.machines[self.node].clock
-        self.off_s = (clock.rate - clock.own_rate) * (self.cluster.world.now - self.began_s)
-        clock.turn(clock.own_rate)
+        self.error_s = (clock.rate - clock.base_rate) * (self.cluster.world.now - self.began_s)
+        clock.set_rate(clock.base_rate)
 
     def took_effect(self) -> bool:
-        return self.off_s != 0.0
+        return self.error_s != 0.0
 
 
 @dataclass(slots=True)
-class SetWallClock:
+class StepWallClock:
     """Set the wall clock back on all coordinator hosts and restart the leader, so that the rows
     have timestamps from its future.
     """
@@ -46,21 +46,21 @@ class SetWallClock:
     cluster: SimCluster
     name: str = ""
 
-    def begin(self) -> bool:
-        place = self.cluster.coordinators[self.cluster.leader]
-        if place.process is None or place.process.frozen:
+    def inject(self) -> bool:
+        leader = self.cluster.coordinators[self.cluster.leader]
+        if leader.process is None or leader.process.frozen:
             return False
-        self.name = place.name
-        for each in self.cluster.coordinators.values():
-            each.wall_set_s -= WALL_JUMP_S
-        place.kill()
-        place.start()
+        self.name = leader.name
+        for coordinator in self.cluster.coordinators.values():
+            coordinator.wall_step_s -= WALL_JUMP_S
+        leader.kill()
+        leader.start()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Set the clocks forward again. The leader sees that only after its next restart."""
-        for each in self.cluster.coordinators.values():
-            each.wall_set_s += WALL_JUMP_S
+        for coordinator in self.cluster.coordinators.values():
+            coordinator.wall_step_s += WALL_JUMP_S
 
     def took_effect(self) -> bool:
         return bool(self.name)

@@ -7,10 +7,10 @@ from coordinator.requests import StartVm, StopVm
 from lab.simulation.cluster import SimCluster
 from protocol.names import NodeName, VmName
 
-KILLED_WITHIN_S = 8.0
+KILL_DELAY_MAX_S = 8.0
 """Longest time that a process stays frozen before it is killed."""
 
-ORPHANS_SLEEP_S = 1.5
+ORPHAN_FREEZE_MAX_S = 1.5
 """Longest time that workers stay frozen after their agent was killed and restarted."""
 
 
@@ -22,7 +22,7 @@ class KillAgent:
     node: NodeName
     killed: bool = False
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         agent = self.cluster.machines[self.node].agent
         if agent is None or agent.frozen:
             return False
@@ -30,7 +30,7 @@ class KillAgent:
         self.cluster.machines[self.node].kill()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.cluster.machines[self.node].start()
 
     def took_effect(self) -> bool:
@@ -46,19 +46,19 @@ class Freeze:
     with_workers: bool
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         machine = self.cluster.machines[self.node]
         if machine.agent is None or machine.agent.frozen:
             return False
-        self.before = self.cluster.held_up[self.node]
+        self.before = self.cluster.delayed[self.node]
         machine.freeze(self.with_workers)
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.cluster.machines[self.node].thaw()
 
     def took_effect(self) -> bool:
-        return self.cluster.held_up[self.node] > self.before
+        return self.cluster.delayed[self.node] > self.before
 
 
 @dataclass(slots=True)
@@ -69,17 +69,17 @@ class StorageFails:
     node: NodeName
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         machine = self.cluster.machines[self.node]
-        self.before = machine.storage_failed
-        machine.fails_storage = 1
+        self.before = machine.storage_failure_count
+        machine.storage_failures_left = 1
         return True
 
-    def end(self) -> None:
-        self.cluster.machines[self.node].fails_storage = 0
+    def heal(self) -> None:
+        self.cluster.machines[self.node].storage_failures_left = 0
 
     def took_effect(self) -> bool:
-        return self.cluster.machines[self.node].storage_failed > self.before
+        return self.cluster.machines[self.node].storage_failure_count > self.before
 
 
 @dataclass(slots=True)
@@ -92,41 +92,46 @@ class KillFrozen:
     cluster: SimCluster
     node: NodeName
     with_workers: bool
-    was_asleep: bool = False
+    killed: bool = False
     is_over: bool = False
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         machine = self.cluster.machines[self.node]
         if machine.agent is None or machine.agent.frozen:
             return False
         machine.freeze(self.with_workers)
-        after_s = machine.random.choice([0.0, machine.random.uniform(0.0, KILLED_WITHIN_S)])
+        after_s = machine.random.choice([0.0, machine.random.uniform(0.0, KILL_DELAY_MAX_S)])
         self.cluster.world.after(after_s, self._kill, machine.agent.incarnation)
         return True
 
-    def _kill(self, life: str) -> None:
+    def _kill(self, incarnation: str) -> None:
         machine = self.cluster.machines[self.node]
         agent = machine.agent
-        if not self.is_over and agent is not None and agent.incarnation == life and agent.frozen:
-            self.was_asleep = True
+        if (
+            not self.is_over
+            and agent is not None
+            and agent.incarnation == incarnation
+            and agent.frozen
+        ):
+            self.killed = True
             machine.kill()
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.is_over = True
         machine = self.cluster.machines[self.node]
-        if not self.was_asleep:
+        if not self.killed:
             machine.thaw()
         machine.start()
         if machine.workers_frozen:
-            after_s = machine.random.uniform(0.0, ORPHANS_SLEEP_S)
+            after_s = machine.random.uniform(0.0, ORPHAN_FREEZE_MAX_S)
             self.cluster.world.after(after_s, machine.thaw)
 
     def took_effect(self) -> bool:
-        return self.was_asleep
+        return self.killed
 
 
 @dataclass(slots=True)
-class LoseState:
+class WipeState:
     """Kill the agent and wipe its state folder.
 
     It rejoins from scratch if the coordinator admits it.
@@ -136,7 +141,7 @@ class LoseState:
     node: NodeName
     lost: NodeRecord | None = None
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         machine = self.cluster.machines[self.node]
         if machine.agent is None or machine.agent.frozen or machine.disk.cluster is None:
             return False
@@ -144,7 +149,7 @@ class LoseState:
         self.lost, machine.disk = machine.disk, NodeRecord()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.cluster.machines[self.node].start()
 
     def took_effect(self) -> bool:
@@ -152,34 +157,39 @@ class LoseState:
 
 
 @dataclass(slots=True)
-class LoseWorker:
+class CrashWorker:
     """Crash a worker. With probability 0.5 an operator then stops and starts the VM at once."""
 
     cluster: SimCluster
     node: NodeName
     vm: VmName | None = None
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         machine = self.cluster.machines[self.node]
         if machine.agent is None or not machine.workers:
             return False
         self.vm = machine.random.choice(machine.workers).vm
         # Defer it, so that it does not fall between two actions of the agent, which learns of a
         # crash through an event.
-        self.cluster.world.after(0.0, self._strike, machine.agent.incarnation)
+        self.cluster.world.after(0.0, self._crash, machine.agent.incarnation)
         return True
 
-    def _strike(self, life: str) -> None:
+    def _crash(self, incarnation: str) -> None:
         machine, vm = self.cluster.machines[self.node], self.vm
         agent = machine.agent
-        if agent is None or vm is None or agent.incarnation != life or not agent.vms.lose(vm):
+        if (
+            agent is None
+            or vm is None
+            or agent.incarnation != incarnation
+            or not agent.vms.crash_worker(vm)
+        ):
             self.vm = None
         elif machine.random.random() < 0.5:
-            self.cluster.ask(StopVm(vm))
+            self.cluster.submit(StopVm(vm))
             after_s = machine.random.uniform(0.0, 0.1)
-            self.cluster.world.after(after_s, self.cluster.ask, StartVm(vm))
+            self.cluster.world.after(after_s, self.cluster.submit, StartVm(vm))
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Do nothing: the coordinator restarts the VM."""
 
     def took_effect(self) -> bool:

@@ -15,7 +15,7 @@ from coordinator.requests import (
     StopVm,
 )
 from lab.simulation.cluster import SimCluster
-from lab.simulation.faults.quorum import Change
+from lab.simulation.faults.quorum import OperatorChange
 from protocol.names import AttemptId, NodeName, Verify, VmName
 
 
@@ -28,41 +28,41 @@ class CancelTwice:
 
     cluster: SimCluster
     attempt: AttemptId
-    answers: int = 0
+    responses: int = 0
     accepted: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         cancel = CancelAttempt(self.attempt)
-        return all([self.cluster.ask(cancel, self._answered) for _ in range(2)])
+        return all([self.cluster.submit(cancel, self._on_response) for _ in range(2)])
 
-    def _answered(self, response: Response) -> None:
-        self.answers += 1
+    def _on_response(self, response: Response) -> None:
+        self.responses += 1
         self.accepted += isinstance(response, Accepted)
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Do nothing: a cancellation is instantaneous."""
 
     def took_effect(self) -> bool:
-        return self.answers == 2 and self.accepted > 0
+        return self.responses == 2 and self.accepted > 0
 
 
-def stop_vm(cluster: SimCluster, vm: VmName) -> Change:
+def stop_vm(cluster: SimCluster, vm: VmName) -> OperatorChange:
     """Stop the VM while it migrates. Healing starts it again."""
-    return Change(cluster, [StopVm(vm)], [StartVm(vm)])
+    return OperatorChange(cluster, [StopVm(vm)], [StartVm(vm)])
 
 
-def send_back(cluster: SimCluster, vm: VmName, source: NodeName) -> Change:
+def migrate_back(cluster: SimCluster, vm: VmName, source: NodeName) -> OperatorChange:
     """Migrate the VM back to its source as soon as that request is accepted."""
-    return Change(cluster, [MigrateVm(vm, source, DEFAULT_POLICY, Verify.FULL)])
+    return OperatorChange(cluster, [MigrateVm(vm, source, DEFAULT_POLICY, Verify.FULL)])
 
 
-def drain(cluster: SimCluster, node: NodeName) -> Change:
+def drain(cluster: SimCluster, node: NodeName) -> OperatorChange:
     """Pause and drain a node. Healing resumes it."""
-    return Change(cluster, [PauseNode(node, drain=True)], [ResumeNode(node)])
+    return OperatorChange(cluster, [PauseNode(node, drain=True)], [ResumeNode(node)])
 
 
-def turn_clocks(cluster: SimCluster) -> Change:
+def lengthen_leases(cluster: SimCluster) -> OperatorChange:
     """Raise the heartbeat threshold, which lengthens leases. Healing restores it."""
-    threshold = cluster.setting.timing.threshold
+    threshold = cluster.config.timing.threshold
     longer = SetProperties((("SameSubnetThreshold", threshold + 2),))
-    return Change(cluster, [longer], [SetProperties((("SameSubnetThreshold", threshold),))])
+    return OperatorChange(cluster, [longer], [SetProperties((("SameSubnetThreshold", threshold),))])

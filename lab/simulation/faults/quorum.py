@@ -13,15 +13,15 @@ from coordinator.requests import (
     StartNode,
     StopNode,
 )
-from lab.simulation.cluster import WITNESS_OF, SimCluster
-from lab.simulation.store import Fate
+from lab.simulation.cluster import WITNESS_BY_MODE, SimCluster
+from lab.simulation.store import Outcome
 from lab.simulation.witness import SimWitness
 from protocol.names import NodeName, QuorumMode
 
-ASK_AGAIN_S = 2.0
+RETRY_INTERVAL_S = 2.0
 
 
-def witness_of(cluster: SimCluster) -> SimWitness | None:
+def current_witness(cluster: SimCluster) -> SimWitness | None:
     """Return the witness of the latest view, or None."""
     view = cluster.checker.view
     witness = None if view is None else view["votes"]["witness"]
@@ -36,37 +36,37 @@ class WitnessDown:
     witness: SimWitness | None = None
     before: int = 0
 
-    def begin(self) -> bool:
-        witness = witness_of(self.cluster)
+    def inject(self) -> bool:
+        witness = current_witness(self.cluster)
         if witness is None or witness.is_down:
             return False
-        self.witness, self.before = witness, witness.fates[Fate.CUT_OFF]
+        self.witness, self.before = witness, witness.outcomes[Outcome.CUT_OFF]
         witness.is_down = True
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         if self.witness is not None:
             self.witness.is_down = False
 
     def took_effect(self) -> bool:
-        return self.witness is not None and self.witness.fates[Fate.CUT_OFF] > self.before
+        return self.witness is not None and self.witness.outcomes[Outcome.CUT_OFF] > self.before
 
 
 @dataclass(slots=True)
-class SlyWitness:
+class FaultyWitness:
     """Lose witness requests and responses, and apply writes after their writer has timed out."""
 
     cluster: SimCluster
     witness: SimWitness | None = None
     before: int = 0
 
-    def begin(self) -> bool:
-        self.witness = witness_of(self.cluster)
+    def inject(self) -> bool:
+        self.witness = current_witness(self.cluster)
         if self.witness is None:
             return False
-        self.before = self._said_nothing()
-        self.witness.trouble = replace(
-            self.witness.trouble,
+        self.before = self._indefinite_count()
+        self.witness.noise = replace(
+            self.witness.noise,
             answer_lost=0.3,
             request_lost=0.1,
             request_late=0.2,
@@ -74,21 +74,23 @@ class SlyWitness:
         )
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         if self.witness is not None:
-            self.witness.trouble = SimWitness.CALM
+            self.witness.noise = SimWitness.RELIABLE
 
     def took_effect(self) -> bool:
-        return self._said_nothing() > self.before
+        return self._indefinite_count() > self.before
 
-    def _said_nothing(self) -> int:
+    def _indefinite_count(self) -> int:
         if self.witness is None:
             return 0
-        return sum(n for fate, n in self.witness.fates.items() if fate is not Fate.ANSWERED)
+        return sum(
+            n for outcome, n in self.witness.outcomes.items() if outcome is not Outcome.ANSWERED
+        )
 
 
 @dataclass(slots=True)
-class Change:
+class OperatorChange:
     """Operator requests at a bad moment.
 
     They are submitted in order, each retried until it is accepted or the fault is healed.
@@ -100,33 +102,33 @@ class Change:
     accepted: int = 0
     is_over: bool = False
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         if not self.todo:
             return False
-        self._ask()
+        self._submit()
         return True
 
-    def _ask(self) -> None:
+    def _submit(self) -> None:
         if self.todo and not self.is_over:
-            self.cluster.ask(self.todo[0], self._answered)
-            self.cluster.world.after(ASK_AGAIN_S, self._ask)
+            self.cluster.submit(self.todo[0], self._on_response)
+            self.cluster.world.after(RETRY_INTERVAL_S, self._submit)
 
-    def _answered(self, response: Response) -> None:
+    def _on_response(self, response: Response) -> None:
         if isinstance(response, Accepted) and self.todo:
             self.accepted += 1
             self.todo.pop(0)
 
-    def end(self) -> None:
+    def heal(self) -> None:
         """Stop retrying and submit the `undo` requests. All other changes stay."""
         self.is_over = True
         for request in self.undo:
-            self.cluster.ask(request)
+            self.cluster.submit(request)
 
     def took_effect(self) -> bool:
         return self.accepted > 0
 
 
-def new_quorum(cluster: SimCluster) -> Change:
+def change_quorum(cluster: SimCluster) -> OperatorChange:
     """Switch to another quorum mode, with the witness that it needs."""
     view, random = cluster.checker.view, _random(cluster)
     mode = None if view is None else view["votes"]["mode"]
@@ -134,26 +136,26 @@ def new_quorum(cluster: SimCluster) -> Change:
     if mode not in (QuorumMode.NODE_AND_DISK.value, QuorumMode.DISK_ONLY.value):
         modes.remove(QuorumMode.DISK_ONLY)  # disk-only needs a disk that already has a vote
     chosen = random.choice(modes)
-    return Change(cluster, [SetQuorum(chosen, WITNESS_OF[chosen])])
+    return OperatorChange(cluster, [SetQuorum(chosen, WITNESS_BY_MODE[chosen])])
 
 
-def new_weight(cluster: SimCluster) -> Change:
+def change_weight(cluster: SimCluster) -> OperatorChange:
     """Toggle the vote of a random node."""
     view, random = cluster.checker.view, _random(cluster)
     if view is None:
-        return Change(cluster, [])
+        return OperatorChange(cluster, [])
     node, votes = random.choice(sorted(map(tuple, view["votes"]["votes"])))
-    return Change(cluster, [SetWeight(NodeName(node), 0 if votes else 1)])
+    return OperatorChange(cluster, [SetWeight(NodeName(node), 0 if votes else 1)])
 
 
-def evict(cluster: SimCluster, node: NodeName) -> Change:
+def evict(cluster: SimCluster, node: NodeName) -> OperatorChange:
     """Evict a node. `Operators` adds it again later."""
-    return Change(cluster, [EvictNode(node)])
+    return OperatorChange(cluster, [EvictNode(node)])
 
 
-def stop_node(cluster: SimCluster, node: NodeName) -> Change:
+def stop_node(cluster: SimCluster, node: NodeName) -> OperatorChange:
     """Stop a node's cluster service. Healing starts it again."""
-    return Change(cluster, [StopNode(node)], [StartNode(node)])
+    return OperatorChange(cluster, [StopNode(node)], [StartNode(node)])
 
 
 def _random(cluster: SimCluster) -> Random:

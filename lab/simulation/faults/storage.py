@@ -4,7 +4,13 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from lab.simulation.cluster import SimCluster
-from lab.simulation.faults.catalog import Fault, KillCoordinator, PauseCoordinator, Storm, cut_off
+from lab.simulation.faults.catalog import (
+    Fault,
+    FaultyNetwork,
+    KillCoordinator,
+    PauseCoordinator,
+    isolate,
+)
 from lab.simulation.faults.nodes import Freeze, KillAgent, KillFrozen
 from lab.simulation.storage.san import SimSan
 from protocol.names import NodeName
@@ -17,7 +23,7 @@ def _san(cluster: SimCluster) -> SimSan:
     return cluster.san
 
 
-def owner_of_a_volume(cluster: SimCluster, node: NodeName) -> NodeName:
+def pick_volume_owner(cluster: SimCluster, node: NodeName) -> NodeName:
     """Return one of the disk owners, picked by the position of `node`, or `node` if there is
     none.
     """
@@ -35,19 +41,19 @@ class LosePath:
     node: NodeName
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         self.before = self._noticed()
         _san(self.cluster).cut(self.node)
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         _san(self.cluster).heal(self.node)
 
     def took_effect(self) -> bool:
         return self._noticed() > self.before
 
     def _noticed(self) -> int:
-        return _san(self.cluster).noticed[self.node]
+        return _san(self.cluster).path_losses[self.node]
 
 
 @dataclass(slots=True)
@@ -57,7 +63,7 @@ class PauseSan:
     cluster: SimCluster
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         san = _san(self.cluster)
         if san.is_frozen or not san.is_running:
             return False
@@ -65,7 +71,7 @@ class PauseSan:
         san.freeze()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         if _san(self.cluster).is_frozen:
             _san(self.cluster).thaw()
 
@@ -83,14 +89,14 @@ class CrashSan:
     cluster: SimCluster
     crashed: bool = False
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         if not _san(self.cluster).is_running:
             return False
         self.crashed = True
         _san(self.cluster).crash()
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         _san(self.cluster).restart()
 
     def took_effect(self) -> bool:
@@ -104,12 +110,12 @@ class SlowDisk:
     cluster: SimCluster
     before: int = 0
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         self.before = _san(self.cluster).slowed
         _san(self.cluster).is_slow = True
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         _san(self.cluster).is_slow = False
 
     def took_effect(self) -> bool:
@@ -117,7 +123,7 @@ class SlowDisk:
 
 
 @dataclass(slots=True)
-class StealKey:
+class PreemptKey:
     """Preempt the node's key on a disk, so that this incarnation can never write to it again.
 
     Healing restarts the agent, as an operator would.
@@ -125,38 +131,38 @@ class StealKey:
 
     cluster: SimCluster
     node: NodeName
-    life: str = ""
+    incarnation: str = ""
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         agent = self.cluster.machines[self.node].agent
         if agent is None or agent.disks is None:
             return False
         san = _san(self.cluster)
         path = agent.disks.paths[sorted(agent.disks.paths)[0]]
         keys = san.units.units[san.lun_of[path.disk]].reservations.keys
-        thief = next((nexus for nexus in sorted(keys, key=repr) if nexus != path.nexus), None)
-        if path.nexus not in keys or thief is None or not san.is_running or san.is_frozen:
+        preemptor = next((nexus for nexus in sorted(keys, key=repr) if nexus != path.nexus), None)
+        if path.nexus not in keys or preemptor is None or not san.is_running or san.is_frozen:
             return False
-        self.life = agent.incarnation
+        self.incarnation = agent.incarnation
         command = PersistentReserveOut(OutAction.PREEMPT_AND_ABORT, Kind.WRITE_REGISTRANTS)
-        data = OutParameters(keys[thief], keys[path.nexus]).write()
-        node = thief.initiator.rpartition(":")[2]
-        san.send(node, thief, path.disk, command, data, lambda _: None)
+        data = OutParameters(keys[preemptor], keys[path.nexus]).write()
+        node = preemptor.initiator.rpartition(":")[2]
+        san.send(node, preemptor, path.disk, command, data, lambda _: None)
         return True
 
-    def end(self) -> None:
+    def heal(self) -> None:
         machine = self.cluster.machines[self.node]
-        if machine.agent is not None and machine.agent.incarnation == self.life:
+        if machine.agent is not None and machine.agent.incarnation == self.incarnation:
             machine.thaw()
             machine.kill()
         machine.start()
 
     def took_effect(self) -> bool:
-        return bool(self.life)
+        return bool(self.incarnation)
 
 
 @dataclass(slots=True)
-class FreezeWriting:
+class FreezeInWrite:
     """Freeze the whole machine after it has issued a write and before the write is sent to the
     SAN.
     """
@@ -166,28 +172,28 @@ class FreezeWriting:
     freeze: Freeze | None = None
     is_over: bool = False
 
-    def begin(self) -> bool:
+    def inject(self) -> bool:
         agent = self.cluster.machines[self.node].agent
         if agent is None or agent.frozen or agent.disks is None:
             return False
         disks = agent.disks
 
-        def strike() -> None:
+        def on_write() -> None:
             disks.on_write = lambda: None
             self.cluster.world.after(0.0, self._freeze)
 
-        disks.on_write = strike
+        disks.on_write = on_write
         return True
 
     def _freeze(self) -> None:
         freeze = Freeze(self.cluster, self.node, with_workers=True)
-        if not self.is_over and freeze.begin():
+        if not self.is_over and freeze.inject():
             self.freeze = freeze
 
-    def end(self) -> None:
+    def heal(self) -> None:
         self.is_over = True
         if self.freeze is not None:
-            self.freeze.end()
+            self.freeze.heal()
 
     def took_effect(self) -> bool:
         return self.freeze is not None and self.freeze.took_effect()
@@ -195,23 +201,23 @@ class FreezeWriting:
 
 STORAGE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
     "cut-san": LosePath,
-    "cut-san-of-owner": lambda c, node: LosePath(c, owner_of_a_volume(c, node)),
+    "cut-san-of-owner": lambda c, node: LosePath(c, pick_volume_owner(c, node)),
     "pause-san": lambda cluster, _: PauseSan(cluster),
     "kill-san": lambda cluster, _: CrashSan(cluster),
     "slow-san": lambda cluster, _: SlowDisk(cluster),
-    "preempt-key": StealKey,
-    "kill-owner": lambda c, node: KillAgent(c, owner_of_a_volume(c, node)),
-    "pause-owner": lambda c, node: Freeze(c, owner_of_a_volume(c, node), with_workers=True),
-    "pause-in-write": FreezeWriting,
-    "pause-owner-in-write": lambda c, node: FreezeWriting(c, owner_of_a_volume(c, node)),
+    "preempt-key": PreemptKey,
+    "kill-owner": lambda c, node: KillAgent(c, pick_volume_owner(c, node)),
+    "pause-owner": lambda c, node: Freeze(c, pick_volume_owner(c, node), with_workers=True),
+    "pause-in-write": FreezeInWrite,
+    "pause-owner-in-write": lambda c, node: FreezeInWrite(c, pick_volume_owner(c, node)),
     "kill": KillAgent,
     "pause-agent": lambda cluster, node: Freeze(cluster, node, with_workers=False),
     "kill-paused-node": lambda cluster, node: KillFrozen(cluster, node, with_workers=True),
-    "isolate": cut_off,
-    "isolate-owner": lambda c, node: cut_off(c, owner_of_a_volume(c, node)),
+    "isolate": isolate,
+    "isolate-owner": lambda c, node: isolate(c, pick_volume_owner(c, node)),
     "kill-coordinator": lambda cluster, _: KillCoordinator(cluster),
-    "pause-and-takeover": lambda cluster, _: PauseCoordinator(cluster, rival=True),
-    "faulty-network": lambda cluster, _: Storm(cluster),
+    "pause-and-takeover": lambda cluster, _: PauseCoordinator(cluster, with_takeover=True),
+    "faulty-network": lambda cluster, _: FaultyNetwork(cluster),
 }
 """The faults of a lab with shared disks. Node faults are included because they move ownership."""
 

@@ -9,7 +9,7 @@ from lab.simulation.invariants.votes import Violation
 from protocol.names import AttemptId
 
 
-def check_follows(
+def check_continuity(
     worker: SimWorker, last: SimWorker, sources: Mapping[AttemptId, SimWorker]
 ) -> None:
     """Check `worker` against `last`, the copy that ran before it.
@@ -25,16 +25,16 @@ def check_follows(
                 f"{worker.vm} boots at epoch {worker.epoch} after it ran at epoch {last.epoch}",
             )
     elif worker.is_restored:
-        _was_saved(worker, last)
+        _check_restored(worker, last)
     elif worker.attempt is None:
         raise Violation(
             "I9", f"{worker.vm} resumes on {worker.incarnation} after another copy has run"
         )
     else:
-        _travelled(worker, sources[worker.attempt], last)
+        _check_migrated(worker, sources[worker.attempt], last)
 
 
-def _was_saved(worker: SimWorker, last: SimWorker) -> None:
+def _check_restored(worker: SimWorker, last: SimWorker) -> None:
     """Check that a restored copy has the pages of the copy that ran last, and a higher epoch."""
     if worker.pages != last.pages or worker.epoch <= last.epoch:
         raise Violation(
@@ -44,7 +44,7 @@ def _was_saved(worker: SimWorker, last: SimWorker) -> None:
         )
 
 
-def _travelled(worker: SimWorker, source: SimWorker, last: SimWorker) -> None:
+def _check_migrated(worker: SimWorker, source: SimWorker, last: SimWorker) -> None:
     """Check that a migrated copy has exactly the source's pages, and that those are not stale."""
     if worker.memory != source.pages:
         raise Violation(

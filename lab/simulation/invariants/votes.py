@@ -35,13 +35,13 @@ class Violation(AssertionError):
         return with_id(self.invariant, self.text)
 
 
-class Ballots:
+class VoteChecker:
     """Tracks view acknowledgements and witness writes, and recounts the votes of each committed
     view.
     """
 
     def __init__(self) -> None:
-        self.exempt: list[str] = []
+        self.exemptions: list[str] = []
         """A message for each forced quorum.
 
         Forced views are not counted, and the run's log says so.
@@ -60,7 +60,7 @@ class Ballots:
         release.
         """
 
-        def written(before: Any, record: Any) -> None:
+        def on_write(before: Any, record: Any) -> None:
             if record is None:
                 return
             writer = record.holder or (before.holder if before is not None else "")
@@ -68,9 +68,9 @@ class Ballots:
                 key = (witness.name, Incarnation(writer))
                 self._written[key] = max(record.view, self._written.get(key, ViewNumber(0)))
 
-        witness.on_write.append(written)
+        witness.on_write.append(on_write)
 
-    def acknowledged(self, message: ViewAcked, disk: NodeRecord) -> None:
+    def on_view_acked(self, message: ViewAcked, disk: NodeRecord) -> None:
         """Record an acknowledgement, and check that the node has persisted the view."""
         if disk.view < message.view:
             raise Violation(
@@ -83,7 +83,7 @@ class Ballots:
         if message.with_witness:
             self._by_witness[message.view].add(message.incarnation)
 
-    def persisted(self, node: NodeName, old: NodeRecord, new: NodeRecord) -> None:
+    def on_persist(self, node: NodeName, old: NodeRecord, new: NodeRecord) -> None:
         before = 0 if old.votes is None else old.votes.index
         after = 0 if new.votes is None else new.votes.index
         if after < before:
@@ -93,7 +93,7 @@ class Ballots:
 
     # ---- counting
 
-    def view_holds(self, view: Value, before: Value | None) -> None:
+    def on_view_committed(self, view: Value, before: Value | None) -> None:
         """Check the quorum of the newly committed `view`.
 
         `before` is the previous committed view.
@@ -101,7 +101,7 @@ class Ballots:
         if view["votes"]["forced"]:
             if (before is None) or not before["votes"]["forced"]:
                 members = ", ".join(member["node"] for member in view["members"])
-                self.exempt.append(
+                self.exemptions.append(
                     f"view {view['number']} of {members} was forced by an operator: its votes and "
                     "guests outside it are not checked"
                 )
@@ -111,9 +111,9 @@ class Ballots:
             configs.append(before["votes"])
         for config in configs:
             if not config["forced"]:
-                self._count(view, config)
+                self._check_majority(view, config)
 
-    def _count(self, view: Value, config: Value) -> None:
+    def _check_majority(self, view: Value, config: Value) -> None:
         number = view["number"]
         voters = {
             member["node"]
@@ -124,8 +124,8 @@ class Ballots:
         total = sum(votes for _, votes in config["votes"])
         if config["witness"] is not None:
             total += config["witness_votes"]
-            lives = [member["incarnation"] for member in view["members"]]
-            if self._witness_acked(config["witness"][2], number, lives):
+            incarnations = [member["incarnation"] for member in view["members"]]
+            if self._witness_acked(config["witness"][2], number, incarnations):
                 have += config["witness_votes"]
         if 2 * have <= total:
             raise Violation(
@@ -133,18 +133,19 @@ class Ballots:
                 f"view {number} was committed with {have} of {total} votes in configuration "
                 f"{config['index']}, from {sorted(voters) or 'no node'}",
             )
-        kept = self._acked[number].values()
-        if config is view["votes"] and min(kept, default=config["index"]) < config["index"]:
+        indexes = self._acked[number].values()
+        if config is view["votes"] and min(indexes, default=config["index"]) < config["index"]:
             raise Violation(
                 "I22",
                 f"a node acknowledged view {number} without persisting its vote configuration",
             )
 
-    def _witness_acked(self, path: str, number: int, lives: Iterable[Incarnation]) -> bool:
+    def _witness_acked(self, path: str, number: int, incarnations: Iterable[Incarnation]) -> bool:
         """Return whether a member wrote this view to the witness at `path` and acknowledged with
         its vote.
         """
         return any(
-            life in self._by_witness[number] and self._written.get((path, life), 0) >= number
-            for life in lives
+            incarnation in self._by_witness[number]
+            and self._written.get((path, incarnation), 0) >= number
+            for incarnation in incarnations
         )

@@ -19,7 +19,7 @@ class SeedReport(Protocol):
     def seed(self) -> int: ...
 
     @property
-    def trouble(self) -> str: ...
+    def failure(self) -> str: ...
 
     @property
     def log(self) -> tuple[str, ...]: ...
@@ -34,7 +34,7 @@ class SeedReport(Protocol):
     def is_conclusive(self) -> bool: ...
 
     @property
-    def vague(self) -> str:
+    def activity(self) -> str:
         """What the run achieved, to explain why it is inconclusive."""
 
 
@@ -43,7 +43,7 @@ S = TypeVar("S")
 T = TypeVar("T")
 
 
-def players(processes: int) -> Pool:
+def worker_pool(processes: int) -> Pool:
     """Return a process pool whose workers ignore Ctrl-C; the parent handles it and terminates
     them.
     """
@@ -51,37 +51,37 @@ def players(processes: int) -> Pool:
     return multiprocessing.get_context("spawn").Pool(processes, signal.signal, ignoring)
 
 
-def played(play: Callable[[int], R], seeds: Iterable[int], processes: int = 2) -> Iterator[R]:
+def map_seeds(run: Callable[[int], R], seeds: Iterable[int], processes: int = 2) -> Iterator[R]:
     """Yield the reports in seed order, however many processes there are.
 
     With one, run in this process.
     """
     if processes == 1:
-        yield from map(play, seeds)
+        yield from map(run, seeds)
         return
-    with players(processes) as pool:
-        yield from pool.imap(play, seeds, chunksize=2)
+    with worker_pool(processes) as pool:
+        yield from pool.imap(run, seeds, chunksize=2)
 
 
-def all_played(
-    what: str,
-    play: Callable[[S], T],
-    stories: Iterable[S],
+def run_with_progress(
+    label: str,
+    run: Callable[[S], T],
+    cases: Iterable[S],
     processes: int,
     console: Console,
 ) -> list[T]:
     """Run all cases in a process pool with a progress bar, and return the results in order."""
-    wanted, found = list(stories), list[T]()
-    columns = (TextColumn(what), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
-    with Progress(*columns, console=console) as bar, players(processes) as pool:
-        task = bar.add_task(what, total=len(wanted))
-        for one in pool.imap(play, wanted, chunksize=4):
+    wanted, found = list(cases), list[T]()
+    columns = (TextColumn(label), BarColumn(), MofNCompleteColumn(), TimeElapsedColumn())
+    with Progress(*columns, console=console) as bar, worker_pool(processes) as pool:
+        task = bar.add_task(label, total=len(wanted))
+        for one in pool.imap(run, wanted, chunksize=4):
             found.append(one)
             bar.advance(task)
     return found
 
 
-def shown(reports: Iterable[R], total: int, words: str, console: Console) -> list[R]:
+def collect_reports(reports: Iterable[R], total: int, command: str, console: Console) -> list[R]:
     """Collect `reports` with a progress bar, printing each failed or inconclusive one as it
     arrives.
     """
@@ -92,47 +92,49 @@ def shown(reports: Iterable[R], total: int, words: str, console: Console) -> lis
         for report in reports:
             found.append(report)
             bar.advance(task)
-            if not is_well(report):
-                tell(report, words, console)
+            if not has_passed(report):
+                print_verdict(report, command, console)
     return found
 
 
-def is_well(report: SeedReport) -> bool:
-    return not report.trouble and report.is_conclusive
+def has_passed(report: SeedReport) -> bool:
+    return not report.failure and report.is_conclusive
 
 
-def tell(report: SeedReport, words: str, console: Console, with_log: bool = True) -> None:
+def print_verdict(
+    report: SeedReport, command: str, console: Console, with_log: bool = True
+) -> None:
     """Print a seed's verdict.
 
     For a failure, also print the end of its log and the replay command.
     """
-    if report.trouble:
+    if report.failure:
         for line in report.log[-LOG_LINES:] if with_log else ():
             console.print(line, highlight=False, markup=False, soft_wrap=True)
-        console.print(f"seed {report.seed}: {report.trouble}", markup=False, soft_wrap=True)
-        console.print(f"replay: {words} --seed {report.seed}", markup=False)
+        console.print(f"seed {report.seed}: {report.failure}", markup=False, soft_wrap=True)
+        console.print(f"replay: {command} --seed {report.seed}", markup=False)
     elif not report.is_conclusive:
-        console.print(f"seed {report.seed} is inconclusive: {report.vague}")
+        console.print(f"seed {report.seed} is inconclusive: {report.activity}")
     else:
         console.print(
             f"seed {report.seed}: all invariants held, log hash {report.fingerprint[:16]}"
         )
 
 
-def replayed(report: SeedReport, log: Iterable[str], words: str, console: Console) -> bool:
+def print_replay(report: SeedReport, log: Iterable[str], command: str, console: Console) -> bool:
     """Print one seed's full log and verdict. Return True if it passed."""
     for line in log:
         console.print(line, highlight=False, markup=False, soft_wrap=True)
-    tell(report, words, console, with_log=False)
-    return is_well(report)
+    print_verdict(report, command, console, with_log=False)
+    return has_passed(report)
 
 
-def verdict(reports: Iterable[SeedReport]) -> list[str]:
+def verdict_lines(reports: Iterable[SeedReport]) -> list[str]:
     """Return the closing lines of a summary."""
     known = list(reports)
-    failed = sorted(report.seed for report in known if report.trouble)
-    vague = sorted(r.seed for r in known if not r.trouble and not r.is_conclusive)
+    failed = sorted(report.seed for report in known if report.failure)
+    inconclusive = sorted(r.seed for r in known if not r.failure and not r.is_conclusive)
     return [
         f"slowest recovery: {max((r.settled_s for r in known), default=0.0):.0f} s",
-        f"failed: {failed or 'none'}; inconclusive: {vague or 'none'}",
+        f"failed: {failed or 'none'}; inconclusive: {inconclusive or 'none'}",
     ]

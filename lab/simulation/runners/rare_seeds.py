@@ -10,16 +10,22 @@ from random import Random
 from rich.console import Console
 
 from coordinator.requests import CreateVm
-from lab.simulation.cluster import SimCluster, Watched, unwatched
+from lab.simulation.cluster import ClusterHook, SimCluster, no_hook
 from lab.simulation.operators import wave_vm
-from lab.simulation.runners.display import is_well, played, replayed, shown, verdict
-from lab.simulation.runners.rare_orders import ORDERS, VM, Scene
+from lab.simulation.runners.display import (
+    collect_reports,
+    has_passed,
+    map_seeds,
+    print_replay,
+    verdict_lines,
+)
+from lab.simulation.runners.rare_sequences import SEQUENCES, VM, FaultContext
 from protocol.names import NodeName
 from protocol.units import plural
 
-WELL_WITHIN_S = 90.0
+RECOVERY_TIMEOUT_S = 90.0
 COMMAND = "hvlab sim --rare"
-RATE_OFF_MAX = 0.004
+MAX_CLOCK_DRIFT = 0.004
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,86 +33,86 @@ class RareReport:
     """The result of one seed. `failure` is empty if all invariants held."""
 
     seed: int
-    order: str
+    sequence: str
     events: int
     settled_s: float
     fingerprint: str
-    trouble: str = ""
+    failure: str = ""
     log: tuple[str, ...] = ()
     is_conclusive: bool = True
-    vague: str = ""
+    activity: str = ""
 
 
-class RarePlayer:
+class RareRunner:
     """Runs one seed. Consecutive seeds cycle through the sequences."""
 
     def __init__(self, seed: int, is_verbose: bool = False) -> None:
         self.seed, random = seed, Random(f"{seed}/rare")
-        self.order = list(ORDERS)[seed % len(ORDERS)]
-        self.name, setting = ORDERS[self.order]
-        hosts = len(setting.nodes) + len(setting.spares) + len(setting.homes)
-        rates = tuple(1.0 + random.uniform(-RATE_OFF_MAX, RATE_OFF_MAX) for _ in range(hosts))
-        self.cluster = SimCluster(seed, replace(setting, rates=rates))
+        self.sequence = list(SEQUENCES)[seed % len(SEQUENCES)]
+        self.name, config = SEQUENCES[self.sequence]
+        hosts = len(config.nodes) + len(config.spares) + len(config.coordinator_hosts)
+        rates = tuple(1.0 + random.uniform(-MAX_CLOCK_DRIFT, MAX_CLOCK_DRIFT) for _ in range(hosts))
+        self.cluster = SimCluster(seed, replace(config, clock_rates=rates))
         self.cluster.is_verbose = is_verbose
-        node, *others = random.sample([*map(NodeName, setting.nodes)], len(setting.nodes))
-        self.scene = Scene(self.cluster, random, node, others)
+        node, *others = random.sample([*map(NodeName, config.nodes)], len(config.nodes))
+        self.context = FaultContext(self.cluster, random, node, others)
 
-    def play(self) -> RareReport:
-        cluster, scene, trouble, healed_s = self.cluster, self.scene, "", 0.0
+    def run(self) -> RareReport:
+        cluster, context, failure, healed_s = self.cluster, self.context, "", 0.0
         try:
             cluster.start()
-            cluster.ask(CreateVm(VM, wave_vm(10), scene.node, start=True))
+            cluster.submit(CreateVm(VM, wave_vm(10), context.node, start=True))
             cluster.run(10.0)
-            cluster.tell(f"# {self.name}")
-            for wait_s in self.order(scene):
+            cluster.log(f"# {self.name}")
+            for wait_s in self.sequence(context):
                 cluster.run(wait_s)
-            scene.heal()
-            cluster.checker.expected = {*cluster.machines} - {*cluster.unjoined()}
+            context.heal()
+            cluster.checker.expected_members = {*cluster.machines} - {*cluster.unjoined_nodes()}
             healed_s = cluster.world.now
-            if complaints := cluster.settle(WELL_WITHIN_S):
-                trouble = (
-                    f"not recovered {WELL_WITHIN_S:.0f} s after the last fault: "
-                    f"{'; '.join(complaints)}"
+            if problems := cluster.settle(RECOVERY_TIMEOUT_S):
+                failure = (
+                    f"not recovered {RECOVERY_TIMEOUT_S:.0f} s after the last fault: "
+                    f"{'; '.join(problems)}"
                 )
-        except Exception as broken:
-            trouble = "".join(traceback.format_exception(broken)[-8:])
+        except Exception as error:
+            failure = "".join(traceback.format_exception(error)[-8:])
         world = cluster.world
         return RareReport(
             seed=self.seed,
-            order=self.name,
+            sequence=self.name,
             events=world.events,
             settled_s=max(0.0, world.now - healed_s) if healed_s else 0.0,
             fingerprint=hashlib.sha256("\n".join(world.log).encode()).hexdigest(),
-            trouble=trouble and f"{trouble.rstrip()}\n(at {world.now:.3f} s)",
-            log=tuple(world.log) if trouble else (),
+            failure=failure and f"{failure.rstrip()}\n(at {world.now:.3f} s)",
+            log=tuple(world.log) if failure else (),
         )
 
 
-def play(seed: int) -> RareReport:
-    return RarePlayer(seed).play()
+def run_seed(seed: int) -> RareReport:
+    return RareRunner(seed).run()
 
 
-def play_all(seeds: Iterable[int], processes: int = 2) -> Iterator[RareReport]:
-    return played(play, seeds, processes)
+def run_seeds(seeds: Iterable[int], processes: int = 2) -> Iterator[RareReport]:
+    return map_seeds(run_seed, seeds, processes)
 
 
 def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None = None) -> bool:
     """Run `seeds` and print a summary. Return True if all passed."""
     console = console or Console()
-    wanted, began = list(seeds), time.monotonic()
-    reports = shown(play_all(wanted, processes), len(wanted), COMMAND, console)
-    events, took_s = sum(report.events for report in reports), time.monotonic() - began
+    wanted, started_s = list(seeds), time.monotonic()
+    reports = collect_reports(run_seeds(wanted, processes), len(wanted), COMMAND, console)
+    events, elapsed_s = sum(report.events for report in reports), time.monotonic() - started_s
     console.print(
-        f"{plural(len(reports), 'seed')}, {plural(events, 'event')}, in {took_s:.0f} s",
+        f"{plural(len(reports), 'seed')}, {plural(events, 'event')}, in {elapsed_s:.0f} s",
         highlight=False,
     )
-    console.print("\n".join(verdict(reports)), highlight=False)
-    return all(map(is_well, reports))
+    console.print("\n".join(verdict_lines(reports)), highlight=False)
+    return all(map(has_passed, reports))
 
 
-def replay(seed: int, console: Console | None = None, watched: Watched = unwatched) -> bool:
+def replay(seed: int, console: Console | None = None, hook: ClusterHook = no_hook) -> bool:
     """Run one seed and print its verbose log. `hook` receives the cluster before it starts."""
-    player = RarePlayer(seed, is_verbose=True)
-    watched(player.cluster)
-    report = player.play()
-    return replayed(report, player.cluster.world.log, COMMAND, console or Console())
+    runner = RareRunner(seed, is_verbose=True)
+    hook(runner.cluster)
+    report = runner.run()
+    return print_replay(report, runner.cluster.world.log, COMMAND, console or Console())

@@ -13,47 +13,53 @@ from dataclasses import dataclass, field
 from rich.console import Console
 from rich.table import Table
 
-from lab.simulation.cluster import SimCluster, Watched, unwatched
+from lab.simulation.cluster import ClusterHook, SimCluster, no_hook
 from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.operators import POST_COPY, Operators
-from lab.simulation.runners.chaos import CELLS, NO_STEP, Cell, Chaos, setting_of
-from lab.simulation.runners.display import is_well, played, replayed, shown, verdict
+from lab.simulation.runners.chaos import CELLS, NO_STEP, Cell, Chaos, random_config
+from lab.simulation.runners.display import (
+    collect_reports,
+    has_passed,
+    map_seeds,
+    print_replay,
+    verdict_lines,
+)
 from protocol.names import Step
 from protocol.units import plural
 
 FAULTY_MAX_S = 1500.0
-TAIL_S = 150.0
+RECOVERY_TIMEOUT_S = 150.0
 COMMAND = "hvlab sim"
-LONG_LIVES = 400
+LONG_SEED_COUNT = 400
 """Seeds below this use the long profile; all others use the short one."""
 
 
 @dataclass(frozen=True, slots=True)
-class Life:
+class Profile:
     """How long a seed runs, and the minimum activity that makes it conclusive."""
 
     faulty_s: float
-    played_s: float
+    total_s: float
     faults_min: int
-    past_pause_min: int
-    rest_s: tuple[float, float]
+    switchovers_min: int
+    fault_interval_s: tuple[float, float]
     """Range of the time between two faults."""
 
 
-LONG = Life(480.0, 600.0, 5, 3, (2.0, 20.0))
-SHORT = Life(100.0, 130.0, 3, 1, (1.0, 8.0))
+LONG = Profile(480.0, 600.0, 5, 3, (2.0, 20.0))
+SHORT = Profile(100.0, 130.0, 3, 1, (1.0, 8.0))
 
 
-def life_of(seed: int) -> Life:
-    return LONG if seed < LONG_LIVES else SHORT
+def profile_for(seed: int) -> Profile:
+    return LONG if seed < LONG_SEED_COUNT else SHORT
 
 
-def aim_of(seed: int) -> Cell | None:
+def target_cell(seed: int) -> Cell | None:
     """Return the coverage cell that a seed aims at.
 
     Short runs cycle through all cells, long runs have none.
     """
-    return None if seed < LONG_LIVES else CELLS[(seed - LONG_LIVES) % len(CELLS)]
+    return None if seed < LONG_SEED_COUNT else CELLS[(seed - LONG_SEED_COUNT) % len(CELLS)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,10 +67,10 @@ class Report:
     """The result of one seed. `failure` is empty if all invariants held."""
 
     seed: int
-    played_s: float = 0.0
+    simulated_s: float = 0.0
     events: int = 0
     faults: int = 0
-    past_pause: int = 0
+    switchovers: int = 0
     settled_s: float = 0.0
     """Time to recover after the last fault."""
 
@@ -72,130 +78,130 @@ class Report:
     """Hash of the whole log; the same seed always gives the same hash."""
 
     coverage: dict[tuple[str, str], int] = field(default_factory=dict)
-    trouble: str = ""
+    failure: str = ""
     log: tuple[str, ...] = ()
 
     @property
-    def vague(self) -> str:
+    def activity(self) -> str:
         return (
             f"{plural(self.faults, 'fault')} took effect and "
-            f"{plural(self.past_pause, 'migration')} reached switchover in {self.played_s:.0f} "
+            f"{plural(self.switchovers, 'migration')} reached switchover in {self.simulated_s:.0f} "
             "simulated seconds"
         )
 
     @property
     def is_conclusive(self) -> bool:
-        life = life_of(self.seed)
+        profile = profile_for(self.seed)
         return (
-            self.played_s >= life.played_s
-            and self.faults >= life.faults_min
-            and self.past_pause >= life.past_pause_min
+            self.simulated_s >= profile.total_s
+            and self.faults >= profile.faults_min
+            and self.switchovers >= profile.switchovers_min
         )
 
 
-class Player:
+class SeedRunner:
     """Runs one seed."""
 
     def __init__(self, seed: int, is_verbose: bool = False) -> None:
         self.seed = seed
-        self.life = life_of(seed)
-        aim = aim_of(seed)
-        self.cluster = SimCluster(seed, setting_of(seed, aim))
+        self.profile = profile_for(seed)
+        target = target_cell(seed)
+        self.cluster = SimCluster(seed, random_config(seed, target))
         self.cluster.is_verbose = is_verbose
-        self.chaos = Chaos(self.cluster, self.life.rest_s, aim)
-        pause_s = (1.5, 6.0) if self.life is LONG else (0.8, 3.0)
+        self.chaos = Chaos(self.cluster, self.profile.fault_interval_s, target)
+        pause_s = (1.5, 6.0) if self.profile is LONG else (0.8, 3.0)
         self.operators = Operators(self.cluster, pause_s)
-        if aim is not None and aim[1] is Step.PULL:
+        if target is not None and target[1] is Step.PULL:
             self.operators.policies = (POST_COPY,)
 
-    def play(self) -> Report:
+    def run(self) -> Report:
         """Inject faults while checking safety, then heal them and check liveness."""
-        settled_s, trouble = 0.0, ""
+        settled_s, failure = 0.0, ""
         try:
             self.cluster.start()
-            self.operators.begin()
-            self.chaos.begin()
-            self._hurt()
+            self.operators.start()
+            self.chaos.start()
+            self._run_with_faults()
             self.chaos.stop()
             self.operators.stop()
             healed_at = self.cluster.world.now
-            complaints = self.cluster.settle(TAIL_S)
+            problems = self.cluster.settle(RECOVERY_TIMEOUT_S)
             settled_s = self.cluster.world.now - healed_at
-            if complaints:
-                waited = f"{TAIL_S:.0f} s after the last fault"
-                trouble = f"not recovered {waited}: " + "; ".join(complaints)
-            elif self.cluster.world.now < self.life.played_s:
-                self.cluster.run(self.life.played_s - self.cluster.world.now)
+            if problems:
+                waited = f"{RECOVERY_TIMEOUT_S:.0f} s after the last fault"
+                failure = f"not recovered {waited}: " + "; ".join(problems)
+            elif self.cluster.world.now < self.profile.total_s:
+                self.cluster.run(self.profile.total_s - self.cluster.world.now)
             # A last-moment request, such as an eviction, may have taken effect since.
-            if not trouble and (complaints := self.cluster.settle(TAIL_S)):
-                trouble = "not healthy at the end: " + "; ".join(complaints)
-        except Exception as broken:
-            trouble = "".join(traceback.format_exception(broken)[-8:])
-        return self._report(settled_s, trouble)
+            if not failure and (problems := self.cluster.settle(RECOVERY_TIMEOUT_S)):
+                failure = "not healthy at the end: " + "; ".join(problems)
+        except Exception as error:
+            failure = "".join(traceback.format_exception(error)[-8:])
+        return self._report(settled_s, failure)
 
-    def _hurt(self) -> None:
+    def _run_with_faults(self) -> None:
         cluster = self.cluster
-        cluster.run(self.life.faulty_s)
-        cluster.world.run_while(lambda: not self._is_enough(), FAULTY_MAX_S, 10.0)
+        cluster.run(self.profile.faulty_s)
+        cluster.world.run_while(lambda: not self._has_enough_activity(), FAULTY_MAX_S, 10.0)
 
-    def _is_enough(self) -> bool:
+    def _has_enough_activity(self) -> bool:
         return (
-            len(self.chaos.effective()) >= self.life.faults_min
-            and len(self.cluster.past_pause) >= self.life.past_pause_min
+            len(self.chaos.effective()) >= self.profile.faults_min
+            and len(self.cluster.past_pause) >= self.profile.switchovers_min
         )
 
-    def _report(self, settled_s: float, trouble: str) -> Report:
+    def _report(self, settled_s: float, failure: str) -> Report:
         world = self.cluster.world
         log = "\n".join(world.log)
         return Report(
             seed=self.seed,
-            played_s=world.now,
+            simulated_s=world.now,
             events=world.events,
             faults=len(self.chaos.effective()),
-            past_pause=len(self.cluster.past_pause),
+            switchovers=len(self.cluster.past_pause),
             settled_s=settled_s,
             fingerprint=hashlib.sha256(log.encode()).hexdigest(),
             coverage=dict(self.chaos.coverage()),
-            trouble=trouble and f"{trouble.rstrip()}\n(at {world.now:.3f} s)",
-            log=tuple(world.log) if trouble else (),
+            failure=failure and f"{failure.rstrip()}\n(at {world.now:.3f} s)",
+            log=tuple(world.log) if failure else (),
         )
 
 
-def play(seed: int) -> Report:
-    return Player(seed).play()
+def run_seed(seed: int) -> Report:
+    return SeedRunner(seed).run()
 
 
-def play_all(seeds: Iterable[int], processes: int = 2) -> Iterator[Report]:
+def run_seeds(seeds: Iterable[int], processes: int = 2) -> Iterator[Report]:
     """Yield the reports in seed order. With one process, run in this one."""
-    return played(play, seeds, processes)
+    return map_seeds(run_seed, seeds, processes)
 
 
 def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None = None) -> bool:
     """Run `seeds` and print a summary. Return True if all passed."""
     console = console or Console()
-    wanted, began = list(seeds), time.monotonic()
-    reports = shown(play_all(wanted, processes), len(wanted), COMMAND, console)
+    wanted, started_s = list(seeds), time.monotonic()
+    reports = collect_reports(run_seeds(wanted, processes), len(wanted), COMMAND, console)
     console.print(coverage_table(reports))
-    console.print(summary(reports, time.monotonic() - began), highlight=False)
-    return all(map(is_well, reports))
+    console.print(summary(reports, time.monotonic() - started_s), highlight=False)
+    return all(map(has_passed, reports))
 
 
-def replay(seed: int, console: Console | None = None, watched: Watched = unwatched) -> bool:
+def replay(seed: int, console: Console | None = None, hook: ClusterHook = no_hook) -> bool:
     """Run one seed and print its verbose log. `hook` receives the cluster before it starts."""
-    player = Player(seed, is_verbose=True)
-    watched(player.cluster)
-    report = player.play()
-    return replayed(report, player.cluster.world.log, COMMAND, console or Console())
+    runner = SeedRunner(seed, is_verbose=True)
+    hook(runner.cluster)
+    report = runner.run()
+    return print_replay(report, runner.cluster.world.log, COMMAND, console or Console())
 
 
-def summary(reports: list[Report], took_s: float) -> str:
-    played_h = sum(report.played_s for report in reports) / 3600
+def summary(reports: list[Report], elapsed_s: float) -> str:
+    simulated_h = sum(report.simulated_s for report in reports) / 3600
     lines = [
-        f"{plural(len(reports), 'seed')}, {played_h:.1f} simulated hours, "
+        f"{plural(len(reports), 'seed')}, {simulated_h:.1f} simulated hours, "
         f"{plural(sum(r.events for r in reports), 'event')}, "
         f"{plural(sum(r.faults for r in reports), 'fault')} that took effect, "
-        f"{plural(sum(r.past_pause for r in reports), 'switchover')}, in {took_s:.0f} s",
-        *verdict(reports),
+        f"{plural(sum(r.switchovers for r in reports), 'switchover')}, in {elapsed_s:.0f} s",
+        *verdict_lines(reports),
     ]
     return "\n".join(lines)
 
@@ -209,7 +215,7 @@ def coverage_table(reports: Iterable[Report]) -> Table:
     table = Table(
         title="faults that took effect, by migration step",
         title_justify="left",
-        caption=_steps_named(),
+        caption=_step_legend(),
         caption_justify="left",
         box=None,
         padding=(0, 0, 0, 1),
@@ -219,18 +225,18 @@ def coverage_table(reports: Iterable[Report]) -> Table:
     for step in steps:
         table.add_column(step, justify="right", no_wrap=True)
     for fault in FAULTS:
-        table.add_row(fault, *(_in_three(total[step, fault]) for step in steps))
+        table.add_row(fault, *(_format_count(total[step, fault]) for step in steps))
     return table
 
 
-def _in_three(count: int) -> str:
+def _format_count(count: int) -> str:
     """Format a count for a column that is three characters wide."""
     if count >= 1000:
         return f"{count // 1000}k"
     return str(count or "")
 
 
-def _steps_named() -> str:
+def _step_legend() -> str:
     """Return the legend of the step numbers, two to a line."""
-    words = [f"{step.value} {step.description}" for step in list(Step)[1:]]
-    return "\n".join(", ".join(words[at : at + 2]) for at in range(0, len(words), 2))
+    entries = [f"{step.value} {step.description}" for step in list(Step)[1:]]
+    return "\n".join(", ".join(entries[at : at + 2]) for at in range(0, len(entries), 2))

@@ -26,20 +26,26 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
-from lab.simulation.cluster import Setting, SimCluster, Watched, unwatched
+from lab.simulation.cluster import ClusterHook, SimCluster, SimConfig, no_hook
 from lab.simulation.faults.catalog import Fault
 from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS
-from lab.simulation.net import Weather
-from lab.simulation.runners.display import is_well, played, replayed, shown, verdict
+from lab.simulation.net import NetworkNoise
+from lab.simulation.runners.display import (
+    collect_reports,
+    has_passed,
+    map_seeds,
+    print_replay,
+    verdict_lines,
+)
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.storage.volume_files import FILE_BLOCKS
 from lab.simulation.storage.volume_operators import (
     make_volumes,
-    put_right,
-    until,
-    volume_complaints,
+    repair_cluster,
+    submit_until,
+    volume_problems,
 )
-from lab.simulation.store import Trouble
+from lab.simulation.store import RequestNoise
 from protocol.names import (
     PAGE_BYTES,
     Fill,
@@ -55,11 +61,11 @@ from protocol.names import (
 from protocol.units import plural
 
 FAULTY_S = 60.0
-TAIL_S = 150.0
+RECOVERY_TIMEOUT_S = 150.0
 FAULTS_MIN, ACKS_MIN = 2, 10
 ACTIVE_MAX = 2
-REST_S = (1.0, 6.0)
-LENGTHS_S = ((0.05, 1.0), (1.0, 6.0), (6.0, 20.0))
+FAULT_INTERVAL_S = (1.0, 6.0)
+DURATION_RANGES_S = ((0.05, 1.0), (1.0, 6.0), (6.0, 20.0))
 COMMAND = "hvlab sim --storage"
 VM_PAGES = 8
 
@@ -71,18 +77,18 @@ def ledger_vm(name: str, volume: VolumeName, seed: int) -> VmSpec:
     return VmSpec(VM_PAGES * PAGE_BYTES, work, Fill.ZERO, seed, (disk,), volume)
 
 
-def setting_of(seed: int) -> Setting:
+def random_config(seed: int) -> SimConfig:
     random = Random(f"{seed}/storage")
     count = random.choice([2, 3, 3, 3, 4])
-    return Setting(
+    return SimConfig(
         nodes=tuple(f"node{number}" for number in range(1, count + 1)),
         networks=random.choice([("lan",), ("lan", "csv")]),
         timing=Timing(random.choice([1.0, 1.5, 2.0]), 3, grace_s=20.0),
-        rates=tuple(1.0 + random.uniform(-0.004, 0.004) for _ in range(count + 2)),
-        weather=Weather(loss=random.choice([0.0, 0.01])),
-        trouble=Trouble(answer_lost=random.choice([0.0, 0.01])),
+        clock_rates=tuple(1.0 + random.uniform(-0.004, 0.004) for _ in range(count + 2)),
+        network_noise=NetworkNoise(loss=random.choice([0.0, 0.01])),
+        store_noise=RequestNoise(answer_lost=random.choice([0.0, 0.01])),
         pages_per_s=random.choice([20.0, 80.0]),
-        is_coded=seed % 10 == 9,
+        use_codec=seed % 10 == 9,
         luns=random.choice([1, 1, 2]),
     )
 
@@ -92,20 +98,20 @@ class StorageReport:
     """The result of one seed. `failure` is empty if all invariants held."""
 
     seed: int
-    played_s: float = 0.0
+    simulated_s: float = 0.0
     events: int = 0
     effective: int = 0
     acks: int = 0
     accepted: int = 0
-    moves: int = 0
+    ownership_changes: int = 0
     settled_s: float = 0.0
     fingerprint: str = ""
     faults: dict[str, int] = field(default_factory=dict)
-    trouble: str = ""
+    failure: str = ""
     log: tuple[str, ...] = ()
 
     @property
-    def vague(self) -> str:
+    def activity(self) -> str:
         return (
             f"{plural(self.effective, 'fault')} took effect, "
             f"{plural(self.acks, 'ledger entry', 'ledger entries')} acknowledged"
@@ -116,46 +122,47 @@ class StorageReport:
         return self.effective >= FAULTS_MIN and self.acks >= ACKS_MIN
 
 
-class StoragePlayer:
+class StorageRunner:
     """Runs one seed."""
 
     def __init__(self, seed: int, is_verbose: bool = False) -> None:
         self.seed = seed
-        self.cluster = SimCluster(seed, setting_of(seed))
+        self.cluster = SimCluster(seed, random_config(seed))
         self.cluster.is_verbose = is_verbose
         self.random = self.cluster.world.stream("storage chaos")
-        self.struck: list[tuple[str, Fault, list[bool]]] = []
-        self.works = True
+        self.injected: list[tuple[str, Fault, list[bool]]] = []
+        self.is_active = True
         self.volumes: list[VolumeName] = []
 
-    def play(self) -> StorageReport:
-        settled_s, trouble = 0.0, ""
+    def run(self) -> StorageReport:
+        settled_s, failure = 0.0, ""
         cluster = self.cluster
         try:
             cluster.start()
             self._make_volumes()
-            self._rest_operator()
-            self._rest_fault()
+            self._schedule_request()
+            self._schedule_fault()
             cluster.run(FAULTY_S)
-            cluster.world.run_while(lambda: not self._is_enough(), 10 * FAULTY_S, 10.0)
+            cluster.world.run_while(lambda: not self._has_enough_activity(), 10 * FAULTY_S, 10.0)
             self._heal_all()
             healed_at = cluster.world.now
-            complaints = self._settle()
+            problems = self._settle()
             settled_s = cluster.world.now - healed_at
-            if complaints:
-                trouble = (
-                    f"not recovered {TAIL_S:.0f} s after the last fault: {'; '.join(complaints)}"
+            if problems:
+                failure = (
+                    f"not recovered {RECOVERY_TIMEOUT_S:.0f} s after the last fault: "
+                    f"{'; '.join(problems)}"
                 )
             else:
                 cluster.run(5.0)
-            cluster.storage_checks.all_there()
+            cluster.storage_checks.check_durability()
             cluster.disk_history.check()
-        except Exception as broken:
-            trouble = "".join(traceback.format_exception(broken)[-8:])
-        return self._report(settled_s, trouble)
+        except Exception as error:
+            failure = "".join(traceback.format_exception(error)[-8:])
+        return self._report(settled_s, failure)
 
-    def _is_enough(self) -> bool:
-        effective = sum(fault.took_effect() for _, fault, _ in self.struck)
+    def _has_enough_activity(self) -> bool:
+        effective = sum(fault.took_effect() for _, fault, _ in self.injected)
         return effective >= FAULTS_MIN and self.cluster.storage_checks.acks >= ACKS_MIN
 
     # ---- volumes and VMs
@@ -168,15 +175,15 @@ class StoragePlayer:
             spec = ledger_vm(f"vm{number}", volume, number)
             vm = VmName(f"vm{number}")
             create = CreateVm(vm, spec, None, start=True)
-            until(cluster, partial(cluster.checker.vms.__contains__, vm), create)
+            submit_until(cluster, partial(cluster.checker.vms.__contains__, vm), create)
 
     # ---- operators
 
-    def _rest_operator(self) -> None:
-        self.cluster.world.after(self.random.uniform(1.0, 4.0), self._operate)
+    def _schedule_request(self) -> None:
+        self.cluster.world.after(self.random.uniform(1.0, 4.0), self._submit_request)
 
-    def _operate(self) -> None:
-        if not self.works:
+    def _submit_request(self) -> None:
+        if not self.is_active:
             return
         random, cluster = self.random, self.cluster
         vm = VmName(random.choice(sorted(cluster.checker.vms)))
@@ -194,103 +201,103 @@ class StoragePlayer:
             request = RedirectVolume(volume, random.random() < 0.5)
         else:
             request = StopVm(vm)
-        cluster.detail(f"operators: {request}")
-        cluster.ask(request)
-        self._rest_operator()
+        cluster.log_verbose(f"operators: {request}")
+        cluster.submit(request)
+        self._schedule_request()
 
     # ---- faults
 
-    def _rest_fault(self) -> None:
-        self.cluster.world.after(self.random.uniform(*REST_S), self._strike)
+    def _schedule_fault(self) -> None:
+        self.cluster.world.after(self.random.uniform(*FAULT_INTERVAL_S), self._inject)
 
-    def _strike(self) -> None:
-        if not self.works:
+    def _inject(self) -> None:
+        if not self.is_active:
             return
-        active = sum(not is_over[0] for _, _, is_over in self.struck)
+        active = sum(not is_healed[0] for _, _, is_healed in self.injected)
         if active < ACTIVE_MAX:
             name = self.random.choice(DRAW_ORDER)
             node = NodeName(self.random.choice(sorted(self.cluster.machines)))
-            lasts_s = self.random.uniform(*self.random.choice(LENGTHS_S))
+            duration_s = self.random.uniform(*self.random.choice(DURATION_RANGES_S))
             fault = STORAGE_FAULTS[name](self.cluster, node)
-            if fault.begin():
-                is_over = [False]
-                self.struck.append((name, fault, is_over))
-                self.cluster.tell(f"# {name} ({node}) for {lasts_s:.2f} s")
-                self.cluster.world.after(lasts_s, self._heal, fault, is_over)
-        self._rest_fault()
+            if fault.inject():
+                is_healed = [False]
+                self.injected.append((name, fault, is_healed))
+                self.cluster.log(f"# {name} ({node}) for {duration_s:.2f} s")
+                self.cluster.world.after(duration_s, self._heal, fault, is_healed)
+        self._schedule_fault()
 
-    def _heal(self, fault: Fault, is_over: list[bool]) -> None:
-        if not is_over[0]:
-            is_over[0] = True
-            fault.end()
+    def _heal(self, fault: Fault, is_healed: list[bool]) -> None:
+        if not is_healed[0]:
+            is_healed[0] = True
+            fault.heal()
 
     def _heal_all(self) -> None:
-        self.works = False
-        for _, fault, is_over in self.struck:
-            self._heal(fault, is_over)
-        self.cluster.start_a_coordinator("c1")
+        self.is_active = False
+        for _, fault, is_healed in self.injected:
+            self._heal(fault, is_healed)
+        self.cluster.ensure_coordinator("c1")
         for machine in self.cluster.machines.values():
             machine.start()
-        self._tidy()
+        self._keep_repairing()
 
-    def _tidy(self) -> None:
-        put_right(self.cluster)
-        self.cluster.world.after(5.0, self._tidy)
+    def _keep_repairing(self) -> None:
+        repair_cluster(self.cluster)
+        self.cluster.world.after(5.0, self._keep_repairing)
 
     # ---- recovery and report
 
     def _settle(self) -> list[str]:
-        until_s = self.cluster.world.now + TAIL_S
-        self.cluster.world.run_while(lambda: bool(self._complaints()), until_s)
-        return self._complaints()
+        until_s = self.cluster.world.now + RECOVERY_TIMEOUT_S
+        self.cluster.world.run_while(lambda: bool(self._problems()), until_s)
+        return self._problems()
 
-    def _complaints(self) -> list[str]:
-        return [*self.cluster.checker.complaints(), *volume_complaints(self.cluster)]
+    def _problems(self) -> list[str]:
+        return [*self.cluster.checker.problems(), *volume_problems(self.cluster)]
 
-    def _report(self, settled_s: float, trouble: str) -> StorageReport:
+    def _report(self, settled_s: float, failure: str) -> StorageReport:
         world, checks = self.cluster.world, self.cluster.storage_checks
-        effective = [name for name, fault, _ in self.struck if fault.took_effect()]
+        effective = [name for name, fault, _ in self.injected if fault.took_effect()]
         log = "\n".join(world.log)
         return StorageReport(
             seed=self.seed,
-            played_s=world.now,
+            simulated_s=world.now,
             events=world.events,
             effective=len(effective),
             acks=checks.acks,
             accepted=checks.accepted,
-            moves=sum(int(row["epoch"]) for row in checks.disks.values()),
+            ownership_changes=sum(int(row["epoch"]) for row in checks.disks.values()),
             settled_s=settled_s,
             fingerprint=hashlib.sha256(log.encode()).hexdigest(),
             faults=dict(collections.Counter(effective)),
-            trouble=trouble and f"{trouble.rstrip()}\n(at {world.now:.3f} s)",
-            log=tuple(world.log) if trouble else (),
+            failure=failure and f"{failure.rstrip()}\n(at {world.now:.3f} s)",
+            log=tuple(world.log) if failure else (),
         )
 
 
-def play(seed: int) -> StorageReport:
-    return StoragePlayer(seed).play()
+def run_seed(seed: int) -> StorageReport:
+    return StorageRunner(seed).run()
 
 
-def play_all(seeds: Iterable[int], processes: int = 2) -> Iterator[StorageReport]:
-    return played(play, seeds, processes)
+def run_seeds(seeds: Iterable[int], processes: int = 2) -> Iterator[StorageReport]:
+    return map_seeds(run_seed, seeds, processes)
 
 
 def simulate(seeds: Iterable[int], processes: int = 2, console: Console | None = None) -> bool:
     """Run `seeds` and print a summary. Return True if all passed."""
     console = console or Console()
-    wanted, began = list(seeds), time.monotonic()
-    reports = shown(play_all(wanted, processes), len(wanted), COMMAND, console)
+    wanted, started_s = list(seeds), time.monotonic()
+    reports = collect_reports(run_seeds(wanted, processes), len(wanted), COMMAND, console)
     console.print(fault_table(reports))
-    console.print(summary(reports, time.monotonic() - began), highlight=False)
-    return all(map(is_well, reports))
+    console.print(summary(reports, time.monotonic() - started_s), highlight=False)
+    return all(map(has_passed, reports))
 
 
-def replay(seed: int, console: Console | None = None, watched: Watched = unwatched) -> bool:
+def replay(seed: int, console: Console | None = None, hook: ClusterHook = no_hook) -> bool:
     """Run one seed and print its verbose log. `hook` receives the cluster before it starts."""
-    player = StoragePlayer(seed, is_verbose=True)
-    watched(player.cluster)
-    report = player.play()
-    return replayed(report, player.cluster.world.log, COMMAND, console or Console())
+    runner = StorageRunner(seed, is_verbose=True)
+    hook(runner.cluster)
+    report = runner.run()
+    return print_replay(report, runner.cluster.world.log, COMMAND, console or Console())
 
 
 def fault_table(reports: Iterable[StorageReport]) -> Table:
@@ -305,7 +312,7 @@ def fault_table(reports: Iterable[StorageReport]) -> Table:
     return table
 
 
-def summary(reports: list[StorageReport], took_s: float) -> str:
+def summary(reports: list[StorageReport], elapsed_s: float) -> str:
     return "\n".join(
         [
             f"{plural(len(reports), 'seed')}, "
@@ -313,7 +320,8 @@ def summary(reports: list[StorageReport], took_s: float) -> str:
             f"{plural(sum(r.effective for r in reports), 'fault')} that took effect, "
             f"{plural(sum(r.accepted for r in reports), 'write')}, "
             f"{plural(sum(r.acks for r in reports), 'ledger entry', 'ledger entries')}, "
-            f"{plural(sum(r.moves for r in reports), 'ownership change')}, in {took_s:.0f} s",
-            *verdict(reports),
+            f"{plural(sum(r.ownership_changes for r in reports), 'ownership change')}, in "
+            f"{elapsed_s:.0f} s",
+            *verdict_lines(reports),
         ]
     )

@@ -5,40 +5,44 @@ from typing import Any
 
 from rich.console import Console
 
-from lab.simulation.runners import partition_play
-from lab.simulation.runners.display import all_played
+from lab.simulation.runners import partition_runner
+from lab.simulation.runners.display import run_with_progress
 from lab.simulation.runners.partitions import failover_max_s, heal_max_s
 from protocol.names import QuorumMode
 
 
-def play_shapes(processes: int, console: Console) -> bool:
+def run_partitions(processes: int, console: Console) -> bool:
     """Run all partitions and print a summary. Return True if all ended as expected."""
-    began = time.monotonic()
-    stories = list(partition_play.all_shapes())
-    played = all_played("shapes", _shape, stories, processes, console)
-    wrong = [one for one in played if one.trouble]
-    for one in wrong:
-        console.print(f"{one.name}: {one.trouble}", markup=False, soft_wrap=True)
-    most = max(partition_play.SIZES)
-    sizes, promised = partition_play.SIZES, sum(one.is_promised for one in played)
+    started_s = time.monotonic()
+    cases = list(partition_runner.all_partitions())
+    results = run_with_progress("shapes", _run_case, cases, processes, console)
+    failed = [result for result in results if result.failure]
+    for result in failed:
+        console.print(f"{result.name}: {result.failure}", markup=False, soft_wrap=True)
+    max_nodes = max(partition_runner.SIZES)
+    sizes, with_failover = (
+        partition_runner.SIZES,
+        sum(result.expects_failover for result in results),
+    )
     console.print(
-        f"{len(played)} partitions of {', '.join(map(str, sizes))} nodes in {len(QuorumMode)} "
-        f"quorum modes, {promised} with a side that must run all VMs, in "
-        f"{time.monotonic() - began:.0f} s; failed: {len(wrong) or 'none'}",
+        f"{len(results)} partitions of {', '.join(map(str, sizes))} nodes in {len(QuorumMode)} "
+        f"quorum modes, {with_failover} with a side that must run all VMs, in "
+        f"{time.monotonic() - started_s:.0f} s; failed: {len(failed) or 'none'}",
         highlight=False,
     )
-    timing = partition_play.TIMING
+    timing = partition_runner.TIMING
     for mode in QuorumMode:
-        of_mode = [one for one in played if f" {mode.value}:" in one.name]
+        mode_results = [result for result in results if f" {mode.value}:" in result.name]
         console.print(
-            f"  {mode.value}: slowest failover {max(one.failed_over_s for one in of_mode):.1f} "
-            f"s (limit {failover_max_s(timing, most, mode):.1f} s), slowest recovery "
-            f"{max(one.healed_s for one in of_mode):.1f} s (limit "
-            f"{heal_max_s(timing, most, mode):.1f} s)",
+            f"  {mode.value}: slowest failover "
+            f"{max(result.failover_s for result in mode_results):.1f} s (limit "
+            f"{failover_max_s(timing, max_nodes, mode):.1f} s), slowest recovery "
+            f"{max(result.recovery_s for result in mode_results):.1f} s (limit "
+            f"{heal_max_s(timing, max_nodes, mode):.1f} s)",
             highlight=False,
         )
-    return not wrong
+    return not failed
 
 
-def _shape(story: tuple[Any, QuorumMode]) -> partition_play.Played:
-    return partition_play.play(*story)
+def _run_case(case: tuple[Any, QuorumMode]) -> partition_runner.PartitionResult:
+    return partition_runner.run_partition(*case)

@@ -8,8 +8,8 @@ import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from lab.checker.blocks import reads_find_the_last_write
-from lab.checker.finding import Unjudged
+from lab.checker.blocks import check_linearizability
+from lab.checker.finding import NotCheckable
 from lab.checker.record import Access, Record
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.storage.san import BLOCK_BYTES
@@ -18,7 +18,7 @@ from protocol.names import VmName
 
 
 @dataclass(eq=False, slots=True)
-class Asked:
+class DiskOperation:
     """A read or write of some blocks.
 
     A read has no `data`, and an operation no `ended_s`, until the guest gets the response.
@@ -38,8 +38,8 @@ class DiskHistory:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._asked: list[Asked] = []
-        self._open: dict[tuple[int, int], Asked] = {}
+        self._operations: list[DiskOperation] = []
+        self._last_writes: dict[tuple[int, int], DiskOperation] = {}
         """The latest write, by copy and block."""
 
         self._copies = itertools.count(1)
@@ -48,45 +48,45 @@ class DiskHistory:
         """Return a unique id for a copy of a VM."""
         return next(self._copies)
 
-    def asks(self, vm: VmName, copy: int, block: int, data: bytes | None) -> Asked:
+    def begin(self, vm: VmName, copy: int, block: int, data: bytes | None) -> DiskOperation:
         """Record the start of a write of `data`, or of a read if it is None.
 
         A retry of an unanswered write counts as the same operation.
         """
-        before = self._open.get((copy, block))
+        before = self._last_writes.get((copy, block))
         if data is not None and before and before.ended_s is None and before.data == data:
             return before
-        asked = Asked(vm, copy, block, data is not None, data or b"", self._world.now)
-        self._asked.append(asked)
+        operation = DiskOperation(vm, copy, block, data is not None, data or b"", self._world.now)
+        self._operations.append(operation)
         if data is not None:
-            self._open[copy, block] = asked
-        return asked
+            self._last_writes[copy, block] = operation
+        return operation
 
-    def hears(self, asked: Asked, answer: bytes) -> None:
+    def complete(self, operation: DiskOperation, answer: bytes) -> None:
         """Record that the guest got the response, and for a read its data."""
-        asked.ended_s = self._world.now
-        if not asked.is_write:
-            asked.data = answer
+        operation.ended_s = self._world.now
+        if not operation.is_write:
+            operation.data = answer
 
     def lines(self) -> Iterator[Access]:
         """Yield one record line per block accessed."""
-        for one in self._asked:
-            for at in range(0, len(one.data), BLOCK_BYTES):
+        for operation in self._operations:
+            for at in range(0, len(operation.data), BLOCK_BYTES):
                 yield Access(
                     at=self._world.now,
-                    vm=one.vm,
-                    copy=str(one.copy),
-                    block=one.block + at // BLOCK_BYTES,
-                    does="writes" if one.is_write else "reads",
-                    value=one.data[at : at + BLOCK_BYTES].rstrip(b"\0").decode(),
-                    began_s=one.began_s,
-                    ended_s=one.ended_s,
+                    vm=operation.vm,
+                    copy=str(operation.copy),
+                    block=operation.block + at // BLOCK_BYTES,
+                    does="writes" if operation.is_write else "reads",
+                    value=operation.data[at : at + BLOCK_BYTES].rstrip(b"\0").decode(),
+                    began_s=operation.began_s,
+                    ended_s=operation.ended_s,
                 )
 
     def check(self) -> None:
         """Raise Violation if a read returned a value that no ordering of the writes explains
         (I4).
         """
-        with contextlib.suppress(Unjudged):  # for example if no guest has a disk
-            for wrong in reads_find_the_last_write(Record(self.lines())):
-                raise Violation("I4", wrong.text)
+        with contextlib.suppress(NotCheckable):  # for example if no guest has a disk
+            for contradiction in check_linearizability(Record(self.lines())):
+                raise Violation("I4", contradiction.text)

@@ -6,12 +6,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from agent.storage import events
-from lab.simulation.net import End
+from lab.simulation.net import LinkEnd
 from lab.simulation.storage.disk_paths import DiskPath
 from lab.simulation.storage.san import SimSan
-from lab.simulation.storage.volume_clients import SimClient
+from lab.simulation.storage.volume_clients import SimVolumeClient
 from lab.simulation.storage.volume_files import HEAD_LBA, VolumeFiles
-from lab.simulation.storage.volume_owners import SimOwner
+from lab.simulation.storage.volume_owners import SimVolumeOwner
 from protocol.disks import (
     NO_KEY,
     DiskContent,
@@ -21,7 +21,7 @@ from protocol.disks import (
 from protocol.names import Epoch, Incarnation
 from protocol.scsi.commands import Write
 from protocol.scsi.status import Status
-from san.answers import Answer
+from san.results import CommandResult
 
 if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
@@ -33,39 +33,39 @@ class SimDisks:
     def __init__(self, agent: "SimAgent", san: SimSan) -> None:
         self.agent, self.san = agent, san
         self.members: frozenset[Incarnation] = frozenset()
-        self.on_write: Callable[[], None] = _nothing
+        self.on_write: Callable[[], None] = _ignore
         """Fault hook, called after a write is issued and before it is sent."""
 
         self._outbox: list[Callable[[], None]] = []
         self.paths = {disk: DiskPath(self, disk) for disk in san.lun_of}
-        self.owners: dict[DiskId, SimOwner] = {}
-        self.clients: dict[DiskId, SimClient] = {}
-        san.on_paths[agent.node] = lambda up: agent.soon(self._paths, up)
+        self.owners: dict[DiskId, SimVolumeOwner] = {}
+        self.clients: dict[DiskId, SimVolumeClient] = {}
+        san.on_paths[agent.node] = lambda up: agent.call_soon(self._on_link_state, up)
 
-    def begin(self) -> None:
+    def start(self) -> None:
         self._report()
 
-    def perform(self) -> dict[type[Any], Callable[[Any], None]]:
+    def handlers(self) -> dict[type[Any], Callable[[Any], None]]:
         return {
-            events.UseDisk: lambda act: self.paths[act.disk].use(act.key),
-            events.LetGo: lambda act: self.paths[act.disk].let_go(),
+            events.UseDisk: lambda act: self.paths[act.disk].use_key(act.key),
+            events.StopUsingDisk: lambda act: self.paths[act.disk].release(),
             events.AdmitDisk: lambda act: self.paths[act.disk].admit(act.registrations),
-            events.RemoveLives: self._remove_lives,
-            events.TakeDisk: self._take,
-            events.GiveDisk: self._give,
+            events.FenceIncarnations: self._fence,
+            events.AcquireDisk: self._acquire,
+            events.RelinquishDisk: self._release,
             events.FormatVolume: self._format,
-            events.LookOver: self._look_over,
-            events.ReachVolume: self._reach,
-            events.LeaveVolume: self._leave,
+            events.RunVolumeCheck: self._check_volume,
+            events.AttachVolume: self._attach_volume,
+            events.DetachVolume: self._detach_volume,
             events.SetMembers: self._set_members,
         }
 
-    def say(self, event: events.DiskEvent) -> None:
+    def post(self, event: events.DiskEvent) -> None:
         """Post an event to the agent. It is never delivered synchronously."""
-        self.agent.later(0.0002, self.agent.feed, event)
+        self.agent.call_later(0.0002, self.agent.feed, event)
 
-    def knocked(
-        self, disk: DiskId, epoch: Epoch, client: "SimAgent", served: list[End]
+    def accept_client(
+        self, disk: DiskId, epoch: Epoch, client: "SimAgent", served: list[LinkEnd]
     ) -> Callable[[Any], None]:
         """Return the message handler for a client's new connection.
 
@@ -74,35 +74,35 @@ class SimDisks:
 
         def send(message: Any) -> None:
             if self.agent.alive and served[0].is_open:
-                served[0].holder[0].send(served[0], message)
+                served[0].link_ref[0].send(served[0], message)
 
-        def heard(message: Any) -> None:
+        def on_message(message: Any) -> None:
             owner = self.owners.get(disk)
             if message != ("attach",):
                 if owner is not None:
-                    owner.heard(client.incarnation, send, message)
+                    owner.on_message(client.incarnation, send, message)
                 return
             if owner is None or owner.epoch != epoch:
-                why = "That node does not own the disk."
+                error = "That node does not own the disk."
             else:
-                why = owner.comes_in(client.incarnation, served[0], send)
-            if why:
-                served[0].holder[0].close(served[0], why)
+                error = owner.admit_client(client.incarnation, served[0], send)
+            if error:
+                served[0].link_ref[0].close(served[0], error)
             else:
                 send(("attached",))
 
-        return lambda message: self.agent.soon(heard, message)
+        return lambda message: self.agent.call_soon(on_message, message)
 
-    def client_of(self, volume: str) -> SimClient | None:
+    def find_client(self, volume: str) -> SimVolumeClient | None:
         return next((one for one in self.clients.values() if one.volume == volume), None)
 
-    def put_out(self, send: Callable[[], None]) -> None:
+    def send_or_buffer(self, send: Callable[[], None]) -> None:
         if self.agent.frozen:
             self._outbox.append(send)
         elif self.agent.alive:
             send()
 
-    def wake(self) -> None:
+    def flush_outbox(self) -> None:
         """Send what a frozen process had buffered. This happens before it next reads its clock."""
         outbox, self._outbox = self._outbox, []
         for send in outbox:
@@ -110,21 +110,21 @@ class SimDisks:
 
     # ---- status reports
 
-    def _paths(self, up: bool) -> None:
+    def _on_link_state(self, up: bool) -> None:
         for path in self.paths.values():
-            path.path_is(up)
+            path.set_link_state(up)
 
-    def changed(self, path: DiskPath) -> None:
+    def on_path_changed(self, path: DiskPath) -> None:
         self._report()
         if path.disk in self.clients:
-            self.clients[path.disk].disk_seen()
+            self.clients[path.disk].on_path_changed()
         if path.disk in self.owners and not path.is_usable:
-            self.owners[path.disk].path_lost()
+            self.owners[path.disk].on_path_lost()
 
     def _report(self) -> None:
-        self.say(events.DisksSeen(tuple(self._seen(p) for p in self.paths.values())))
+        self.post(events.DisksSeen(tuple(self._disk_status(p) for p in self.paths.values())))
 
-    def _seen(self, path: DiskPath) -> events.SeenDisk:
+    def _disk_status(self, path: DiskPath) -> events.SeenDisk:
         head = VolumeFiles.read(self.san.media[self.san.lun_of[path.disk]].read(HEAD_LBA))
         return events.SeenDisk(
             path.disk,
@@ -142,37 +142,37 @@ class SimDisks:
 
     # ---- actions of the core
 
-    def _remove_lives(self, action: events.RemoveLives) -> None:
+    def _fence(self, action: events.FenceIncarnations) -> None:
         """Fence incarnations.
 
         An owner first drains their redirected I/O, which it writes under its own key.
         """
         path, owner = self.paths[action.disk], self.owners.get(action.disk)
 
-        def removed(reason: str) -> None:
-            self.say(events.LivesRemoved(action.disk, action.lives, reason))
+        def on_fenced(reason: str) -> None:
+            self.post(events.IncarnationsFenced(action.disk, action.incarnations, reason))
 
         def served() -> None:
-            path.remove(action.cluster, action.lives, removed)
+            path.fence(action.cluster, action.incarnations, on_fenced)
 
         if owner is None:
             served()
         else:
-            owner.fence(action.lives, served)
+            owner.fence(action.incarnations, served)
 
-    def _take(self, action: events.TakeDisk) -> None:
+    def _acquire(self, action: events.AcquireDisk) -> None:
         owner = self.owners.get(action.disk)
         if owner is not None and owner.epoch == action.epoch:
-            owner.ordered(action.volume)
+            owner.on_own_order(action.volume)
             return
-        owner = SimOwner(self, self.paths[action.disk], action.cluster, action.epoch)
+        owner = SimVolumeOwner(self, self.paths[action.disk], action.cluster, action.epoch)
         self.owners[action.disk] = owner
-        owner.begin(action.volume)
+        owner.start(action.volume)
 
-    def _give(self, action: events.GiveDisk) -> None:
+    def _release(self, action: events.RelinquishDisk) -> None:
         owner = self.owners.get(action.disk)
         if owner is None or owner.epoch != action.epoch:
-            self.say(events.DiskGiven(action.disk, action.epoch, True))
+            self.post(events.DiskRelinquished(action.disk, action.epoch, True))
         else:
             owner.release(action.clear)
 
@@ -181,35 +181,35 @@ class SimDisks:
         files = VolumeFiles(action.label, action.epoch)
         stamp = ("head", action.disk, action.epoch, self.agent.incarnation)
 
-        def answered(answer: Answer | None) -> None:
+        def on_answer(answer: CommandResult | None) -> None:
             good = answer is not None and answer.status is Status.GOOD
             reason = "" if good else "The disk did not accept the write."
-            self.say(events.VolumeMade(action.disk, action.epoch, action.label, reason))
+            self.post(events.FormatFinished(action.disk, action.epoch, action.label, reason))
             self._report()
 
-        path.command(Write(HEAD_LBA, 1, fua=True), files.block(), answered, stamp)
+        path.command(Write(HEAD_LBA, 1, fua=True), files.encode(), on_answer, stamp)
 
-    def _look_over(self, action: events.LookOver) -> None:
-        self.say(events.VolumeLookedOver(action.disk, action.epoch, action.check, 0, ()))
+    def _check_volume(self, action: events.RunVolumeCheck) -> None:
+        self.post(events.VolumeCheckFinished(action.disk, action.epoch, action.check, 0, ()))
 
-    def _reach(self, action: events.ReachVolume) -> None:
+    def _attach_volume(self, action: events.AttachVolume) -> None:
         client = self.clients.get(action.disk)
         if client is None:
-            client = self.clients[action.disk] = SimClient(self, self.paths[action.disk])
-        client.place(action)
+            client = self.clients[action.disk] = SimVolumeClient(self, self.paths[action.disk])
+        client.set_owner(action)
 
-    def _leave(self, action: events.LeaveVolume) -> None:
+    def _detach_volume(self, action: events.DetachVolume) -> None:
         if (client := self.clients.pop(action.disk, None)) is not None:
-            client.end()
+            client.stop()
 
     def _set_members(self, action: events.SetMembers) -> None:
         self.members = action.members
         for owner in list(self.owners.values()):
-            owner.members_changed(action.members)
+            owner.on_members_changed(action.members)
 
-    def turned(self, status: VolumeStatus) -> None:
-        self.say(events.VolumeTurned(status))
+    def report_volume_status(self, status: VolumeStatus) -> None:
+        self.post(events.VolumeStatusChanged(status))
 
 
-def _nothing() -> None:
+def _ignore() -> None:
     pass

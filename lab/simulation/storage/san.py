@@ -14,29 +14,29 @@ from lab.simulation.world import World
 from protocol.disks import DiskId
 from protocol.scsi.commands import Command
 from san import medium
-from san.answers import Answer, Work
-from san.logical_unit import LogicalUnit, UnitFacts, is_ordered
+from san.logical_unit import LogicalUnit, UnitProperties, is_ordered
 from san.nexus import Nexus
 from san.reservation_record import ReservationRecord
+from san.results import CommandResult, Work
 from san.units import Units
 
 BLOCK_BYTES = 4096
 ZEROS = bytes(BLOCK_BYTES)
-TRAVEL_S = (0.0001, 0.001)
+LATENCY_S = (0.0001, 0.001)
 SERVICE_S = (0.0002, 0.004)
 SLOW_SERVICE_S = (0.05, 0.6)
 RESET_S = 0.02
 """Time until an initiator notices a reset connection or an unreachable target."""
 
-PATIENCE_S = 15.0
+COMMAND_TIMEOUT_S = 15.0
 """Time after which an initiator gives up on an unanswered command."""
 
-Answered = Callable[[Answer | None], None]
+AnswerCallback = Callable[[CommandResult | None], None]
 """Receives the answer, or None if the outcome is unknown."""
 
 
 @dataclass(frozen=True, slots=True)
-class Accepted:
+class AcceptedWrite:
     """A write that the disk accepted: the fields of the SAN's write log, and the writer's stamp."""
 
     disk: DiskId
@@ -55,7 +55,7 @@ class Task:
     lun: int
     command: Command
     data: bytes
-    answered: Answered
+    on_answer: AnswerCallback
     stamp: Any = None
     is_aborted: bool = False
     write: medium.WriteMedium | None = None
@@ -75,13 +75,13 @@ class Medium:
         found = self.cached.get(lba)
         return self.stable.get(lba, ZEROS) if found is None else found
 
-    def write(self, lba: int, pieces: Iterable[bytes], is_safe: bool) -> None:
-        for at, piece in enumerate(pieces, start=lba):
-            if is_safe:
-                self.stable[at] = piece
+    def write(self, lba: int, written_blocks: Iterable[bytes], is_stable: bool) -> None:
+        for at, block in enumerate(written_blocks, start=lba):
+            if is_stable:
+                self.stable[at] = block
                 self.cached.pop(at, None)
             else:
-                self.cached[at] = piece
+                self.cached[at] = block
 
     def flush(self) -> None:
         self.stable.update(self.cached)
@@ -105,79 +105,81 @@ class SimSan:
         """
 
         self.slowed = 0
-        self.noticed: Counter[str] = Counter()
+        self.path_losses: Counter[str] = Counter()
         """How often each node has noticed that its paths are down."""
 
-        self.on_accepted: Callable[[Accepted], None] = _ignore
+        self.on_accepted: Callable[[AcceptedWrite], None] = _ignore
         self.on_paths: dict[str, Callable[[bool], None]] = {}
         """By node: called with False when its paths go down, and with True when they return."""
 
         self._cuts: set[str] = set()
         self._nexuses: dict[Nexus, str] = {}
-        self._waiting: list[Callable[[], None]] = []
+        self._backlog: list[Callable[[], None]] = []
         self._tasks: list[Task] = []
-        self._under_way: dict[Task, str] = {}
+        self._in_flight: dict[Task, str] = {}
         """The commands that await an answer, each with its initiator's node."""
 
-        self.units = self._units()
+        self.units = self._build_units()
 
-    def _units(self) -> Units:
+    def _build_units(self) -> Units:
         return Units(
             {
-                lun: LogicalUnit(UnitFacts(kept.disk, self.blocks, BLOCK_BYTES), kept.record)
-                for lun, kept in self.media.items()
+                lun: LogicalUnit(
+                    UnitProperties(lun_medium.disk, self.blocks, BLOCK_BYTES), lun_medium.record
+                )
+                for lun, lun_medium in self.media.items()
             }
         )
 
     # ---- paths
 
     @property
-    def is_well(self) -> bool:
+    def is_healthy(self) -> bool:
         """Whether it is running at normal speed and reachable from every node."""
         return self.is_running and not (self.is_frozen or self.is_slow or self._cuts)
 
-    def reaches(self, node: str) -> bool:
+    def is_reachable_from(self, node: str) -> bool:
         return self.is_running and node not in self._cuts
 
     def log_in(self, node: str, nexus: Nexus) -> bool:
-        if not self.reaches(node):
+        if not self.is_reachable_from(node):
             return False
         self._nexuses[nexus] = node
-        self.units.arrived(nexus)
+        self.units.on_login(nexus)
         return True
 
     def cut(self, node: str) -> None:
         self._cuts.add(node)
-        self._break([node])
+        self._reset_connections([node])
 
     def heal(self, node: str) -> None:
         self._cuts.discard(node)
-        if self.reaches(node):
-            self._tell([node], True)
+        if self.is_reachable_from(node):
+            self._schedule_path_change([node], True)
 
-    def _break(self, nodes: Iterable[str]) -> None:
+    def _reset_connections(self, nodes: Iterable[str]) -> None:
         """Reset the connections of `nodes`. Their outstanding commands are never answered."""
         hit = set(nodes)
-        for task, node in list(self._under_way.items()):
+        for task, node in list(self._in_flight.items()):
             if node in hit:
                 self._lose(task)
-        self._tell(sorted(hit), False)
+        self._schedule_path_change(sorted(hit), False)
 
-    def _tell(self, nodes: Iterable[str], is_up: bool) -> None:
+    def _schedule_path_change(self, nodes: Iterable[str], is_up: bool) -> None:
         for node in nodes:
             if node in self.on_paths:
                 delay_s = self.random.uniform(RESET_S, 3 * RESET_S)
-                self.world.after(delay_s, self._told, node, is_up)
+                self.world.after(delay_s, self._deliver_path_change, node, is_up)
 
-    def _told(self, node: str, is_up: bool) -> None:
-        if self.reaches(node) is is_up:
-            self.noticed[node] += not is_up
+    def _deliver_path_change(self, node: str, is_up: bool) -> None:
+        if self.is_reachable_from(node) is is_up:
+            self.path_losses[node] += not is_up
             self.on_paths[node](is_up)
 
     def _lose(self, task: Task) -> None:
-        if self._under_way.pop(task, None) is not None:
+        if self._in_flight.pop(task, None) is not None:
             self.lost += 1
-            self.world.after(RESET_S, task.answered, None)
+            self.world.after(RESET_S, task.on_answer, None)
 
     # ---- process lifecycle
 
@@ -186,41 +188,45 @@ class SimSan:
 
     def thaw(self) -> None:
         self.is_frozen = False
-        waiting, self._waiting = self._waiting, []
+        waiting, self._backlog = self._backlog, []
         for call in waiting:
-            self._soon(call)
+            self._call_soon(call)
 
     def crash(self) -> None:
         """Simulate SIGKILL or power loss. Each cached block survives with probability 0.5."""
         self.is_running = self.is_frozen = False
-        self._waiting.clear()
+        self._backlog.clear()
         for task in self._tasks:
             if task.write is not None:
                 self._tear(task, task.write)
         self._tasks.clear()
-        for kept in self.media.values():
-            for lba, piece in kept.cached.items():
+        for lun_medium in self.media.values():
+            for lba, block in lun_medium.cached.items():
                 if self.random.random() < 0.5:
-                    kept.stable[lba] = piece
-            kept.cached.clear()
+                    lun_medium.stable[lba] = block
+            lun_medium.cached.clear()
         nodes = {*self.on_paths, *self._nexuses.values()}
         self._nexuses.clear()
-        self._break(nodes)
+        self._reset_connections(nodes)
 
     def restart(self) -> None:
         """Restart with the same LUNs and the persisted reservations."""
         if not self.is_running:
             self.is_running = True
-            self.units = self._units()
-            self._tell([node for node in sorted(self.on_paths) if self.reaches(node)], True)
+            self.units = self._build_units()
+            self._schedule_path_change(
+                [node for node in sorted(self.on_paths) if self.is_reachable_from(node)], True
+            )
 
     def _tear(self, task: Task, write: medium.WriteMedium) -> None:
-        pieces = _pieces(write)
-        done = [(at, piece) for at, piece in enumerate(pieces) if self.random.random() < 0.5]
-        for at, piece in done:
-            self.media[task.lun].write(write.lba + at, [piece], is_safe=True)
-        if len(done) == len(pieces):
-            self._accept(task, write, pieces)
+        written_blocks = _split_blocks(write)
+        done = [
+            (at, block) for at, block in enumerate(written_blocks) if self.random.random() < 0.5
+        ]
+        for at, block in done:
+            self.media[task.lun].write(write.lba + at, [block], is_stable=True)
+        if len(done) == len(written_blocks):
+            self._accept(task, write, written_blocks)
 
     # ---- commands
 
@@ -231,107 +237,115 @@ class SimSan:
         disk: DiskId,
         command: Command,
         data: bytes,
-        answered: Answered,
+        on_answer: AnswerCallback,
         stamp: Any = None,
     ) -> None:
         """Send a command from `node`.
 
         `stamp` tells the checker for whom and at which epoch it writes.
         """
-        task = Task(nexus, self.lun_of[disk], command, data, answered, stamp)
-        self._under_way[task] = node
-        if not self.reaches(node) or self._nexuses.get(nexus) != node:
+        task = Task(nexus, self.lun_of[disk], command, data, on_answer, stamp)
+        self._in_flight[task] = node
+        if not self.is_reachable_from(node) or self._nexuses.get(nexus) != node:
             self._lose(task)
             return
-        self.world.after(PATIENCE_S, self._lose, task)
-        self.world.after(self.random.uniform(*TRAVEL_S), self._soon, lambda: self._arrive(task))
+        self.world.after(COMMAND_TIMEOUT_S, self._lose, task)
+        self.world.after(
+            self.random.uniform(*LATENCY_S), self._call_soon, lambda: self._arrive(task)
+        )
 
-    def _soon(self, call: Callable[[], None]) -> None:
+    def _call_soon(self, call: Callable[[], None]) -> None:
         if self.is_frozen:
             self.lost += 1
-            self._waiting.append(call)
+            self._backlog.append(call)
         elif self.is_running:
             call()
 
     def _arrive(self, task: Task) -> None:
-        if task not in self._under_way:
+        if task not in self._in_flight:
             return  # its connection was reset before it arrived
         if is_ordered(task.command) and any(
             other.nexus == task.nexus and other.lun == task.lun for other in self._tasks
         ):
-            self.world.after(0.001, self._soon, lambda: self._arrive(task))
+            self.world.after(0.001, self._call_soon, lambda: self._arrive(task))
             return
         found = self.units.execute(task.nexus, task.lun, task.command, [task.data])
-        if isinstance(found, Answer):
+        if isinstance(found, CommandResult):
             self._answer(task, found)
             return
         self._tasks.append(task)
-        self._next(task, found, 0)
+        self._schedule_operation(task, found, 0)
 
-    def _next(self, task: Task, work: Work, number: int) -> None:
+    def _schedule_operation(self, task: Task, work: Work, number: int) -> None:
         if task.is_aborted or number == len(work.deeds):
-            self._ended(task, work.answer)
+            self._complete(task, work.answer)
             return
-        deed = work.deeds[number]
-        if isinstance(deed, medium.AbortTasks):
+        operation = work.deeds[number]
+        if isinstance(operation, medium.AbortTasks):
             for other in self._tasks:
-                if other.nexus in deed.nexuses and other.lun == task.lun and other is not task:
+                if other.nexus in operation.nexuses and other.lun == task.lun and other is not task:
                     other.is_aborted = True
-        if isinstance(deed, medium.WriteMedium):
-            task.write = deed
+        if isinstance(operation, medium.WriteMedium):
+            task.write = operation
         low, high = SLOW_SERVICE_S if self.is_slow else SERVICE_S
         self.slowed += self.is_slow
-        takes_s = self.random.uniform(low, high)
-        self.world.after(takes_s, self._soon, lambda: self._do(task, work, number))
+        duration_s = self.random.uniform(low, high)
+        self.world.after(
+            duration_s, self._call_soon, lambda: self._execute_operation(task, work, number)
+        )
 
-    def _do(self, task: Task, work: Work, number: int) -> None:
+    def _execute_operation(self, task: Task, work: Work, number: int) -> None:
         if task not in self._tasks:
             return  # the target crashed meanwhile
-        kept, deed = self.media[task.lun], work.deeds[number]
-        match deed:
+        lun_medium, operation = self.media[task.lun], work.deeds[number]
+        match operation:
             case medium.ReadMedium(lba, blocks):
-                data = b"".join(kept.read(lba + at) for at in range(blocks))
-                work = Work(work.deeds, Answer(work.answer.status, data))
+                data = b"".join(lun_medium.read(lba + at) for at in range(blocks))
+                work = Work(work.deeds, CommandResult(work.answer.status, data))
             case medium.WriteMedium(lba, _, _, fua):
-                task.write, pieces = None, _pieces(deed)
-                kept.write(lba, pieces, fua)
-                self._accept(task, deed, pieces)
+                task.write, written_blocks = None, _split_blocks(operation)
+                lun_medium.write(lba, written_blocks, fua)
+                self._accept(task, operation, written_blocks)
             case medium.FlushMedium():
-                kept.flush()
+                lun_medium.flush()
             case medium.SaveReservations(record):
-                if record.number >= kept.record.number:
-                    kept.record = record
+                if record.number >= lun_medium.record.number:
+                    lun_medium.record = record
             case medium.AbortTasks() | medium.AwaitAborted() if not task.is_aborted:
                 if any(t.is_aborted and t.lun == task.lun and t is not task for t in self._tasks):
-                    self.world.after(0.001, self._soon, lambda: self._do(task, work, number))
+                    self.world.after(
+                        0.001, self._call_soon, lambda: self._execute_operation(task, work, number)
+                    )
                     return
-        self._next(task, work, number + 1)
+        self._schedule_operation(task, work, number + 1)
 
-    def _accept(self, task: Task, write: medium.WriteMedium, pieces: list[bytes]) -> None:
+    def _accept(self, task: Task, write: medium.WriteMedium, written_blocks: list[bytes]) -> None:
         disk = self.media[task.lun].disk
-        seen = Accepted(disk, task.nexus, write.key, write.lba, tuple(pieces), task.stamp)
+        seen = AcceptedWrite(
+            disk, task.nexus, write.key, write.lba, tuple(written_blocks), task.stamp
+        )
         self.on_accepted(seen)
 
-    def _ended(self, task: Task, answer: Answer) -> None:
+    def _complete(self, task: Task, answer: CommandResult) -> None:
         self._tasks.remove(task)
         if task.is_aborted:
-            self.units.cleared(task.lun, [task.nexus])
+            self.units.on_commands_cleared(task.lun, [task.nexus])
             self._lose(task)
         else:
             self._answer(task, answer)
 
-    def _answer(self, task: Task, answer: Answer) -> None:
-        self.world.after(self.random.uniform(*TRAVEL_S), self._arrives_back, task, answer)
+    def _answer(self, task: Task, answer: CommandResult) -> None:
+        self.world.after(self.random.uniform(*LATENCY_S), self._deliver_answer, task, answer)
 
-    def _arrives_back(self, task: Task, answer: Answer) -> None:
-        if self._under_way.pop(task, None) is not None:
-            task.answered(answer)
-
-
-def _pieces(write: medium.WriteMedium) -> list[bytes]:
-    whole = b"".join(write.buffers)
-    return [whole[at : at + BLOCK_BYTES] for at in range(0, len(whole), BLOCK_BYTES)]
+    def _deliver_answer(self, task: Task, answer: CommandResult) -> None:
+        if self._in_flight.pop(task, None) is not None:
+            task.on_answer(answer)
 
 
-def _ignore(_: Accepted) -> None:
+def _split_blocks(write: medium.WriteMedium) -> list[bytes]:
+    data = b"".join(write.buffers)
+    return [data[at : at + BLOCK_BYTES] for at in range(0, len(data), BLOCK_BYTES)]
+
+
+def _ignore(_: AcceptedWrite) -> None:
     pass

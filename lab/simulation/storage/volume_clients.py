@@ -9,25 +9,25 @@ from typing import TYPE_CHECKING, Any
 from agent.storage import events
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
-from lab.simulation.net import End, Link
+from lab.simulation.net import Link, LinkEnd
 from lab.simulation.storage.disk_paths import is_conflict
 from lab.simulation.storage.san import BLOCK_BYTES
 from protocol.disks import VolumeAccess, VolumeStatus
 from protocol.names import Epoch, Member, NetworkName, VmName, VolumeName
 from protocol.scsi.commands import Read, Write
 from protocol.scsi.status import Status
-from san.answers import Answer
+from san.results import CommandResult
 
 if TYPE_CHECKING:
     from lab.simulation.storage.disk_paths import DiskPath
     from lab.simulation.storage.disks import SimDisks
 
-DIAL_S = 0.5
-ATTACH_S = 3.0
+RETRY_INTERVAL_S = 0.5
+ATTACH_TIMEOUT_S = 3.0
 
 
 @dataclass(eq=False, slots=True)
-class Io:
+class GuestIo:
     """One guest read or write, across all retries.
 
     `done` gets None if it fails for good or is cancelled.
@@ -40,11 +40,11 @@ class Io:
     stamp: Any
     done: Callable[[bytes | None], None]
     was_sent: bool = False
-    is_unwanted: bool = False
+    is_cancelled: bool = False
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class OpenFile:
     """A file that is open or being opened."""
 
     path: str
@@ -52,261 +52,285 @@ class Wanted:
     vm_epoch: Epoch
 
 
-class SimClient:
+class SimVolumeClient:
     """One node's access to one shared volume."""
 
     def __init__(self, disks: "SimDisks", path: "DiskPath") -> None:
         self.disks, self.path, self.agent = disks, path, disks.agent
         self.machine = VolumeClient(self.agent.incarnation)
         self.volume = VolumeName("")
-        self.files: dict[int, Wanted] = {}
+        self.files: dict[int, OpenFile] = {}
         self._owner: Member | None = None
         self._networks: tuple[NetworkName, ...] = ()
         self._handles = itertools.count(1)
         self._numbers = itertools.count(1)
-        self._dial = 0
-        self._end: End | None = None
+        self._connection_id = 0
+        self._end: LinkEnd | None = None
         self._is_attached = False
-        self._waiting: list[Io] = []
-        self._at_owner: dict[int, tuple[int, Io]] = {}
-        self._busy: collections.Counter[int] = collections.Counter()
+        self._waiting: list[GuestIo] = []
+        self._redirected: dict[int, tuple[int, GuestIo]] = {}
+        self._in_flight: collections.Counter[int] = collections.Counter()
         self._draining: int | None = None
 
     # ---- state machine
 
-    def place(self, order: events.ReachVolume) -> None:
+    def set_owner(self, order: events.AttachVolume) -> None:
         self.volume, self._owner = order.volume, order.owner
         self._networks = order.networks or self.agent.cluster.networks
         owner = None if order.owner is None else order.owner.incarnation
-        self.disk_seen()
-        self._feed(client_events.Placed(client_events.Place(order.epoch, owner, order.mode)))
+        self.on_path_changed()
+        self._feed(
+            client_events.PlacementChanged(client_events.Placement(order.epoch, owner, order.mode))
+        )
 
-    def end(self) -> None:
-        self._hang_up()
+    def stop(self) -> None:
+        self._disconnect()
         for io in [*self._waiting]:
             io.done(None)
 
-    def disk_seen(self) -> None:
+    def on_path_changed(self) -> None:
         path = self.path
         generation = path.key[-1] if path.key else self.machine.disk.generation
-        seen = client_events.DiskSeen(
+        seen = client_events.DiskAccessChanged(
             generation, path.is_usable, path.is_lost, "The path to the disk is lost."
         )
         self._feed(seen)
 
     def _feed(self, event: client_events.ClientEvent) -> None:
         for action in self.machine.handle(event):
-            self._act(action)
+            self._execute(action)
 
-    def _act(self, action: client_events.ClientAction) -> None:
+    def _execute(self, action: client_events.ClientAction) -> None:
         match action:
-            case client_events.Reach():
-                self._hang_up()
-                self._dial += 1
-                self._try(self._dial, 0)
-            case client_events.HangUp():
-                self._hang_up()
-            case client_events.Drain(turn):
-                self._draining = turn
-                self.agent.later(0.0, self._look_drained)
+            case client_events.Connect():
+                self._disconnect()
+                self._connection_id += 1
+                self._connect(self._connection_id, 0)
+            case client_events.Disconnect():
+                self._disconnect()
+            case client_events.Drain(route_generation):
+                self._draining = route_generation
+                self.agent.call_later(0.0, self._check_drained)
             case client_events.GiveUpKey():
-                self.path.give_up()
-            case client_events.AskRedirect(turn, generation):
-                self._send(("redirect", turn, generation))
-            case client_events.AskDirect(turn):
-                self._send(("direct", turn))
-            case client_events.AskFile(handle, path, _, vm, vm_epoch):
+                self.path.give_up_key()
+            case client_events.RequestRedirect(route_generation, generation):
+                self._send(("redirect", route_generation, generation))
+            case client_events.RequestDirect(route_generation):
+                self._send(("direct", route_generation))
+            case client_events.RequestOpen(handle, path, _, vm, vm_epoch):
                 self._send(("open", handle, path, vm, vm_epoch))
-            case client_events.LookAgain(handle):
+            case client_events.RefreshExtents(handle):
                 if (file := self.files.get(handle)) is not None:
                     self._send(("open", handle, file.path, file.vm, file.vm_epoch))
             case client_events.Wake():
                 waiting, self._waiting = self._waiting, []
                 for io in waiting:
-                    self.agent.later(0.0, self.do, io)
-            case client_events.Show(access, reason):
-                self._show(access, reason)
+                    self.agent.call_later(0.0, self.submit, io)
+            case client_events.ReportAccess(access, reason):
+                self._report_status(access, reason)
             case client_events.ReturnGrant():
                 pass  # simulated files have no grants
 
-    def _show(self, access: VolumeAccess, reason: str) -> None:
+    def _report_status(self, access: VolumeAccess, reason: str) -> None:
         status = VolumeStatus(self.path.disk, self.volume, self.machine.epoch, access, reason)
-        self.disks.turned(status)
+        self.disks.report_volume_status(status)
 
     # ---- connection to the owner
 
-    def _hang_up(self) -> None:
-        self._dial += 1
+    def _disconnect(self) -> None:
+        self._connection_id += 1
         self._is_attached = False
         if self._end is not None:
             end, self._end = self._end, None
-            end.holder[0].close(end, "the client disconnected")
-        lost, self._at_owner = self._at_owner, {}
-        for turn, io in lost.values():
-            self._ended(turn)
+            end.link_ref[0].close(end, "the client disconnected")
+        lost, self._redirected = self._redirected, {}
+        for route_generation, io in lost.values():
+            self._on_io_ended(route_generation)
             self._waiting.append(io)  # the state machine may not yet know that the link is gone
         if lost:
-            self.agent.later(0.0, self._wake)
+            self.agent.call_later(0.0, self._resubmit_waiting)
 
-    def _wake(self) -> None:
+    def _resubmit_waiting(self) -> None:
         waiting, self._waiting = self._waiting, []
         for io in waiting:
-            self.do(io)
+            self.submit(io)
 
     def _send(self, message: Any) -> None:
         if self._end is not None and self._is_attached:
-            self._end.holder[0].send(self._end, message)
+            self._end.link_ref[0].send(self._end, message)
 
-    def _try(self, dial: int, nth: int) -> None:
-        if dial != self._dial or self._owner is None:
+    def _connect(self, connection_id: int, nth: int) -> None:
+        if connection_id != self._connection_id or self._owner is None:
             return
         network = self._networks[nth % len(self._networks)]
-        here, there = self.agent.node, self._owner.node
+        local, remote = self.agent.node, self._owner.node
         cluster = self.agent.cluster
-        if any([cluster.net.blocks(w) for w in ((network, here, there), (network, there, here))]):
-            self.agent.later(DIAL_S, self._missed, dial, nth, "The owner is unreachable.")
+        if any(
+            [cluster.net.blocks(w) for w in ((network, local, remote), (network, remote, local))]
+        ):
+            self.agent.call_later(
+                RETRY_INTERVAL_S,
+                self._on_connection_failed,
+                connection_id,
+                nth,
+                "The owner is unreachable.",
+            )
             return
-        owner = cluster.machines[there].agent
+        owner = cluster.machines[remote].agent
         if owner is None or owner.incarnation != self._owner.incarnation or owner.disks is None:
-            self.agent.later(DIAL_S, self._missed, dial, nth, "The owner is not running.")
+            self.agent.call_later(
+                RETRY_INTERVAL_S,
+                self._on_connection_failed,
+                connection_id,
+                nth,
+                "The owner is not running.",
+            )
             return
-        mine = End(here, self._later(self._heard, dial), self._later(self._closed, dial))
-        served: list[End] = []
-        heard = owner.disks.knocked(self.path.disk, self.machine.epoch, self.agent, served)
-        theirs = End(there, heard, _ignore)
-        served.append(theirs)
-        link = Link(cluster.net, network, mine, theirs)
-        mine.holder.append(link)
-        theirs.holder.append(link)
-        self._end = mine
-        link.send(mine, ("attach",))
-        self.agent.later(ATTACH_S, self._not_attached, dial, nth)
+        client_end = LinkEnd(
+            local,
+            self._bind(self._on_message, connection_id),
+            self._bind(self._on_closed, connection_id),
+        )
+        served: list[LinkEnd] = []
+        on_message = owner.disks.accept_client(
+            self.path.disk, self.machine.epoch, self.agent, served
+        )
+        owner_end = LinkEnd(remote, on_message, _ignore)
+        served.append(owner_end)
+        link = Link(cluster.net, network, client_end, owner_end)
+        client_end.link_ref.append(link)
+        owner_end.link_ref.append(link)
+        self._end = client_end
+        link.send(client_end, ("attach",))
+        self.agent.call_later(ATTACH_TIMEOUT_S, self._on_attach_timeout, connection_id, nth)
 
-    def _later(self, call: Callable[[int, Any], None], dial: int) -> Callable[[Any], None]:
-        return lambda word: self.agent.soon(call, dial, word)
+    def _bind(self, call: Callable[[int, Any], None], connection_id: int) -> Callable[[Any], None]:
+        return lambda payload: self.agent.call_soon(call, connection_id, payload)
 
-    def _not_attached(self, dial: int, nth: int) -> None:
-        if dial == self._dial and not self._is_attached and self._end is not None:
-            self._missed(dial, nth, "The owner did not respond.")
+    def _on_attach_timeout(self, connection_id: int, nth: int) -> None:
+        if connection_id == self._connection_id and not self._is_attached and self._end is not None:
+            self._on_connection_failed(connection_id, nth, "The owner did not respond.")
 
-    def _missed(self, dial: int, nth: int, reason: str) -> None:
-        if dial != self._dial:
+    def _on_connection_failed(self, connection_id: int, nth: int, reason: str) -> None:
+        if connection_id != self._connection_id:
             return
-        self._hang_up()
+        self._disconnect()
         self._feed(client_events.OwnerLost(self.machine.epoch, reason))
-        again = self._dial
-        self.agent.later(DIAL_S, self._try, again, nth + 1)
+        next_id = self._connection_id
+        self.agent.call_later(RETRY_INTERVAL_S, self._connect, next_id, nth + 1)
 
-    def _closed(self, dial: int, reason: str) -> None:
-        if dial == self._dial:
+    def _on_closed(self, connection_id: int, reason: str) -> None:
+        if connection_id == self._connection_id:
             self._end = None
-            self._missed(dial, 0, reason)
+            self._on_connection_failed(connection_id, 0, reason)
 
-    def _heard(self, dial: int, message: Any) -> None:
-        if dial != self._dial:
+    def _on_message(self, connection_id: int, message: Any) -> None:
+        if connection_id != self._connection_id:
             return
         epoch = self.machine.epoch
         match message:
             case ("attached",):
                 self._is_attached = True
-                self._feed(client_events.OwnerReached(epoch))
-            case ("agreed", "redirect", turn):
-                self._feed(client_events.RedirectAgreed(turn))
-            case ("agreed", "direct", turn):
-                self._feed(client_events.DirectAgreed(turn))
+                self._feed(client_events.OwnerConnected(epoch))
+            case ("agreed", "redirect", route_generation):
+                self._feed(client_events.RedirectAgreed(route_generation))
+            case ("agreed", "direct", route_generation):
+                self._feed(client_events.DirectAgreed(route_generation))
             case ("disagreed", _, _, reason):
-                self._missed(dial, 0, reason)
+                self._on_connection_failed(connection_id, 0, reason)
             case ("found", handle, extents):
                 size = sum(extent.blocks for extent in extents) * BLOCK_BYTES
-                self._feed(client_events.FileFound(handle, epoch, handle, size, extents))
+                self._feed(client_events.FileResolved(handle, epoch, handle, size, extents))
             case ("refused", handle, code, reason):
                 self._feed(client_events.FileRefused(handle, epoch, code, reason))
             case ("done" | "undone", number, *rest):
-                turn, io = self._at_owner.pop(number)
-                self._ended(turn)
+                route_generation, io = self._redirected.pop(number)
+                self._on_io_ended(route_generation)
                 if rest:
                     io.done(rest[0])
                 else:
-                    self.agent.later(0.05, self.do, io)
+                    self.agent.call_later(0.05, self.submit, io)
 
     # ---- files
 
     def open(self, path: str, vm: VmName, vm_epoch: Epoch) -> int:
         handle = next(self._handles)
-        self.files[handle] = Wanted(path, vm, vm_epoch)
-        self._feed(client_events.FileWanted(handle, path, True, vm, vm_epoch))
+        self.files[handle] = OpenFile(path, vm, vm_epoch)
+        self._feed(client_events.OpenRequested(handle, path, True, vm, vm_epoch))
         return handle
 
     def close(self, handle: int) -> None:
         if self.files.pop(handle, None) is not None:
-            self._feed(client_events.FileLeft(handle))
+            self._feed(client_events.FileClosed(handle))
 
-    def do(self, io: Io) -> None:
+    def submit(self, io: GuestIo) -> None:
         """Submit an I/O by the current route: direct, redirected or queued.
 
         A cancelled I/O ends here unless part of it may be in flight. In that case it waits until a
         route is open again, by which time the owner has finished it.
         """
-        way = self.machine.way(io.handle, io.offset, io.length, io.data is not None)
-        if io.is_unwanted and not (io.was_sent and isinstance(way, client_events.Wait)):
+        route = self.machine.route(io.handle, io.offset, io.length, io.data is not None)
+        if io.is_cancelled and not (io.was_sent and isinstance(route, client_events.Wait)):
             return io.done(None)
-        match way:
-            case client_events.Straight(turn, runs):
-                self._straight(io, turn, runs[0].disk_offset // BLOCK_BYTES)
-            case client_events.ThroughOwner(turn):
+        match route:
+            case client_events.DirectIo(route_generation, runs):
+                self._submit_direct(io, route_generation, runs[0].disk_offset // BLOCK_BYTES)
+            case client_events.RedirectedIo(route_generation):
                 io.was_sent = True
-                wanted = self.files[io.handle]
-                file = (wanted.path, str(wanted.vm), wanted.vm_epoch)
+                open_file = self.files[io.handle]
+                file = (open_file.path, str(open_file.vm), open_file.vm_epoch)
                 number = next(self._numbers)
-                self._busy[turn] += 1
-                self._at_owner[number] = (turn, io)
+                self._in_flight[route_generation] += 1
+                self._redirected[number] = (route_generation, io)
                 self._send(("io", number, file, io.offset, io.length, io.data, io.stamp))
             case client_events.Wait():
                 self._waiting.append(io)
-            case client_events.Ended():
+            case client_events.PermanentFailure():
                 io.done(None)
             case client_events.ConvertFirst():
                 raise AssertionError("simulated files have no unwritten blocks")
 
-    def _straight(self, io: Io, turn: int, lba: int) -> None:
+    def _submit_direct(self, io: GuestIo, route_generation: int, lba: int) -> None:
         io.was_sent = True
-        self._busy[turn] += 1
+        self._in_flight[route_generation] += 1
 
-        def answered(answer: Answer | None) -> None:
+        def on_answer(answer: CommandResult | None) -> None:
             if answer is None:
-                self._feed(client_events.IoFailed(turn, "The disk did not respond."))
-                self.path.lost()
-            self._ended(turn)
+                self._feed(client_events.IoFailed(route_generation, "The disk did not respond."))
+                self.path.on_timeout()
+            self._on_io_ended(route_generation)
             if answer is None:
-                self.do(io)
+                self.submit(io)
             elif answer.status is Status.GOOD:
                 io.done(bytes(answer.data))
             elif is_conflict(answer):
-                self.path.conflict("The disk rejected a write.")
-                self.do(io)
+                self.path.on_conflict("The disk rejected a write.")
+                self.submit(io)
             else:
-                self.agent.later(0.1, self.do, io)
+                self.agent.call_later(0.1, self.submit, io)
 
         blocks = io.length // BLOCK_BYTES
         command = Read(lba, blocks) if io.data is None else Write(lba, blocks, fua=True)
-        self.path.command(command, io.data or b"", answered, io.stamp)
+        self.path.command(command, io.data or b"", on_answer, io.stamp)
 
-    def forget(self, io: Io) -> None:
+    def cancel(self, io: GuestIo) -> None:
         """Cancel an I/O. It ends as soon as no part of it can be in flight."""
-        io.is_unwanted = True
+        io.is_cancelled = True
         if io in self._waiting and not io.was_sent:
             self._waiting.remove(io)
             io.done(None)
 
-    def _ended(self, turn: int) -> None:
-        self._busy[turn] -= 1
-        self._look_drained()
+    def _on_io_ended(self, route_generation: int) -> None:
+        self._in_flight[route_generation] -= 1
+        self._check_drained()
 
-    def _look_drained(self) -> None:
-        turn = self._draining
-        if turn is not None and not any(n for old, n in self._busy.items() if old < turn):
+    def _check_drained(self) -> None:
+        route_generation = self._draining
+        if route_generation is not None and not any(
+            n for old, n in self._in_flight.items() if old < route_generation
+        ):
             self._draining = None
-            self._feed(client_events.Drained(turn))
+            self._feed(client_events.Drained(route_generation))
 
 
 def _ignore(_: str) -> None:

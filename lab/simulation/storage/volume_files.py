@@ -37,13 +37,13 @@ class VolumeFiles:
     epoch: int
     files: dict[str, File] = field(default_factory=dict)
 
-    def block(self) -> bytes:
-        plain = {
+    def encode(self) -> bytes:
+        fields = {
             "label": self.label,
             "epoch": self.epoch,
-            "files": {path: [one.number, one.epochs] for path, one in self.files.items()},
+            "files": {path: [file.number, file.epochs] for path, file in self.files.items()},
         }
-        return json.dumps(plain).encode().ljust(BLOCK_BYTES, b"\0")
+        return json.dumps(fields).encode().ljust(BLOCK_BYTES, b"\0")
 
     @classmethod
     def read(cls, block: bytes) -> "VolumeFiles | None":
@@ -51,18 +51,18 @@ class VolumeFiles:
         text = block.rstrip(b"\0")
         if not text:
             return None
-        plain = json.loads(text)
-        files = {path: File(number, epochs) for path, (number, epochs) in plain["files"].items()}
-        return cls(plain["label"], plain["epoch"], files)
+        fields = json.loads(text)
+        files = {path: File(number, epochs) for path, (number, epochs) in fields["files"].items()}
+        return cls(fields["label"], fields["epoch"], files)
 
-    def why_not_open(self, path: str, vm: str, vm_epoch: int) -> str:
-        one = self.files.get(path)
-        newest = 0 if one is None else one.epochs.get(vm, 0)
+    def check_epoch(self, path: str, vm: str, vm_epoch: int) -> str:
+        file = self.files.get(path)
+        newest = 0 if file is None else file.epochs.get(vm, 0)
         if vm_epoch < newest:
             return f"Stale epoch {vm_epoch}: {vm} has already opened {path} at epoch {newest}."
         return ""
 
-    def opened(self, path: str, vm: str, vm_epoch: int) -> File:
-        one = self.files.setdefault(path, File(len(self.files)))
-        one.epochs[vm] = max(vm_epoch, one.epochs.get(vm, 0))
-        return one
+    def record_open(self, path: str, vm: str, vm_epoch: int) -> File:
+        file = self.files.setdefault(path, File(len(self.files)))
+        file.epochs[vm] = max(vm_epoch, file.epochs.get(vm, 0))
+        return file

@@ -18,7 +18,7 @@ from lab.simulation.cluster import SimCluster
 from protocol.disks import DiskId, VolumeAccess
 from protocol.names import NodeName, VmName, VolumeName
 
-FORMED_WITHIN_S = 60.0
+SETUP_TIMEOUT_S = 60.0
 
 
 def make_volumes(cluster: SimCluster) -> list[VolumeName]:
@@ -27,10 +27,10 @@ def make_volumes(cluster: SimCluster) -> list[VolumeName]:
     disks, volumes = cluster.storage_checks.disks, list[VolumeName]()
     enable = SetProperties((("EnableSharedVolumes", 1),))
     for disk in cluster.san.lun_of:
-        until(cluster, partial(disks.__contains__, disk), AddClusterDisk(disk))
-        until(cluster, partial(_is_volume, cluster, disk), enable, AddSharedVolume(disk))
+        submit_until(cluster, partial(disks.__contains__, disk), AddClusterDisk(disk))
+        submit_until(cluster, partial(_is_volume, cluster, disk), enable, AddSharedVolume(disk))
         volumes.append(VolumeName(disks[disk]["volume"]))
-    until(cluster, lambda: not volume_complaints(cluster))
+    submit_until(cluster, lambda: not volume_problems(cluster))
     return volumes
 
 
@@ -38,20 +38,20 @@ def _is_volume(cluster: SimCluster, disk: DiskId) -> bool:
     return bool(cluster.storage_checks.disks[disk]["volume"])
 
 
-def until(cluster: SimCluster, is_done: Callable[[], bool], *requests: Request) -> None:
+def submit_until(cluster: SimCluster, is_done: Callable[[], bool], *requests: Request) -> None:
     """Submit `requests` every simulated second until `is_done`; any of them can fail for lack of a
     leader. Raises AssertionError on timeout.
     """
-    give_up_at = cluster.world.now + FORMED_WITHIN_S
+    deadline_s = cluster.world.now + SETUP_TIMEOUT_S
     while not is_done():
-        if cluster.world.now > give_up_at:
+        if cluster.world.now > deadline_s:
             raise AssertionError(f"timed out in a lab without faults: {requests}")
         for request in requests:
-            cluster.ask(request)
+            cluster.submit(request)
         cluster.run(1.0)
 
 
-def volume_complaints(cluster: SimCluster) -> list[str]:
+def volume_problems(cluster: SimCluster) -> list[str]:
     """Return a message for each volume that is not online, and for each node that lacks its current
     owner or the expected direct access.
     """
@@ -72,7 +72,7 @@ def volume_complaints(cluster: SimCluster) -> list[str]:
     return found
 
 
-def begin_anew(cluster: SimCluster) -> None:
+def restart_fenced_agents(cluster: SimCluster) -> None:
     """Restart the agents that have lost a disk, as an operator would: their incarnation never
     regains it.
     """
@@ -85,17 +85,17 @@ def begin_anew(cluster: SimCluster) -> None:
             cluster.world.after(0.2, machine.start)
 
 
-def put_right(cluster: SimCluster) -> None:
+def repair_cluster(cluster: SimCluster) -> None:
     """Restart agents that lost a disk, end redirection, start stopped and failed VMs, and resume
     paused nodes.
     """
-    begin_anew(cluster)
+    restart_fenced_agents(cluster)
     for row in cluster.storage_checks.disks.values():
         if row["redirected"]:
-            cluster.ask(RedirectVolume(row["volume"], False))
+            cluster.submit(RedirectVolume(row["volume"], False))
     for name, value in cluster.checker.vms.items():
         if value["wish"] == "off" or value["failed"]:
-            cluster.ask(StartVm(VmName(name)))
-    for node in cluster.truth.range("node/"):
+            cluster.submit(StartVm(VmName(name)))
+    for node in cluster.store.range("node/"):
         if node.value and node.value["paused"]:
-            cluster.ask(ResumeNode(NodeName(node.value["name"])))
+            cluster.submit(ResumeNode(NodeName(node.value["name"])))

@@ -7,27 +7,27 @@ from typing import TYPE_CHECKING, Any
 from agent.storage import events
 from agent.storage.csv import owner_events
 from agent.storage.csv.owner import OwnerPhase, VolumeOwner
-from lab.simulation.net import End
+from lab.simulation.net import LinkEnd
 from lab.simulation.storage.disk_paths import is_conflict
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.storage.volume_files import HEAD_LBA, VolumeFiles
-from protocol.disks import KEY_BYTES, NO_KEY, FencedLife, RegistrationKey
+from protocol.disks import KEY_BYTES, NO_KEY, FenceTarget, RegistrationKey
 from protocol.messages import WriteFile
 from protocol.names import ClusterId, Epoch, Incarnation, VolumeName
 from protocol.scsi.commands import PersistentReserveIn, Read, Write
 from protocol.scsi.persistent import InAction, OutAction, Reservation
 from protocol.scsi.status import Status
-from san.answers import Answer
+from san.results import CommandResult
 
 if TYPE_CHECKING:
     from lab.simulation.storage.disk_paths import DiskPath
     from lab.simulation.storage.disks import SimDisks
 
-AGAIN_S = 0.02
+POLL_INTERVAL_S = 0.02
 Reply = Callable[..., None]
 
 
-class SimOwner:
+class SimVolumeOwner:
     """One node's ownership of one disk at one epoch."""
 
     def __init__(
@@ -37,12 +37,12 @@ class SimOwner:
         self.agent = disks.agent
         self.machine = VolumeOwner(cluster, self.agent.incarnation, path.key, epoch, disks.members)
         self.files: VolumeFiles | None = None
-        self.served: collections.Counter[Incarnation] = collections.Counter()
+        self.in_flight: collections.Counter[Incarnation] = collections.Counter()
         """Redirected I/Os in flight to the disk, by client."""
 
         self._links: dict[Incarnation, Callable[[Any], None]] = {}
         self._closers: dict[Incarnation, Callable[[str], None]] = {}
-        self._asked: dict[int, tuple[str, int, Callable[[Any], None]]] = {}
+        self._pending_requests: dict[int, tuple[str, int, Callable[[Any], None]]] = {}
         self._tokens = 0
         self._saving = False
         self._unsaved: list[Callable[[], None]] = []
@@ -57,117 +57,117 @@ class SimOwner:
 
     # ---- state machine
 
-    def begin(self, volume: VolumeName) -> None:
-        for action in self.machine.begin(volume):
-            self._act(action)
+    def start(self, volume: VolumeName) -> None:
+        for action in self.machine.start(volume):
+            self._execute(action)
 
-    def ordered(self, volume: VolumeName) -> None:
+    def on_own_order(self, volume: VolumeName) -> None:
         self._feed(owner_events.OwnOrdered(volume))
 
     def release(self, clear: bool) -> None:
         self._feed(owner_events.ReleaseOrdered(clear))
 
-    def path_lost(self) -> None:
+    def on_path_lost(self) -> None:
         if self.machine.phase is not OwnerPhase.OVER:
             self._feed(owner_events.Faulted("The owner's path to the disk is lost."))
 
-    def members_changed(self, members: frozenset[Incarnation]) -> None:
+    def on_members_changed(self, members: frozenset[Incarnation]) -> None:
         self._feed(owner_events.MembersChanged(members))
 
-    def fence(self, lives: Iterable[FencedLife], done: Callable[[], None]) -> None:
+    def fence(self, incarnations: Iterable[FenceTarget], done: Callable[[], None]) -> None:
         """Fence these incarnations, and call `done` once none of their I/O is in flight."""
-        lives = tuple(lives)
-        self._feed(owner_events.LivesFenced(lives))
-        out = {life.incarnation for life in lives}
+        incarnations = tuple(incarnations)
+        self._feed(owner_events.FenceOrdered(incarnations))
+        fenced = {incarnation.incarnation for incarnation in incarnations}
 
-        def look() -> None:
-            if any(self.served[life] for life in out):
-                self.agent.later(AGAIN_S, look)
+        def poll() -> None:
+            if any(self.in_flight[incarnation] for incarnation in fenced):
+                self.agent.call_later(POLL_INTERVAL_S, poll)
             else:
                 done()
 
-        look()
+        poll()
 
     def _feed(self, event: owner_events.OwnerEvent) -> None:
         for action in self.machine.handle(event):
-            self._act(action)
+            self._execute(action)
 
-    def _act(self, action: owner_events.OwnerAction) -> None:
+    def _execute(self, action: owner_events.OwnerAction) -> None:
         match action:
-            case owner_events.LookAtReservation():
-                self._look_at_reservation()
+            case owner_events.ReadReservation():
+                self._read_reservation()
             case owner_events.Reserve():
-                self.path.reserve(OutAction.RESERVE, self._key, 0, self._reserved)
-            case owner_events.TakeReservation(holder):
+                self.path.reserve(OutAction.RESERVE, self._key, 0, self._on_reserved)
+            case owner_events.PreemptReservation(holder):
                 number = int.from_bytes(holder, "big")
-                self.path.reserve(OutAction.PREEMPT, self._key, number, self._reserved)
+                self.path.reserve(OutAction.PREEMPT, self._key, number, self._on_reserved)
             case owner_events.Mount():
-                self.path.command(Read(HEAD_LBA, 1), b"", self._head_read)
+                self.path.command(Read(HEAD_LBA, 1), b"", self._on_header_read)
             case owner_events.RemoveKeys(incarnation, generation, token):
                 self._remove_keys(incarnation, generation, token)
             case owner_events.Quiesce():
                 self._quiesce()
             case owner_events.Unmount(clear):
                 self._unmount(clear)
-            case owner_events.Answer(token, reason):
+            case owner_events.ReplyToClient(token, reason):
                 self._answer(token, reason)
-            case owner_events.Drop(incarnation, reason):
+            case owner_events.DropClient(incarnation, reason):
                 self._links.pop(incarnation, None)
                 if (close := self._closers.pop(incarnation, None)) is not None:
                     close(reason)
-            case owner_events.SayTaken(reason):
-                self._said_taken(reason)
-            case owner_events.SayGiven(is_clean, reason):
-                self._said_given(is_clean, reason)
-            case owner_events.ForgetHolder():
+            case owner_events.ReportAcquired(reason):
+                self._report_acquired(reason)
+            case owner_events.ReportReleased(is_clean, reason):
+                self._report_released(is_clean, reason)
+            case owner_events.RevokeGrants():
                 pass  # simulated files have no grants: each is one fixed extent
 
-    def _said_taken(self, reason: str) -> None:
+    def _report_acquired(self, reason: str) -> None:
         if not reason and self.machine.is_mounted:
             checks = self.agent.cluster.storage_checks
-            checks.serves(self.path.disk, self.agent.incarnation, self.epoch)
-        self.disks.say(events.DiskTaken(self.path.disk, self.epoch, reason))
+            checks.on_serving(self.path.disk, self.agent.incarnation, self.epoch)
+        self.disks.post(events.DiskAcquired(self.path.disk, self.epoch, reason))
 
-    def _said_given(self, is_clean: bool, reason: str) -> None:
+    def _report_released(self, is_clean: bool, reason: str) -> None:
         checks = self.agent.cluster.storage_checks
-        checks.serves_no_more(self.path.disk, self.agent.incarnation)
-        self.disks.say(events.DiskGiven(self.path.disk, self.epoch, is_clean, reason))
+        checks.on_stopped_serving(self.path.disk, self.agent.incarnation)
+        self.disks.post(events.DiskRelinquished(self.path.disk, self.epoch, is_clean, reason))
 
     # ---- reservation and mount
 
-    def _look_at_reservation(self) -> None:
+    def _read_reservation(self) -> None:
         held: list[RegistrationKey | None] = []
 
-        def read(answer: Answer | None) -> None:
+        def read(answer: CommandResult | None) -> None:
             if not self._is_good(answer):
-                return self._faulted(answer)
+                return self._on_error(answer)
             assert answer is not None
             key = Reservation.read(bytes(answer.data)).key
             held.append(RegistrationKey(key.to_bytes(KEY_BYTES, "big")) if key else None)
-            self.path.keys(keyed)
+            self.path.read_keys(on_keys)
 
-        def keyed(keys: tuple[int, ...] | None) -> None:
+        def on_keys(keys: tuple[int, ...] | None) -> None:
             if keys is None:
-                return self._faulted(None)
+                return self._on_error(None)
             all_keys = tuple(RegistrationKey(key.to_bytes(KEY_BYTES, "big")) for key in keys)
-            self._feed(owner_events.ReservationSeen(held[0], all_keys))
+            self._feed(owner_events.ReservationRead(held[0], all_keys))
 
         self.path.command(PersistentReserveIn(InAction.READ_RESERVATION), b"", read)
 
-    def _reserved(self, answer: Answer | None) -> None:
+    def _on_reserved(self, answer: CommandResult | None) -> None:
         if self._is_good(answer):
             self._feed(owner_events.Reserved())
         else:
-            self._faulted(answer)
+            self._on_error(answer)
 
-    def _head_read(self, answer: Answer | None) -> None:
+    def _on_header_read(self, answer: CommandResult | None) -> None:
         if not self._is_good(answer):
-            return self._faulted(answer)
+            return self._on_error(answer)
         assert answer is not None
         files = VolumeFiles.read(bytes(answer.data))
         if files is None or files.epoch > self.epoch:
-            why = "The volume is missing or belongs to a newer owner."
-            return self._feed(owner_events.Faulted(why, is_refusal=True))
+            error = "The volume is missing or belongs to a newer owner."
+            return self._feed(owner_events.Faulted(error, is_refusal=True))
         files.epoch = self.epoch
         self.files = files
         self.save(lambda: self._feed(owner_events.Mounted(())))
@@ -185,93 +185,103 @@ class SimOwner:
         assert self.files is not None
         waiting, self._unsaved, self._saving = self._unsaved, [], True
 
-        def answered(answer: Answer | None) -> None:
+        def on_answer(answer: CommandResult | None) -> None:
             self._saving = False
             if not self._is_good(answer):
-                return self._faulted(answer)
+                return self._on_error(answer)
             for done in waiting:
                 done()
             if self._unsaved:
                 self._save()
 
         command = Write(HEAD_LBA, 1, fua=True)
-        self.path.command(command, self.files.block(), answered, self._stamp)
+        self.path.command(command, self.files.encode(), on_answer, self._stamp)
 
-    def _is_good(self, answer: Answer | None) -> bool:
+    def _is_good(self, answer: CommandResult | None) -> bool:
         return answer is not None and answer.status is Status.GOOD
 
-    def _faulted(self, answer: Answer | None) -> None:
+    def _on_error(self, answer: CommandResult | None) -> None:
         if answer is None:
             self._feed(owner_events.Faulted("The disk did not respond."))
-            self.path.lost()
+            self.path.on_timeout()
             return
         self._feed(owner_events.Faulted("The disk rejected the command."))
         if is_conflict(answer) and self.path.key == self.machine.key != NO_KEY:
-            self.path.conflict("This node's key is no longer valid.")
+            self.path.on_conflict("This node's key is no longer valid.")
 
     def _quiesce(self) -> None:
-        if self._saving or self.served.total():
-            self.agent.later(AGAIN_S, self._quiesce)
+        if self._saving or self.in_flight.total():
+            self.agent.call_later(POLL_INTERVAL_S, self._quiesce)
         else:
             self._feed(owner_events.Quiesced())
 
     def _unmount(self, clear: bool) -> None:
-        def cleared(answer: Answer | None) -> None:
+        def on_cleared(answer: CommandResult | None) -> None:
             if self._is_good(answer):
                 self._feed(owner_events.Unmounted())
             else:
-                self._faulted(answer)
+                self._on_error(answer)
 
         if clear:
-            self.path.reserve(OutAction.CLEAR, self._key, 0, cleared)
+            self.path.reserve(OutAction.CLEAR, self._key, 0, on_cleared)
         else:
             self._feed(owner_events.Unmounted())
 
     def _remove_keys(self, incarnation: Incarnation, generation: int, token: int) -> None:
-        def removed(reason: str) -> None:
+        def on_removed(reason: str) -> None:
             if reason:
-                self._feed(owner_events.KeysStayed(incarnation, token, reason))
+                self._feed(owner_events.KeyRemovalFailed(incarnation, token, reason))
             else:
                 self._feed(owner_events.KeysRemoved(incarnation, generation, token))
 
-        self.path.remove(self.cluster, [FencedLife(incarnation, generation)], removed)
+        self.path.fence(self.cluster, [FenceTarget(incarnation, generation)], on_removed)
 
     # ---- clients
 
-    def comes_in(self, incarnation: Incarnation, end: End, send: Callable[[Any], None]) -> str:
+    def admit_client(
+        self, incarnation: Incarnation, end: LinkEnd, send: Callable[[Any], None]
+    ) -> str:
         """Admit a client. Return the reason for rejecting it, or ""."""
-        denied = self.machine.comes_in(incarnation)
+        denied = self.machine.check_attach(incarnation)
         if denied is not None:
             return denied.reason
         self._links[incarnation] = send
-        self._closers[incarnation] = lambda reason: end.holder[0].close(end, reason)
-        self._feed(owner_events.ClientCame(incarnation))
+        self._closers[incarnation] = lambda reason: end.link_ref[0].close(end, reason)
+        self._feed(owner_events.ClientAttached(incarnation))
         return ""
 
-    def heard(self, incarnation: Incarnation, send: Callable[[Any], None], message: Any) -> None:
+    def on_message(
+        self, incarnation: Incarnation, send: Callable[[Any], None], message: Any
+    ) -> None:
         if self._links.get(incarnation) is not send:
             return
         match message:
-            case ("redirect", turn, generation):
-                token = self._token("redirect", turn, send)
-                self._feed(owner_events.RedirectWanted(incarnation, generation, token))
-            case ("direct", turn):
+            case ("redirect", route_generation, generation):
+                token = self._new_token("redirect", route_generation, send)
+                self._feed(owner_events.RedirectRequested(incarnation, generation, token))
+            case ("direct", route_generation):
                 self._feed(
-                    owner_events.DirectWanted(incarnation, self._token("direct", turn, send))
+                    owner_events.DirectRequested(
+                        incarnation, self._new_token("direct", route_generation, send)
+                    )
                 )
             case ("open", handle, path, vm, vm_epoch):
                 self._open(send, handle, path, vm, vm_epoch)
             case ("io", number, file, offset, length, data, stamp):
-                self._io(incarnation, send, number, file, offset, length, data, stamp)
+                self._serve_io(incarnation, send, number, file, offset, length, data, stamp)
 
-    def _token(self, what: str, turn: int, send: Callable[[Any], None]) -> int:
+    def _new_token(self, kind: str, route_generation: int, send: Callable[[Any], None]) -> int:
         self._tokens += 1
-        self._asked[self._tokens] = (what, turn, send)
+        self._pending_requests[self._tokens] = (kind, route_generation, send)
         return self._tokens
 
     def _answer(self, token: int, reason: str) -> None:
-        what, turn, send = self._asked.pop(token)
-        send(("agreed", what, turn) if not reason else ("disagreed", what, turn, reason))
+        kind, route_generation, send = self._pending_requests.pop(token)
+        send(
+            ("agreed", kind, route_generation)
+            if not reason
+            else ("disagreed", kind, route_generation, reason)
+        )
 
     def _open(
         self, send: Callable[[Any], None], handle: int, path: str, vm: str, vm_epoch: int
@@ -279,12 +289,12 @@ class SimOwner:
         files = self.files
         if files is None or self.machine.phase is not OwnerPhase.OWNED:
             return
-        if why := files.why_not_open(path, vm, vm_epoch):
-            return send(("refused", handle, "stale-epoch", why))
-        file = files.opened(path, vm, vm_epoch)
+        if error := files.check_epoch(path, vm, vm_epoch):
+            return send(("refused", handle, "stale-epoch", error))
+        file = files.record_open(path, vm, vm_epoch)
         self.save(lambda: send(("found", handle, file.extents)))
 
-    def _io(
+    def _serve_io(
         self,
         incarnation: Incarnation,
         send: Callable[[Any], None],
@@ -298,22 +308,22 @@ class SimOwner:
         agent, (path, vm, vm_epoch) = self.agent, file
         has_lease = agent.lease.end_s > agent.machine.clock.now
         request = WriteFile(number, 0, offset, True, length)
-        denied = self.machine.admits(incarnation, request, has_lease)
+        denied = self.machine.check_request(incarnation, request, has_lease)
         if denied is not None or self.files is None or path not in self.files.files:
             return send(("undone", number))
-        if self.files.why_not_open(path, vm, vm_epoch):
+        if self.files.check_epoch(path, vm, vm_epoch):
             return send(("undone", number))
         lba = self.files.files[path].extents[0].start + offset // BLOCK_BYTES
-        self.served[incarnation] += 1
+        self.in_flight[incarnation] += 1
 
-        def answered(answer: Answer | None) -> None:
-            self.served[incarnation] -= 1
+        def on_answer(answer: CommandResult | None) -> None:
+            self.in_flight[incarnation] -= 1
             if not self._is_good(answer):
                 send(("undone", number))
-                return self._faulted(answer)
+                return self._on_error(answer)
             assert answer is not None
             send(("done", number, answer.data))
 
         blocks = length // BLOCK_BYTES
         command = Read(lba, blocks) if data is None else Write(lba, blocks, fua=True)
-        self.path.command(command, data or b"", answered, stamp)
+        self.path.command(command, data or b"", on_answer, stamp)

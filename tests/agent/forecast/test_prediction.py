@@ -7,8 +7,13 @@ import pytest
 from agent.forecast.prediction import Sample, predict
 from agent.policies import BUILT_IN, Another, Decision, Policy, Seen
 from protocol.errors import Refused
-from protocol.messages import Forecast, Savings, Spread, WayAhead
-from protocol.migration_options import AS_USUAL, Compress, Marking, MigrationOptions
+from protocol.messages import Forecast, PathEstimate, Savings, Spread
+from protocol.migration_options import (
+    DEFAULT_MIGRATION_OPTIONS,
+    Compress,
+    Marking,
+    MigrationOptions,
+)
 from protocol.names import PAGE_BYTES
 from tests.agent.forecast.writers import SAMPLED_S, Random, windows
 
@@ -21,9 +26,9 @@ NONE, ALL = Spread(0.0, 0.0, 0.0), Spread(1.0, 1.0, 1.0)
 GIGABIT = Spread(117 * MB, 117 * MB, 117 * MB)
 
 
-def way(wire: Spread = GIGABIT) -> WayAhead:
+def way(wire: Spread = GIGABIT) -> PathEstimate:
     none = Spread(0.0, 0.0, 0.0)
-    return WayAhead(wire, none, none, Spread(0.02, 0.02, 0.02), "test")
+    return PathEstimate(wire, none, none, Spread(0.02, 0.02, 0.02), "test")
 
 
 def sample(rate_bytes_per_s: float, **fields: float) -> Sample:
@@ -34,7 +39,7 @@ def sample(rate_bytes_per_s: float, **fields: float) -> Sample:
 def foretold(
     rate_bytes_per_s: float,
     policy: str = "downtime",
-    ways: WayAhead | None = None,
+    ways: PathEstimate | None = None,
     marking: Marking = Marking.ROUND,
     rounds_max: int = 10,
 ) -> Forecast:
@@ -117,13 +122,13 @@ def test_zero_pages_and_compression_shorten_it() -> None:
     assert packed.total_s.likely == pytest.approx(plain.total_s.likely * 0.2, rel=0.1)
 
 
-def with_savings(**spreads: Spread | None) -> WayAhead:
+def with_savings(**spreads: Spread | None) -> PathEstimate:
     known = {"kept_share": NONE, "packed_share": None, "delta_share": ALL, "page_s": NONE}
     return replace(way(), savings=Savings(**{**known, **spreads}))  # type: ignore[arg-type]
 
 
 def by_2008r2(
-    ways: WayAhead, rate_mb_per_s: int = 1, travel: MigrationOptions = AS_USUAL
+    ways: PathEstimate, rate_mb_per_s: int = 1, travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
 ) -> Forecast:
     policy, seen = BUILT_IN.find("2008r2"), Seen((), PAGES, travel)
     return predict(sample(rate_mb_per_s * MB), ways, "2008r2", policy, seen)

@@ -5,8 +5,8 @@ import math
 import numpy as np
 import pytest
 
-from agent.forecast.rounds import Dirt, Load, Speed, play
-from agent.forecast.working_set import Curve
+from agent.forecast.rounds import DirtyModel, Load, Speed, simulate
+from agent.forecast.working_set import WorkingSetCurve
 from agent.policies import BUILT_IN, Another, Seen
 from protocol.migration_options import Marking
 from protocol.names import PAGE_BYTES
@@ -26,8 +26,8 @@ GUESTS = {
 
 def foretold(guest: Guest, marking: Marking, rounds: int) -> list[tuple[int, int]]:
     seen = windows(guest, (*SAMPLED_S, 3.0))
-    dirt = Dirt(Load(MEMORY_PAGES, 0, 1.0, marking), Curve.of(seen, MEMORY_PAGES))
-    told = [dirt.travel(number, SPEED, Another("again")) for number in range(rounds)]
+    dirt = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, marking), WorkingSetCurve.fit(seen, MEMORY_PAGES))
+    told = [dirt.run_round(number, SPEED, Another("again")) for number in range(rounds)]
     return [(record.pages, record.dirty_pages_at_end) for record in told]
 
 
@@ -83,33 +83,33 @@ def test_leaving_out_what_was_written_again_leaves_what_the_root_of_the_ratio_wo
 
 
 def test_zero_pages_take_no_time_and_only_once() -> None:
-    curve = Curve.of(windows(GUESTS["calm"]), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(windows(GUESTS["calm"]), MEMORY_PAGES)
     half = Load(MEMORY_PAGES, MEMORY_PAGES // 2, 1.0, Marking.ROUND)
-    dirt = Dirt(half, curve)
+    dirt = DirtyModel(half, curve)
 
-    first, second = (dirt.travel(number, SPEED, Another("again")) for number in range(2))
+    first, second = (dirt.run_round(number, SPEED, Another("again")) for number in range(2))
 
     assert first.seconds == pytest.approx(MEMORY_PAGES / 2 / PAGES_PER_S)
     assert (first.zero_pages, second.zero_pages) == (MEMORY_PAGES // 2, 0)
 
 
 def test_a_throttled_guest_writes_as_slowly_as_it_runs() -> None:
-    curve = Curve.of(windows(GUESTS["uniform"]), MEMORY_PAGES)
-    free = Dirt(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
-    slow = Dirt(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
+    curve = WorkingSetCurve.fit(windows(GUESTS["uniform"]), MEMORY_PAGES)
+    free = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
+    slow = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
 
-    freely = free.travel(0, SPEED, Another("again"))
-    slowly = slow.travel(0, SPEED, Another("again", throttle=0.9))
+    freely = free.run_round(0, SPEED, Another("again"))
+    slowly = slow.run_round(0, SPEED, Another("again", throttle=0.9))
 
     assert slowly.dirty_pages_at_end == pytest.approx(curve.pages_in(freely.seconds / 10), abs=1)
     assert slowly.throttle == 0.9
 
 
 def test_a_policy_of_rounds_is_followed_to_its_last_round() -> None:
-    curve = Curve.of(windows(GUESTS["hot and cold"]), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(windows(GUESTS["hot and cold"]), MEMORY_PAGES)
     load = Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND)
 
-    played = play(load, SPEED, curve, BUILT_IN.find("2008r2"), Seen((), MEMORY_PAGES))
+    played = simulate(load, SPEED, curve, BUILT_IN.find("2008r2"), Seen((), MEMORY_PAGES))
 
     assert len(played.rounds) == 11
     assert played.reason.startswith("Reached the limit of 10 rounds")
@@ -117,10 +117,10 @@ def test_a_policy_of_rounds_is_followed_to_its_last_round() -> None:
 
 
 def test_a_policy_without_an_end_is_ended_by_the_bound_and_says_so() -> None:
-    curve = Curve.of(windows(Random(((4000, 20_000.0),))), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(windows(Random(((4000, 20_000.0),))), MEMORY_PAGES)
     load = Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND)
 
-    played = play(
+    played = simulate(
         load, SPEED, curve, BUILT_IN.find("downtime"), Seen((), MEMORY_PAGES, bound_rounds=20)
     )
 
@@ -129,10 +129,10 @@ def test_a_policy_without_an_end_is_ended_by_the_bound_and_says_so() -> None:
 
 
 def test_a_rate_that_the_policy_asks_for_is_kept() -> None:
-    curve = Curve.of(windows(GUESTS["calm"]), MEMORY_PAGES)
-    dirt = Dirt(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
+    curve = WorkingSetCurve.fit(windows(GUESTS["calm"]), MEMORY_PAGES)
+    dirt = DirtyModel(Load(MEMORY_PAGES, 0, 1.0, Marking.ROUND), curve)
 
-    record = dirt.travel(0, SPEED, Another("slowly", rate_bytes_per_s=PAGE_BYTES * 1000.0))
+    record = dirt.run_round(0, SPEED, Another("slowly", rate_bytes_per_s=PAGE_BYTES * 1000.0))
 
     assert record.seconds == pytest.approx(MEMORY_PAGES / 1000)
 
@@ -142,10 +142,12 @@ def test_pages_that_have_their_turn_early_are_written_again_only_afterwards(
     marking: Marking,
 ) -> None:
     """A set at the lower end of the memory is sent before it is written, one at its end after."""
-    curve = Curve.of(windows(GUESTS["uniform"]), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(windows(GUESTS["uniform"]), MEMORY_PAGES)
     low, high = (0.01, 0.05, 0.1), (0.9, 0.95, 0.99)
     early, late = (
-        Dirt(Load(MEMORY_PAGES, 0, 1.0, marking, places), curve).travel(0, SPEED, Another("all"))
+        DirtyModel(Load(MEMORY_PAGES, 0, 1.0, marking, places), curve).run_round(
+            0, SPEED, Another("all")
+        )
         for places in (low, high)
     )
 

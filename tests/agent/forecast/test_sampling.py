@@ -7,16 +7,16 @@ import pytest
 from agent import actions, events
 from agent.core import AgentCore
 from agent.forecast.prediction import Sample
-from agent.forecast.sampling import answer
+from agent.forecast.sampling import forecast_reply
 from agent.policies import BUILT_IN
 from protocol import messages
-from protocol.messages import Spread, WayAhead, Window, WritesForecast
+from protocol.messages import PathEstimate, Spread, Window, WritesForecast
 from protocol.names import Epoch, Hold, VmName
 from tests.agent.ground import CLUSTER, TERM, VM, life
 from tests.agent.leader import living, migrate, running, said, told
 
 ONE = Spread(1.0, 0.5, 2.0)
-WAY = WayAhead(Spread(1e8, 9e7, 1.1e8), Spread(0, 0, 0), ONE, ONE, "test")
+WAY = PathEstimate(Spread(1e8, 9e7, 1.1e8), Spread(0, 0, 0), ONE, ONE, "test")
 SEEN = (Window(0.1, Spread(10, 8, 12)), Window(1.0, Spread(40, 35, 50)))
 
 
@@ -39,8 +39,8 @@ def test_a_guest_that_runs_is_watched_and_the_answer_told() -> None:
 
     assert isinstance(watch, actions.SampleWrites)
     assert (watch.order, watch.policies) == (order(), BUILT_IN)
-    found = answer(watch, Sample(SEEN, 1000), 0.01)
-    assert said([*core.handle(events.Answered(found), 1.0)]) == [found]
+    found = forecast_reply(watch, Sample(SEEN, 1000), 0.01)
+    assert said([*core.handle(events.QueryAnswered(found), 1.0)]) == [found]
 
 
 def test_without_a_policy_there_is_a_forecast_by_each_and_else_by_the_one() -> None:
@@ -50,7 +50,7 @@ def test_without_a_policy_there_is_a_forecast_by_each_and_else_by_the_one() -> N
     assert isinstance(every, actions.SampleWrites)
     assert isinstance(one, actions.SampleWrites)
 
-    found = [answer(action, Sample(SEEN, 1000), 0.0) for action in (every, one)]
+    found = [forecast_reply(action, Sample(SEEN, 1000), 0.0) for action in (every, one)]
 
     assert {told.policy for told in found[0].forecasts} == set(BUILT_IN.known)
     assert [told.policy for told in found[1].forecasts] == ["clark"]
@@ -60,7 +60,7 @@ def test_what_was_cut_short_before_anything_was_seen_says_so() -> None:
     (watch,) = told(running(living()), order())
     assert isinstance(watch, actions.SampleWrites)
 
-    found = answer(watch, Sample((), 1000), 0.0)
+    found = forecast_reply(watch, Sample((), 1000), 0.0)
 
     assert found.reason == "A migration of sql01 started before any sample was taken."
 

@@ -3,7 +3,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from agent.forecast.working_set import Curve, joined
+from agent.forecast.working_set import WorkingSetCurve, merge_windows
 from protocol.messages import Spread, Window
 from tests.agent.forecast.writers import SAMPLED_S, Guest, Random, Sweep, windows
 
@@ -17,7 +17,7 @@ SWEEP = Sweep(4000, 2000.0)
 @pytest.mark.parametrize("guest", [UNIFORM, HOT_AND_COLD, THREE, SWEEP])
 @pytest.mark.parametrize("seconds", [0.0005, 0.002, 0.02, 0.06, 0.2, 0.5, 0.9])
 def test_between_the_windows_the_curve_is_that_of_the_guest(guest: Guest, seconds: float) -> None:
-    curve = Curve.of(windows(guest), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(windows(guest), MEMORY_PAGES)
 
     assert curve.pages_in(seconds) == pytest.approx(guest.unique(seconds), rel=0.06, abs=2)
 
@@ -27,7 +27,7 @@ def test_between_the_windows_the_curve_is_that_of_the_guest(guest: Guest, second
 def test_behind_the_windows_it_goes_on_as_the_classes_of_pages_do(
     guest: Guest, seconds: float
 ) -> None:
-    curve = Curve.of(windows(guest), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(windows(guest), MEMORY_PAGES)
 
     assert curve.pages_in(seconds) == pytest.approx(guest.unique(seconds), rel=0.12)
 
@@ -35,7 +35,7 @@ def test_behind_the_windows_it_goes_on_as_the_classes_of_pages_do(
 @pytest.mark.parametrize("guest", [UNIFORM, HOT_AND_COLD, THREE, Sweep(4000, 6000.0)])
 def test_the_bounds_hold_the_guest_at_every_time(guest: Guest) -> None:
     seen = windows(guest)
-    least, most = (Curve.of(seen, MEMORY_PAGES, which) for which in ("least", "most"))
+    least, most = (WorkingSetCurve.fit(seen, MEMORY_PAGES, which) for which in ("least", "most"))
 
     for seconds in np.geomspace(0.001, 100, 40):
         real = guest.unique(float(seconds))
@@ -53,7 +53,7 @@ def test_whatever_was_seen_the_curve_never_falls_nor_grows_faster_nor_passes_the
     seen: list[tuple[float, int]],
 ) -> None:
     looks = tuple(Window(at, Spread(pages, pages, pages)) for at, pages in seen)
-    curve = Curve.of(looks, MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(looks, MEMORY_PAGES)
     times = np.linspace(0.0, 40.0, 800)
 
     pages = curve.unique(times)
@@ -68,7 +68,9 @@ def test_whatever_was_seen_the_curve_never_falls_nor_grows_faster_nor_passes_the
 
 
 def test_a_guest_that_writes_nothing_has_a_flat_curve() -> None:
-    curve = Curve.of(tuple(Window(at, Spread(0, 0, 0)) for at in SAMPLED_S), MEMORY_PAGES)
+    curve = WorkingSetCurve.fit(
+        tuple(Window(at, Spread(0, 0, 0)) for at in SAMPLED_S), MEMORY_PAGES
+    )
 
     assert curve.pages_in(100.0) == 0.0
     assert len(curve.rates) == 0
@@ -83,7 +85,7 @@ def test_what_was_known_before_goes_on_where_there_was_no_time_to_look() -> None
     half_as_busy = Random(((4000, 2400.0),))
     seen = windows(half_as_busy, (0.01, 0.1))
 
-    both = joined(seen, known)
+    both = merge_windows(seen, known)
 
     assert [one.seconds for one in both] == [0.01, 0.1, 1.0, 5.0]
     share = seen[-1].pages.likely / known[0].pages.likely
@@ -95,12 +97,12 @@ def test_what_was_known_before_goes_on_where_there_was_no_time_to_look() -> None
 def test_a_guest_that_does_something_else_now_is_not_known_any_more(pages: float) -> None:
     seen = (window(0.1, pages),)
 
-    assert joined(seen, windows(UNIFORM, (0.1, 5.0))) == seen
+    assert merge_windows(seen, windows(UNIFORM, (0.1, 5.0))) == seen
 
 
 def test_what_is_seen_now_counts_more_than_what_was_known() -> None:
     seen = windows(UNIFORM, (0.1, 1.0))
 
-    assert joined(seen, windows(UNIFORM, (0.1, 0.9))) == seen
-    assert joined(seen, ()) == seen
-    assert joined((), seen) == ()
+    assert merge_windows(seen, windows(UNIFORM, (0.1, 0.9))) == seen
+    assert merge_windows(seen, ()) == seen
+    assert merge_windows((), seen) == ()

@@ -7,7 +7,7 @@ import random
 import numpy as np
 
 from agent.guests import Guest, Pages
-from agent.guests.disk_queue import Deed, DiskQueue, Request
+from agent.guests.disk_queue import DiskOp, DiskQueue, Request
 
 SECTOR_BYTES = 512
 
@@ -25,7 +25,7 @@ class ModelDisk:
     def serve(self, memory: Pages, at_most: int = 100) -> int:
         """Answer some of what the guest has asked for, in any order."""
         queue = DiskQueue(memory)
-        asked = list(queue.asked())
+        asked = list(queue.pending())
         self._random.shuffle(asked)
         for request in asked[:at_most]:
             self._do(queue, request)
@@ -34,16 +34,16 @@ class ModelDisk:
     def _do(self, queue: DiskQueue, request: Request) -> None:
         end = request.offset + request.length_bytes
         assert end <= len(self.content), f"{request} lies outside the disk"
-        match request.deed:
-            case Deed.READ:
+        match request.op:
+            case DiskOp.READ:
                 data = np.frombuffer(bytes(self.content[request.offset : end]), np.uint8)
                 queue.finish(request.slot, data=data)
                 return
-            case Deed.WRITE:
+            case DiskOp.WRITE:
                 self._write(queue, request, stable=False)
-            case Deed.WRITE_THROUGH:
+            case DiskOp.WRITE_THROUGH:
                 self._write(queue, request, stable=True)
-            case Deed.FLUSH:
+            case DiskOp.FLUSH:
                 self._stable[:] = self.content
                 self._unsafe.clear()
         queue.finish(request.slot)
@@ -61,8 +61,8 @@ class ModelDisk:
     def crash(self, memory: Pages) -> None:
         """What was asked for and never answered, too, may be there, or half of it, or not."""
         queue = DiskQueue(memory)
-        for request in queue.asked():
-            if request.deed in (Deed.WRITE, Deed.WRITE_THROUGH):
+        for request in queue.pending():
+            if request.op in (DiskOp.WRITE, DiskOp.WRITE_THROUGH):
                 data = bytes(queue.buffer(request.slot)[: request.length_bytes])
                 self._unsafe.append((request.offset, data))
         for offset, data in self._unsafe:

@@ -3,10 +3,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.guests import Guest, Pages, guest_of
-from agent.guests.checksummed_blocks import RECORD, unsealed
+from agent.guests import Guest, Pages, create_guest
+from agent.guests.checksummed_blocks import RECORD, parse_block
 from agent.guests.database import Database
-from agent.guests.disk_guest import DiskBroken
+from agent.guests.disk_guest import DiskCorrupt
 from protocol.names import Workload
 from protocol.workload import LOG_BLOCKS
 from tests.agent.guests.disk_model import ModelDisk, settled
@@ -18,7 +18,7 @@ DISK_BYTES = (LOG_BLOCKS + TABLE) * 4096
 
 def booted(disk: ModelDisk, seed: int = 9) -> tuple[Guest, Pages]:
     memory = np.zeros((256, 512), np.uint64)
-    guest = guest_of(WORK, memory, None, DISK_BYTES)
+    guest = create_guest(WORK, memory, None, DISK_BYTES)
     guest.boot(seed)
     settled(guest, disk, memory)
     return guest, memory
@@ -28,7 +28,7 @@ def versions(disk: ModelDisk) -> dict[int, int]:
     """The newest whole image of each page, in the table or in the log."""
     newest: dict[int, int] = {}
     for block in np.frombuffer(bytes(disk.content), np.uint8).reshape(-1, 4096):
-        if (found := unsealed(block, RECORD)) is not None:
+        if (found := parse_block(block, RECORD)) is not None:
             newest[found.link] = max(found.sequence, newest.get(found.link, 0))
     return newest
 
@@ -65,7 +65,7 @@ def test_no_acknowledged_write_is_lost_wherever_the_database_crashes(
             assert int(expected[page]) >= version
         for budget, served in life:
             memory[:] = memory.copy()
-            guest = guest_of(WORK, memory, None, DISK_BYTES)
+            guest = create_guest(WORK, memory, None, DISK_BYTES)
             guest.step(budget)
             disk.serve(memory, served)
         guest.step(0)
@@ -86,7 +86,7 @@ def test_an_old_page_on_the_disk_is_seen() -> None:
         start = (LOG_BLOCKS + page) * 4096
         disk.content[start : start + 4096] = bytes(4096)
 
-    with pytest.raises(DiskBroken, match=r"has version 0, but version \d+ was acknowledged"):
+    with pytest.raises(DiskCorrupt, match=r"has version 0, but version \d+ was acknowledged"):
         for _ in range(20):
             guest.step(4)
             disk.serve(memory)
@@ -96,13 +96,13 @@ def test_a_torn_page_that_the_log_does_not_have_is_no_page_to_go_on_with() -> No
     disk = ModelDisk(DISK_BYTES)
     disk.content[(LOG_BLOCKS + 3) * 4096] = 1
 
-    with pytest.raises(DiskBroken, match="Page 3 of the database is torn"):
+    with pytest.raises(DiskCorrupt, match="Page 3 of the database is torn"):
         booted(disk)
 
 
 def test_the_set_is_how_large_the_table_is() -> None:
     memory = np.zeros((256, 512), np.uint64)
-    guest = guest_of(Workload("database", set_bytes=3 * 4096), memory, None, DISK_BYTES)
+    guest = create_guest(Workload("database", set_bytes=3 * 4096), memory, None, DISK_BYTES)
 
     assert isinstance(guest, Database)
     assert guest.table_pages == 3

@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from agent.guests import Marks, Pages, guest_of
+from agent.guests import DirtyFlags, Pages, create_guest
 from agent.guests.distributions import COLD_ONE_IN, QUIET_SETS, ZIPF_EXPONENT, zipf_ranks
 from protocol.names import PAGE_BYTES, Workload
 
@@ -21,8 +21,8 @@ def visits(name: str, writes: int, *, pages: int = SET + 1, set_pages: int = SET
 def steps_of(name: str, writes: int, pages: int, set_pages: int) -> list[int]:
     """The page that each write went to, in their order."""
     memory: Pages = np.zeros((pages, 512), np.uint64)
-    marks: Marks = np.zeros(pages, np.uint8)
-    guest = guest_of(Workload(name, set_bytes=set_pages * PAGE_BYTES), memory, marks)
+    marks: DirtyFlags = np.zeros(pages, np.uint8)
+    guest = create_guest(Workload(name, set_bytes=set_pages * PAGE_BYTES), memory, marks)
     guest.boot(seed=5)
     order = []
     for _ in range(writes):
@@ -112,7 +112,7 @@ def test_a_flushing_guest_is_quiet_on_few_pages_and_then_writes_each_once() -> N
 
 def test_a_record_is_the_same_64_bytes_of_its_page_however_often_it_is_written() -> None:
     memory: Pages = np.zeros((SET + 1, 512), np.uint64)
-    guest = guest_of(Workload("records"), memory)
+    guest = create_guest(Workload("records"), memory)
     guest.boot(seed=5)
     for _ in range(100):
         guest.step(256)

@@ -2,7 +2,7 @@ import numpy as np
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.guests.keys import Keys
+from agent.guests.keys import KeyValueStore
 from agent.guests.pages import PAGE_WORDS, Pages
 from protocol.names import PAGE_BYTES
 
@@ -21,11 +21,11 @@ def test_keys_are_a_dictionary_that_says_when_it_is_full(
     changes: list[tuple[bytes, bytes | None]], count: int
 ) -> None:
     memory, marks, right = pages(count), np.zeros(count, np.uint8), dict[bytes, bytes]()
-    Keys(memory).clear()
+    KeyValueStore(memory).clear()
     for key, value in changes:
         before = memory.copy()
         marks[:] = 0
-        keys = Keys(memory, marks)  # as after a migration
+        keys = KeyValueStore(memory, marks)  # as after a migration
         if value is None:
             assert keys.delete(key) == (right.pop(key, None) is not None)
         elif keys.set(key, value):
@@ -35,11 +35,11 @@ def test_keys_are_a_dictionary_that_says_when_it_is_full(
             assert (memory == before).all()
         assert set(np.flatnonzero((memory != before).any(axis=1))) == set(np.flatnonzero(marks))
         assert {one: keys.get(one) for one in right} == right
-    assert Keys(memory).get(b"nobody") is None
+    assert KeyValueStore(memory).get(b"nobody") is None
 
 
 def test_most_of_the_pages_is_taken_before_a_key_finds_no_room() -> None:
-    keys = Keys(pages(64))
+    keys = KeyValueStore(pages(64))
     keys.clear()
     count = 0
     while keys.set(b"key:%012d" % count, b"value"):

@@ -3,11 +3,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.guests import Guest, Marks, Pages, RegistersLost, guest_of
-from agent.guests.checksummed_blocks import ENTRY, unsealed
-from agent.guests.disk_guest import PHASE, DiskBroken, Phase
+from agent.guests import DirtyFlags, Guest, InvalidRegisters, Pages, create_guest
+from agent.guests.checksummed_blocks import ENTRY, parse_block
+from agent.guests.disk_guest import PHASE, DiskCorrupt, Phase
 from agent.guests.disk_queue import RequestRefused
-from agent.guests.ledger import recorded
+from agent.guests.ledger import read_entries
 from agent.guests.ledger_log import WINDOW
 from protocol.names import PAGE_BYTES, Workload
 from tests.agent.guests.disk_model import ModelDisk, settled
@@ -23,7 +23,7 @@ def memory_of() -> Pages:
 
 
 def guest_in(memory: Pages, work: Workload = WORK, disk_bytes: int = DISK_BYTES) -> Guest:
-    return guest_of(work, memory, None, disk_bytes)
+    return create_guest(work, memory, None, disk_bytes)
 
 
 def booted(disk: ModelDisk, work: Workload = WORK) -> tuple[Guest, Pages]:
@@ -38,8 +38,8 @@ def on_disk(disk: ModelDisk, size: int = 512) -> dict[int, int]:
     """The sum of each whole entry, by its sequence."""
     blocks = np.frombuffer(bytes(disk.content), np.uint8)
     blocks = blocks[: len(blocks) // size * size].reshape(-1, size)
-    found = [unsealed(block, ENTRY) for block in blocks]
-    return {block.sequence: block.sum for block in found if block is not None}
+    found = [parse_block(block, ENTRY) for block in blocks]
+    return {block.sequence: block.checksum for block in found if block is not None}
 
 
 def test_entries_come_to_disk_and_memory_alike_and_count_when_they_are_stable() -> None:
@@ -52,9 +52,9 @@ def test_entries_come_to_disk_and_memory_alike_and_count_when_they_are_stable() 
     guest.step(0)
 
     assert guest.steps == 5
-    entries = recorded(memory, WORK)
+    entries = read_entries(memory, WORK)
     assert [entry.sequence for entry in entries] == [1, 2, 3, 4, 5]
-    assert {entry.sequence: entry.sum for entry in entries} == on_disk(disk)
+    assert {entry.sequence: entry.checksum for entry in entries} == on_disk(disk)
 
 
 def test_no_more_than_a_window_is_under_way() -> None:
@@ -89,7 +89,7 @@ def test_entries_bear_the_epoch_under_which_they_were_begun() -> None:
         disk.serve(memory)
         guest.step(0)
 
-    assert [entry.epoch for entry in recorded(memory, WORK)] == [3, 3, 4, 4]
+    assert [entry.epoch for entry in read_entries(memory, WORK)] == [3, 3, 4, 4]
 
 
 @given(
@@ -116,12 +116,12 @@ def test_a_ledger_can_be_stopped_and_moved_after_any_step(
             memory = memory.copy()
         guest_in(memory).step(budget)
         disk.serve(memory, served)
-        recorded(memory, WORK)
+        read_entries(memory, WORK)
     settled(guest_in(memory), disk, memory)
 
     guest_in(memory).step(0)
     assert guest_in(memory).steps >= held
-    recorded(memory, WORK)
+    read_entries(memory, WORK)
     assert set(range(guest_in(memory).steps - 60, guest_in(memory).steps + 1)) <= set(on_disk(disk))
 
 
@@ -152,8 +152,10 @@ def test_no_acknowledged_entry_is_lost_wherever_the_ledger_crashes(
             guest.step(budget)
             disk.serve(memory, served)
         guest.step(0)
-        for block in recorded(memory, work):
-            assert told.setdefault(block.sequence, block.sum) == block.sum, "no number twice"
+        for block in read_entries(memory, work):
+            assert told.setdefault(block.sequence, block.checksum) == block.checksum, (
+                "no number twice"
+            )
         disks = on_disk(disk, entry)
         told |= {number: disks[number] for number in range(1, guest.steps + 1) if number in disks}
         disk.crash(memory)
@@ -180,7 +182,7 @@ def test_a_ledger_whose_acknowledged_entries_are_gone_refuses_to_go_on() -> None
         disk.serve(memory)
     disk.content[10 * 512 : 11 * 512] = bytes(512)
 
-    with pytest.raises(DiskBroken, match="gap after entry 10"):
+    with pytest.raises(DiskCorrupt, match="gap after entry 10"):
         booted(disk)
 
 
@@ -198,8 +200,8 @@ def test_another_owners_entries_are_none_of_this_ledger() -> None:
 
 def test_a_ledger_marks_every_page_that_it_or_its_device_changed() -> None:
     memory, disk = memory_of(), ModelDisk(DISK_BYTES)
-    marks: Marks = np.zeros(PAGES, np.uint8)
-    guest = guest_of(WORK, memory, marks, DISK_BYTES)
+    marks: DirtyFlags = np.zeros(PAGES, np.uint8)
+    guest = create_guest(WORK, memory, marks, DISK_BYTES)
     guest.boot(seed=9)
     settled(guest, disk, memory)
     for _ in range(20):
@@ -213,20 +215,20 @@ def test_a_ledger_marks_every_page_that_it_or_its_device_changed() -> None:
 
 def test_a_ledger_without_its_registers_or_with_another_block_does_not_go_on() -> None:
     memory = memory_of()
-    with pytest.raises(RegistersLost, match="not contain the registers of a ledger guest"):
+    with pytest.raises(InvalidRegisters, match="not contain the registers of a ledger guest"):
         guest_in(memory).step(1)
     guest_in(memory).boot(seed=1)
-    with pytest.raises(RegistersLost, match="block size 512"):
+    with pytest.raises(InvalidRegisters, match="block size 512"):
         guest_in(memory, Workload("ledger", block_bytes=1024), 1 << 20).step(1)
     memory[0, PHASE] = Phase.REDOING
-    with pytest.raises(RegistersLost, match="unsupported phase"):
+    with pytest.raises(InvalidRegisters, match="unsupported phase"):
         guest_in(memory).step(1)
 
 
 def test_a_ledger_without_a_disk_or_with_too_small_a_one_says_so() -> None:
-    with pytest.raises(DiskBroken, match="the VM has none"):
+    with pytest.raises(DiskCorrupt, match="the VM has none"):
         guest_in(memory_of(), WORK, 0)
-    with pytest.raises(DiskBroken, match="at least 33280 bytes"):
+    with pytest.raises(DiskCorrupt, match="at least 33280 bytes"):
         guest_in(memory_of(), WORK, 512)
 
 
@@ -237,7 +239,7 @@ def test_a_guest_whose_request_was_refused_goes_no_further() -> None:
     guest, memory = booted(disk)
     guest.step(1)
     queue = DiskQueue(memory)
-    for request in list(queue.asked()):
+    for request in list(queue.pending()):
         queue.finish(request.slot, refused=True)
 
     with pytest.raises(RequestRefused, match="operation 3 for 512 bytes at offset 0"):
@@ -254,4 +256,4 @@ def test_a_ledger_broken_in_memory_is_seen() -> None:
     memory[own, 70] ^= np.uint64(1)
 
     with pytest.raises(AssertionError, match="entry 2 is torn"):
-        recorded(memory, WORK)
+        read_entries(memory, WORK)

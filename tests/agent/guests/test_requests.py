@@ -1,9 +1,9 @@
 import zlib
 
-from agent.guests.requests import Heard
+from agent.guests.requests import ReceivedTotals
 
 
 def test_what_was_heard_is_counted_and_summed_in_its_order() -> None:
-    heard = Heard().and_then(b"one").and_then(b"more")
-    assert heard == Heard(2, 7, zlib.crc32(b"onemore"))
-    assert heard != Heard().and_then(b"more").and_then(b"one")
+    heard = ReceivedTotals().with_request(b"one").with_request(b"more")
+    assert heard == ReceivedTotals(2, 7, zlib.crc32(b"onemore"))
+    assert heard != ReceivedTotals().with_request(b"more").with_request(b"one")

@@ -8,8 +8,8 @@ import pytest
 
 from agent.guests.pages import PAGE_WORDS, Pages
 from agent.guests.service import CONNECTIONS_PAGE, ConnectionPages, Peer, Service
-from agent.guests.workloads import RegistersLost
-from agent.network.tcp_state import ECHO_PORT, KEYS_PORT, WEB_PORT
+from agent.guests.workloads import InvalidRegisters
+from agent.network.tcp_state import ECHO_PORT, HTTP_PORT, REDIS_PORT
 from protocol.names import Workload
 
 WORK = Workload("service")
@@ -28,30 +28,30 @@ class Room:
         self.answers: list[tuple[bytes, Peer]] = []
         self.is_full = False
 
-    def speak(self, place: int, *words: bytes) -> None:
-        self.said.setdefault(place, deque()).extend(words)
-        self.told.setdefault(place, b"")
+    def speak(self, slot: int, *words: bytes) -> None:
+        self.said.setdefault(slot, deque()).extend(words)
+        self.told.setdefault(slot, b"")
 
-    def asking(self) -> Iterator[int]:
-        yield from [place for place, words in self.said.items() if words]
+    def readable_slots(self) -> Iterator[int]:
+        yield from [slot for slot, words in self.said.items() if words]
 
-    def port(self, place: int) -> int:
-        return self.ports.get(place, ECHO_PORT)
+    def port(self, slot: int) -> int:
+        return self.ports.get(slot, ECHO_PORT)
 
-    def hear(self, place: int, most: int) -> bytes | None:
-        return self.said[place].popleft()
+    def recv(self, slot: int, max_bytes: int) -> bytes | None:
+        return self.said[slot].popleft()
 
-    def say(self, place: int, data: bytes) -> bool:
-        self.told[place] += data
+    def send(self, slot: int, data: bytes) -> bool:
+        self.told[slot] += data
         return not self.is_full
 
-    def leave(self, place: int) -> None:
-        del self.said[place]
+    def close_slot(self, slot: int) -> None:
+        del self.said[slot]
 
-    def datagram(self) -> tuple[bytes, Peer] | None:
+    def recv_datagram(self) -> tuple[bytes, Peer] | None:
         return self.letters.popleft() if self.letters else None
 
-    def send_back(self, data: bytes, peer: Peer) -> None:
+    def send_datagram(self, data: bytes, peer: Peer) -> None:
         self.answers.append((data, peer))
 
 
@@ -98,7 +98,7 @@ def test_a_request_that_is_cut_in_two_by_a_migration_is_heard_once_and_whole(
 ) -> None:
     room, data = Room(), GET * 2
     guest = booted(memory, room)
-    room.ports[9] = WEB_PORT
+    room.ports[9] = HTTP_PORT
     room.speak(9, data[:cut])
     guest.step(10)
     room.speak(9, data[cut:])
@@ -113,7 +113,7 @@ def test_a_request_that_is_cut_in_two_by_a_migration_is_heard_once_and_whole(
 def test_who_speaks_no_http_is_left_with_all_that_it_said(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
-    room.ports[9] = WEB_PORT
+    room.ports[9] = HTTP_PORT
     room.speak(9, b"hello\r\n\r\nhello", b"never heard")
     guest.step(1)
     assert b"400 Bad Request" in room.told[9]
@@ -126,7 +126,7 @@ def test_who_speaks_no_http_is_left_with_all_that_it_said(memory: Pages) -> None
 def test_keys_are_in_the_pages_whoever_asks_for_them(memory: Pages) -> None:
     room = Room()
     guest = booted(memory, room)
-    room.ports |= {1: KEYS_PORT, 2: KEYS_PORT}
+    room.ports |= {1: REDIS_PORT, 2: REDIS_PORT}
     room.speak(1, b"SET who me\r\nINCR count\r\nGET wh")
     guest.step(1)
     room.speak(1, b"o\r\n")
@@ -174,7 +174,7 @@ def test_who_does_not_take_its_answers_is_left(memory: Pages) -> None:
 def test_a_page_that_the_guest_writes_is_marked(memory: Pages) -> None:
     room, marks = Room(), np.zeros(PAGES, np.uint8)
     booted(memory, room)
-    room.ports |= {201: WEB_PORT, 202: KEYS_PORT}
+    room.ports |= {201: HTTP_PORT, 202: REDIS_PORT}
     room.speak(200, b"a\n")
     room.speak(201, b"GET")
     room.speak(202, b"SET a b\n")
@@ -189,13 +189,13 @@ def test_a_page_that_the_guest_writes_is_marked(memory: Pages) -> None:
 def test_stored_connections_are_found_again_and_a_boot_forgets_them(memory: Pages) -> None:
     guest = booted(memory, Room())
     ConnectionPages(memory).store(b"connections")
-    assert ConnectionPages(memory).stored() == b"connections"
+    assert ConnectionPages(memory).load() == b"connections"
     guest.boot(1)
-    assert ConnectionPages(memory).stored() == b""
+    assert ConnectionPages(memory).load() == b""
 
 
 def test_pages_of_another_guest_and_too_few_pages_are_refused(memory: Pages) -> None:
-    with pytest.raises(RegistersLost, match="not contain the registers of a service"):
+    with pytest.raises(InvalidRegisters, match="not contain the registers of a service"):
         Service(WORK, memory, Room()).step(1)
-    with pytest.raises(RegistersLost, match="at least"):
+    with pytest.raises(InvalidRegisters, match="at least"):
         Service(WORK, memory[: CONNECTIONS_PAGE + 1], Room())

@@ -6,13 +6,13 @@ from hypothesis import strategies as st
 from agent.guests import (
     MAX_STEP_PAGES,
     WORKLOADS,
-    Marks,
+    DirtyFlags,
+    InvalidRegisters,
     Pages,
-    RegistersLost,
     check_wave,
-    guest_of,
-    mixed,
+    create_guest,
     rate_bytes_per_s,
+    splitmix64,
     validate_workload,
 )
 from protocol.names import PAGE_BYTES, Workload
@@ -23,7 +23,7 @@ BUSY = [name for name in WORKLOADS if name not in ("idle", "service", *DISK_WORK
 
 
 def memory_of(pages: int = PAGES) -> Pages:
-    return mixed(7, pages * 512).reshape(pages, 512)
+    return splitmix64(7, pages * 512).reshape(pages, 512)
 
 
 def run(workload: Workload, memory: Pages, pages: int, cuts: list[int]) -> None:
@@ -31,7 +31,7 @@ def run(workload: Workload, memory: Pages, pages: int, cuts: list[int]) -> None:
     done = 0
     while done < pages:
         cut = cuts.pop(0) if cuts else pages
-        done += guest_of(workload, memory).step(min(cut, pages - done))
+        done += create_guest(workload, memory).step(min(cut, pages - done))
 
 
 @pytest.mark.parametrize("name", BUSY)
@@ -43,25 +43,25 @@ def test_what_a_guest_writes_does_not_depend_on_how_its_work_is_cut(
     workload = Workload(name, set_bytes=set_pages * PAGE_BYTES)
     cut, whole = memory_of(), memory_of()
     for memory in (cut, whole):
-        guest_of(workload, memory).boot(seed=3)
+        create_guest(workload, memory).boot(seed=3)
 
     run(workload, cut, 500, cuts)
     run(workload, whole, 500, [])
 
     assert np.array_equal(cut, whole)
-    assert guest_of(workload, cut).steps == 500
+    assert create_guest(workload, cut).steps == 500
 
 
 @pytest.mark.parametrize("name", BUSY)
 def test_a_guest_goes_on_in_a_copy_of_its_pages_as_it_would_have_where_it_was(name: str) -> None:
     here = memory_of()
-    guest = guest_of(Workload(name), here)
+    guest = create_guest(Workload(name), here)
     guest.boot(seed=5)
     for _ in range(9):
         guest.step(13)
 
     there = here.copy()
-    moved = guest_of(Workload(name), there)
+    moved = create_guest(Workload(name), there)
     for _ in range(9):
         assert guest.step(11) == moved.step(11)
 
@@ -71,8 +71,8 @@ def test_a_guest_goes_on_in_a_copy_of_its_pages_as_it_would_have_where_it_was(na
 @pytest.mark.parametrize("name", BUSY)
 def test_a_guest_marks_exactly_the_pages_that_it_changed(name: str) -> None:
     memory = memory_of()
-    marks: Marks = np.zeros(PAGES, np.uint8)
-    guest = guest_of(Workload(name, set_bytes=20 * PAGE_BYTES), memory, marks)
+    marks: DirtyFlags = np.zeros(PAGES, np.uint8)
+    guest = create_guest(Workload(name, set_bytes=20 * PAGE_BYTES), memory, marks)
     guest.boot(seed=1)
     before = memory.copy()
 
@@ -85,7 +85,7 @@ def test_a_guest_marks_exactly_the_pages_that_it_changed(name: str) -> None:
 @pytest.mark.parametrize("name", BUSY)
 def test_a_step_keeps_to_its_budget_and_to_the_longest_step(name: str) -> None:
     memory = memory_of(2048)
-    guest = guest_of(Workload(name), memory)
+    guest = create_guest(Workload(name), memory)
     guest.boot(seed=1)
 
     assert guest.step(0) == 0
@@ -95,7 +95,7 @@ def test_a_step_keeps_to_its_budget_and_to_the_longest_step(name: str) -> None:
 
 def test_an_idle_guest_changes_nothing() -> None:
     memory = memory_of()
-    guest = guest_of(Workload("idle"), memory)
+    guest = create_guest(Workload("idle"), memory)
     guest.boot(seed=1)
 
     assert guest.step(100) == 0
@@ -105,25 +105,25 @@ def test_an_idle_guest_changes_nothing() -> None:
 @pytest.mark.parametrize("name", BUSY)
 def test_a_guest_refuses_to_go_on_without_its_registers(name: str) -> None:
     memory = memory_of()
-    with pytest.raises(RegistersLost, match=f"not contain the registers of a {name} guest"):
-        guest_of(Workload(name), memory).step(1)
+    with pytest.raises(InvalidRegisters, match=f"not contain the registers of a {name} guest"):
+        create_guest(Workload(name), memory).step(1)
 
 
 def test_registers_that_name_pages_outside_the_vm_are_not_believed() -> None:
     memory = memory_of()
-    guest = guest_of(Workload("wave"), memory)
+    guest = create_guest(Workload("wave"), memory)
     guest.boot(seed=1)
     memory[0, 6] = PAGES
 
-    with pytest.raises(RegistersLost, match="out of range"):
+    with pytest.raises(InvalidRegisters, match="out of range"):
         guest.step(1)
     assert "out of range" in (check_wave(memory) or "")
 
 
 def test_nine_of_ten_writes_of_a_hotspot_go_to_its_hot_set() -> None:
     memory: Pages = np.zeros((20_000, 512), np.uint64)
-    marks: Marks = np.zeros(20_000, np.uint8)
-    guest = guest_of(Workload("hotspot", set_bytes=100 * PAGE_BYTES), memory, marks)
+    marks: DirtyFlags = np.zeros(20_000, np.uint8)
+    guest = create_guest(Workload("hotspot", set_bytes=100 * PAGE_BYTES), memory, marks)
     guest.boot(seed=1)
     for _ in range(40):
         guest.step(100)
@@ -135,7 +135,7 @@ def test_nine_of_ten_writes_of_a_hotspot_go_to_its_hot_set() -> None:
 
 def test_a_whole_wave_is_whole_after_every_step() -> None:
     memory = memory_of()
-    guest = guest_of(Workload("wave"), memory)
+    guest = create_guest(Workload("wave"), memory)
     guest.boot(seed=1)
     for _ in range(200):
         assert check_wave(memory) is None
@@ -145,7 +145,7 @@ def test_a_whole_wave_is_whole_after_every_step() -> None:
 @pytest.mark.parametrize("page", [1, 17, 40, PAGES - 1])
 def test_a_wave_shows_a_page_that_was_left_old_or_torn(page: int) -> None:
     memory = memory_of()
-    guest = guest_of(Workload("wave"), memory)
+    guest = create_guest(Workload("wave"), memory)
     guest.boot(seed=1)
     run(Workload("wave"), memory, 100, [])
     old = memory[page].copy()

@@ -11,14 +11,14 @@ from agent.actions import Connect, Reserve
 from agent.events import Connected, Event, ReserveDone, SourceConnected, VmCreated
 from agent.io.clock import boottime
 from agent.memory.io.dirty_tracker import choose_tracker
-from agent.memory.io.image_cache import KeptImages
+from agent.memory.io.image_cache import ImageCache
 from agent.migration.io.source import Source
 from agent.migration.io.target import Target
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.vm.io.control_block import LeasePage
-from agent.vm.io.files import Storage
-from agent.vm.io.fork_server import WarmParent
-from agent.vm.io.registry import Vms
+from agent.vm.io.files import VmStorage
+from agent.vm.io.fork_server import ForkServer
+from agent.vm.io.registry import VmManager
 from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
@@ -65,13 +65,13 @@ class Machine:
         self,
         address: str,
         folder: Path,
-        storage: Storage | None = None,
+        storage: VmStorage | None = None,
         tracker: str = TRACKER,
         kept_bytes: int = 0,
         node_bytes: int = 4 << 30,
         more: dict[NetworkName, str] | None = None,
     ) -> None:
-        self.warm = WarmParent.fork()
+        self.warm = ForkServer.fork()
         self.lease = LeasePage.create()
         self.lease.end_s = boottime() + 1000
         self.events: list[Event] = []
@@ -80,9 +80,9 @@ class Machine:
         self._news = asyncio.Event()
         addresses = {LAN: address, **(more or {})}
         self.address = address
-        self.storage = storage or Storage(folder / "vms")
-        self.kept = KeptImages(kept_bytes, node_bytes, self.feed)
-        self.vms = Vms(
+        self.storage = storage or VmStorage(folder / "vms")
+        self.kept = ImageCache(kept_bytes, node_bytes, self.feed)
+        self.vms = VmManager(
             self.warm, self.lease, tracker, self.storage, self.feed, self.spawn, kept=self.kept
         )
         self.credentials = Credentials()
@@ -136,7 +136,7 @@ class Machine:
         self.target.stop_listening()
         await self.source.close_all()
         await self.target.close_all()
-        await self.vms.end_all()
+        await self.vms.destroy_all()
         await self.kept.drop_all()
         while self.jobs:
             await asyncio.wait(self.jobs)
@@ -173,10 +173,10 @@ def connect_order(there: Machine, attempt: AttemptId = A, epoch: Epoch = E) -> C
 
 def encrypted(reserve: Reserve, connect: Connect, here: Machine, there: Machine) -> Orders:
     """The same for ends that know each other's certificate."""
-    travel = replace(connect.travel, encrypted=True)
+    travel = replace(connect.options, encrypted=True)
     return (
         replace(reserve, certificate=here.credentials.certificate),
-        replace(connect, certificate=there.credentials.certificate, travel=travel),
+        replace(connect, certificate=there.credentials.certificate, options=travel),
     )
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from agent.io import clock
-from agent.io.clock import LINES_MAX, ClockPage
+from agent.io.clock import ENTRIES_MAX, ClockPage
 
 
 def true_ns() -> int:
@@ -18,20 +18,22 @@ def test_a_clock_shows_what_the_machine_does_and_then_runs_at_its_own_rate(tmp_p
     page = ClockPage.create(tmp_path / "clock", 1.01)
     now_ns = true_ns()
 
-    assert page.shown_ns(now_ns + 100 * 10**9) - page.shown_ns(now_ns) == pytest.approx(101e9)
-    assert abs(page.shown_ns(now_ns) - now_ns) < 10**9
+    assert page.node_time_ns(now_ns + 100 * 10**9) - page.node_time_ns(now_ns) == pytest.approx(
+        101e9
+    )
+    assert abs(page.node_time_ns(now_ns) - now_ns) < 10**9
 
 
 def test_a_turned_clock_goes_on_from_where_it_was(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.01)
-    before_ns = page.shown_ns(true_ns())
-    page.turn(0.99)
+    before_ns = page.node_time_ns(true_ns())
+    page.set_rate(0.99)
     now_ns = true_ns()
-    after_ns = page.shown_ns(now_ns)
+    after_ns = page.node_time_ns(now_ns)
 
     assert page.rate == 0.99
     assert 0 <= after_ns - before_ns < 10**9
-    assert page.shown_ns(now_ns + 10**9) - after_ns == pytest.approx(0.99e9)
+    assert page.node_time_ns(now_ns + 10**9) - after_ns == pytest.approx(0.99e9)
 
 
 def test_what_it_showed_before_it_was_turned_is_still_known(tmp_path: Path) -> None:
@@ -39,21 +41,21 @@ def test_what_it_showed_before_it_was_turned_is_still_known(tmp_path: Path) -> N
     moments = []
     for rate in (0.99, 1.0, 1.01, 0.99):
         now_ns = true_ns()
-        moments.append((now_ns / 1e9, page.shown_ns(now_ns) / 1e9))
-        page.turn(rate)
+        moments.append((now_ns / 1e9, page.node_time_ns(now_ns) / 1e9))
+        page.set_rate(rate)
 
-    assert [page.true_s(shown_s) for _, shown_s in moments] == [
+    assert [page.machine_time_s(shown_s) for _, shown_s in moments] == [
         pytest.approx(true_s, abs=1e-6) for true_s, _ in moments
     ]
 
 
 def test_it_can_be_turned_until_its_page_is_full(tmp_path: Path) -> None:
     page = ClockPage.create(tmp_path / "clock", 1.0)
-    for _ in range(LINES_MAX - 1):
-        page.turn(1.0)
+    for _ in range(ENTRIES_MAX - 1):
+        page.set_rate(1.0)
 
     with pytest.raises(ValueError, match="times"):
-        page.turn(1.01)
+        page.set_rate(1.01)
     assert page.rate == 1.0
 
 
@@ -63,13 +65,13 @@ def test_who_is_forked_goes_by_the_same_clock_and_sees_it_turned(tmp_path: Path)
     ends = (*turned, *told)
     pid = os.fork()
     if pid == 0:  # the child does as an agent does, and says what its clock shows
-        clock.follow(tmp_path / "clock")
+        clock.use_clock_page(tmp_path / "clock")
         os.write(told[1], b"ready\n")
         os.read(turned[0], 1)
         os.write(told[1], str(clock.boottime() - time.clock_gettime(time.CLOCK_BOOTTIME)).encode())
         os._exit(0)
     assert os.read(told[0], 6) == b"ready\n"
-    page.turn(100.0)
+    page.set_rate(100.0)
     before_ns = true_ns()
     while true_ns() - before_ns < 20_000_000:  # until they are 2 s apart: more than any hiccup
         pass

@@ -14,8 +14,8 @@ from agent.actions import Action, SendToCoordinator
 from agent.config import AgentConfig
 from agent.io.driver import Driver
 from agent.io.state_dir import StateFolder
-from agent.vm.io.fork_server import WarmParent
-from lab.process.procfs import family, stat
+from agent.vm.io.fork_server import ForkServer
+from lab.process.procfs import descendants, stat
 from protocol.errors import NotReady
 from protocol.io.link import Link, serve_links
 from protocol.messages import (
@@ -126,7 +126,7 @@ class Agent:
         self, folder: Path, coordinator: tuple[str, str, int], driver: type[Driver] = Driver
     ) -> None:
         self.state = StateFolder(folder)
-        self.warm = WarmParent.fork()
+        self.warm = ForkServer.fork()
         self.driver = driver(self.state, self.warm, TRACKER, {LAN: HOST}, [coordinator])
         self.stop = asyncio.Event()
 
@@ -141,7 +141,7 @@ class Agent:
     def workers(self) -> int:
         warm = stat(self.warm.pid)
         assert warm is not None
-        return len(family(warm.process))
+        return len(descendants(warm.process))
 
     async def no_worker_left(self) -> None:
         """One that nobody wanted any more when it was forked is ended a moment later."""
@@ -264,12 +264,12 @@ async def test_an_end_in_the_middle_of_a_new_life_is_an_end(tmp_path: Path) -> N
 class Broken(Driver):
     """Breaks a promise when a VM is there."""
 
-    def _perform(self, wanted: Sequence[Action]) -> None:
+    def _execute_all(self, wanted: Sequence[Action]) -> None:
         for action in wanted:
             match action:
                 case SendToCoordinator(VmStarted()):
                     raise AssertionError("a promise was broken")
-        super()._perform(wanted)
+        super()._execute_all(wanted)
 
 
 async def test_a_broken_promise_of_the_core_ends_the_agent_and_its_guests(tmp_path: Path) -> None:

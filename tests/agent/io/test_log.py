@@ -2,32 +2,32 @@
 
 import pytest
 
-from agent.io.log import Log, line_of
+from agent.io.log import Logger, format_line
 
 
 def test_a_line_has_its_level_its_event_and_its_fields_in_order() -> None:
-    line = line_of("info", "link-up", {"part": "link", "address": "10.0.0.1:3343"})
+    line = format_line("info", "link-up", {"part": "link", "address": "10.0.0.1:3343"})
 
     assert line.split() == ["[info", "]", "link-up", "address=10.0.0.1:3343", "part=link"]
 
 
 @pytest.mark.parametrize("value", ["two words", "a=b", "new\nline", "", "\x1b[31m", "it's"])
 def test_what_could_be_read_as_something_else_is_quoted(value: str) -> None:
-    line = line_of("warning", "refused", {"reason": value})
+    line = format_line("warning", "refused", {"reason": value})
 
     assert line.endswith(f"reason={value!r}")
     assert line.isprintable()
 
 
 def test_an_event_of_two_lines_is_one() -> None:
-    assert "\n" not in line_of("error", "one\ntwo", {})
+    assert "\n" not in format_line("error", "one\ntwo", {})
 
 
 def test_fields_that_are_bound_once_are_in_every_line(capsys: pytest.CaptureFixture[str]) -> None:
-    log = Log(part="source")
+    log = Logger(part="source")
 
     log.info("begun", attempt=7)
-    log.say("error", "broken")
+    log.log("error", "broken")
 
     first, second = capsys.readouterr().err.splitlines()
     assert first.endswith("attempt=7 part=source")
@@ -35,6 +35,6 @@ def test_fields_that_are_bound_once_are_in_every_line(capsys: pytest.CaptureFixt
 
 
 def test_what_is_below_the_least_level_is_not_said(capsys: pytest.CaptureFixture[str]) -> None:
-    Log().debug("unreachable")
+    Logger().debug("unreachable")
 
     assert capsys.readouterr().err == ""

@@ -38,8 +38,8 @@ def test_a_new_folder_is_private_and_knows_nothing(tmp_path: Path) -> None:
 @pytest.mark.parametrize("kept", [NodeRecord(), record(7), NodeRecord(installation=BARE)])
 def test_what_was_kept_is_there_in_the_next_life(tmp_path: Path, kept: NodeRecord) -> None:
     folder = StateFolder(tmp_path)
-    folder.keep(record(3))
-    folder.keep(kept)
+    folder.save(record(3))
+    folder.save(kept)
     folder.close()
 
     again = StateFolder(tmp_path)
@@ -103,7 +103,7 @@ def keep_for_ever(path: Path, tells: int, number: int) -> None:
         folder = StateFolder(path)
         while True:
             number += 1
-            folder.keep(record(number))
+            folder.save(record(number))
             if tells >= 0:
                 os.write(tells, b"kept")
                 os.close(tells)

@@ -1,12 +1,12 @@
 from agent.actions import CloseLink, Log, NodeRecord, Persist, ReadWitness, Rejoin, SetLease
 from agent.events import LinkUp, Tick
-from agent.membership.authority import silence_max_s
+from agent.membership.authority import leader_timeout_s
 from protocol.messages import Arbitrate, Evicted, Hello, Ping, ViewAcked, Welcome
 from protocol.names import ClusterId, Term, Timing, ViewNumber, VoteConfig, Witness, WitnessKind
 from tests.agent.ground import CLUSTER, OUTLAST, TERM, TIMING, agent, life, member, view, votes
 from tests.agent.leader import ABC, living, propose, running, said, told, welcome
 
-SILENCE = silence_max_s(TIMING)
+SILENCE = leader_timeout_s(TIMING)
 WITNESS = VoteConfig(3, (), witness=Witness("w", WitnessKind.SHARE, "/w"), witness_votes=1)
 
 # ---- a leader that says nothing

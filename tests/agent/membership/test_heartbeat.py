@@ -1,7 +1,7 @@
 import dataclasses
 
-from agent.actions import SendBeat
-from agent.membership.heartbeat import Heartbeats, Promises
+from agent.actions import SendHeartbeat
+from agent.membership.heartbeat import Heartbeats, LeaseGrants
 from protocol.messages import Heartbeat, HeartbeatAnswer, RouteReport
 from protocol.names import (
     ClusterId,
@@ -20,7 +20,7 @@ ABC = view(1, member("a"), member("b"), member("c"))
 def beats(name: str = "a", members: str = "abc") -> Heartbeats:
     mine = Heartbeats(NodeName(name), life(name), (LAN, CSV))
     now_in = view(1, *(member(other) for other in members), of=members)
-    mine.live_by(now_in, CLUSTER, TIMING, 0.0)
+    mine.adopt_view(now_in, CLUSTER, TIMING, 0.0)
     return mine
 
 
@@ -32,7 +32,7 @@ def from_b(
     )
 
 
-def answer_to(send: SendBeat, support_s: float = L) -> HeartbeatAnswer:
+def answer_to(send: SendHeartbeat, support_s: float = L) -> HeartbeatAnswer:
     beat = send.message
     assert isinstance(beat, Heartbeat)
     return HeartbeatAnswer(
@@ -48,7 +48,7 @@ def answer_to(send: SendBeat, support_s: float = L) -> HeartbeatAnswer:
     )
 
 
-def sends(mine: Heartbeats, until: float) -> list[tuple[float, SendBeat]]:
+def sends(mine: Heartbeats, until: float) -> list[tuple[float, SendHeartbeat]]:
     out = []
     while mine.next_send_s <= until:
         now = mine.next_send_s
@@ -56,7 +56,7 @@ def sends(mine: Heartbeats, until: float) -> list[tuple[float, SendBeat]]:
     return out
 
 
-def only(answers: list[SendBeat]) -> HeartbeatAnswer:
+def only(answers: list[SendHeartbeat]) -> HeartbeatAnswer:
     (send,) = answers
     assert isinstance(send.message, HeartbeatAnswer)
     return send.message
@@ -98,14 +98,14 @@ def test_nothing_is_sent_before_a_view_is_adopted() -> None:
 
     assert mine.next_send_s == float("inf")
     assert mine.send_due(99.0) == []
-    assert mine.hear(LAN, from_b(), True, 1.0) == []
+    assert mine.on_heartbeat(LAN, from_b(), True, 1.0) == []
 
 
 def test_support_is_counted_from_when_the_answered_heartbeat_was_sent() -> None:
     mine = beats()
     sent_at, send = sends(mine, until=0.3)[1]
 
-    grew = mine.hear_answer(LAN, answer_to(send), now=4.0)
+    grew = mine.on_answer(LAN, answer_to(send), now=4.0)
 
     assert grew
     assert mine.lease_end_s == sent_at + L, "b's support and our own are two votes of three"
@@ -116,38 +116,38 @@ def test_the_witness_is_counted_as_its_carrier_says_and_the_latest_end_counts() 
     shared = VoteConfig(
         1, votes("abc").votes, witness=Witness("w", WitnessKind.SHARE, "/w"), witness_votes=1
     )
-    mine.live_by(dataclasses.replace(ABC, votes=shared), CLUSTER, TIMING, 0.0)
+    mine.adopt_view(dataclasses.replace(ABC, votes=shared), CLUSTER, TIMING, 0.0)
     by_peer = {send.message.to: (at, send) for at, send in sends(mine, until=0.9)}
     at_b, to_b = by_peer[NodeName("b")]
     at_c, to_c = by_peer[NodeName("c")]
 
-    assert not mine.hear_answer(to_b.network, answer_to(to_b), 1.0), "two votes of four"
+    assert not mine.on_answer(to_b.network, answer_to(to_b), 1.0), "two votes of four"
     carried = dataclasses.replace(answer_to(to_b), witness_s=2.0)
-    assert mine.hear_answer(to_b.network, carried, 1.0)
+    assert mine.on_answer(to_b.network, carried, 1.0)
     assert mine.lease_end_s == at_b + 2.0, "the third vote of four"
-    assert mine.around(2.0).witness_supports
+    assert mine.snapshot(2.0).has_witness_grant
 
     by_c = dataclasses.replace(answer_to(to_c), witness_s=99.0)
-    assert mine.hear_answer(to_c.network, by_c, 1.0)
+    assert mine.on_answer(to_c.network, by_c, 1.0)
     assert mine.lease_end_s == at_c + L, "never beyond L; c, the witness and this node are three"
 
 
 def test_a_carried_vote_is_given_only_with_support_and_counted_only_while_it_is_held() -> None:
     mine = beats()
-    mine.carry(2.0, 0.0)
+    mine.hold_witness(2.0, 0.0)
 
-    assert only(mine.hear(LAN, from_b(), False, 1.0)).witness_s == 0.0
-    assert only(mine.hear(LAN, from_b(), True, 1.0)).witness_s == 1.0
-    assert mine.carried_spent_s == 1.0 + OUTLAST
-    assert only(mine.hear(LAN, from_b(), True, 2.0)).witness_s == 0.0
-    assert only(mine.hear(LAN, from_b(), True, 2.0)).support_s == L
+    assert only(mine.on_heartbeat(LAN, from_b(), False, 1.0)).witness_s == 0.0
+    assert only(mine.on_heartbeat(LAN, from_b(), True, 1.0)).witness_s == 1.0
+    assert mine.witness_used_until_s == 1.0 + OUTLAST
+    assert only(mine.on_heartbeat(LAN, from_b(), True, 2.0)).witness_s == 0.0
+    assert only(mine.on_heartbeat(LAN, from_b(), True, 2.0)).support_s == L
 
 
 def test_a_promise_is_never_counted_for_longer_than_the_cluster_allows() -> None:
     mine = beats()
     sent_at, send = sends(mine, until=0.3)[1]
 
-    mine.hear_answer(LAN, answer_to(send, support_s=1000.0), now=0.3)
+    mine.on_answer(LAN, answer_to(send, support_s=1000.0), now=0.3)
 
     assert mine.lease_end_s == sent_at + L
 
@@ -156,8 +156,8 @@ def test_a_lease_needs_a_quorum() -> None:
     mine = beats(members="abcde")
     by_peer = {send.message.to: send for _, send in sends(mine, until=0.99)}
 
-    assert not mine.hear_answer(LAN, answer_to(by_peer[NodeName("b")]), now=1.0)
-    assert mine.hear_answer(LAN, answer_to(by_peer[NodeName("c")]), now=1.0)
+    assert not mine.on_answer(LAN, answer_to(by_peer[NodeName("b")]), now=1.0)
+    assert mine.on_answer(LAN, answer_to(by_peer[NodeName("c")]), now=1.0)
 
 
 def test_answers_that_are_not_about_this_life_view_or_cluster_give_no_lease() -> None:
@@ -173,20 +173,20 @@ def test_answers_that_are_not_about_this_life_view_or_cluster_give_no_lease() ->
         dataclasses.replace(good, sender=NodeName("z")),
     ]
 
-    assert not any(mine.hear_answer(LAN, answer, now=0.3) for answer in bad)
+    assert not any(mine.on_answer(LAN, answer, now=0.3) for answer in bad)
     assert mine.lease_end_s == 0.0
-    assert mine.hear_answer(LAN, good, now=0.3)
+    assert mine.on_answer(LAN, good, now=0.3)
 
 
 def test_an_answer_that_comes_twice_or_late_changes_nothing() -> None:
     mine = beats()
     _, first, *_ = [send for _, send in sends(mine, until=0.3)]
     second = sends(mine, until=1.3)[-1][1]
-    assert mine.hear_answer(LAN, answer_to(second), now=1.3)
+    assert mine.on_answer(LAN, answer_to(second), now=1.3)
     end = mine.lease_end_s
 
-    assert not mine.hear_answer(LAN, answer_to(second), now=1.4)
-    assert not mine.hear_answer(LAN, answer_to(first), now=1.4)
+    assert not mine.on_answer(LAN, answer_to(second), now=1.4)
+    assert not mine.on_answer(LAN, answer_to(first), now=1.4)
     assert mine.lease_end_s == end
 
 
@@ -195,31 +195,31 @@ def test_only_the_last_few_heartbeats_are_remembered() -> None:
     first = sends(mine, until=0.3)[1][1]
     sends(mine, until=20.0)
 
-    assert not mine.hear_answer(LAN, answer_to(first), now=20.0)
+    assert not mine.on_answer(LAN, answer_to(first), now=20.0)
 
 
 def test_a_heartbeat_is_answered_on_its_route_with_a_promise_that_is_remembered() -> None:
     mine = beats()
 
-    (send,) = mine.hear(LAN, from_b(seq=17), may_support=True, now=3.0)
+    (send,) = mine.on_heartbeat(LAN, from_b(seq=17), may_grant=True, now=3.0)
 
     assert (send.network, send.address, send.port) == (LAN, "b.lan", 3343)
     assert only([send]).seq == 17
     assert only([send]).support_s == L
-    assert mine.promises.ran_out_at(keep=()) == 3.0 + OUTLAST
+    assert mine.grants.last_expiry(keep=()) == 3.0 + OUTLAST
 
 
 def test_no_promise_is_made_when_views_forbid_it() -> None:
     mine = beats()
 
-    assert only(mine.hear(LAN, from_b(), may_support=False, now=3.0)).support_s == 0.0
-    assert mine.promises.ran_out_at(keep=()) == float("-inf")
+    assert only(mine.on_heartbeat(LAN, from_b(), may_grant=False, now=3.0)).support_s == 0.0
+    assert mine.grants.last_expiry(keep=()) == float("-inf")
 
 
 def test_another_life_of_a_member_is_not_supported_and_not_heard() -> None:
     mine = beats()
 
-    assert only(mine.hear(LAN, from_b(number=2), may_support=True, now=3.0)).support_s == 0.0
+    assert only(mine.on_heartbeat(LAN, from_b(number=2), may_grant=True, now=3.0)).support_s == 0.0
     assert not any(route.up for route in mine.routes(3.0))
 
 
@@ -228,18 +228,18 @@ def test_strangers_and_other_clusters_get_no_answer() -> None:
     stranger = dataclasses.replace(from_b(), sender=NodeName("z"))
     misdirected = dataclasses.replace(from_b(), to=NodeName("c"))
 
-    assert mine.hear(LAN, stranger, True, 1.0) == []
-    assert mine.hear(LAN, misdirected, True, 1.0) == []
-    assert mine.hear(LAN, from_b(cluster=ClusterId("other")), True, 1.0) == []
+    assert mine.on_heartbeat(LAN, stranger, True, 1.0) == []
+    assert mine.on_heartbeat(LAN, misdirected, True, 1.0) == []
+    assert mine.on_heartbeat(LAN, from_b(cluster=ClusterId("other")), True, 1.0) == []
 
 
 def test_a_route_is_up_while_it_is_heard_in_both_directions() -> None:
     mine = beats()
     up = RouteReport(NodeName("b"), LAN, True)
 
-    mine.hear(LAN, from_b(hears=False), True, now=1.0)
+    mine.on_heartbeat(LAN, from_b(hears=False), True, now=1.0)
     assert up not in mine.routes(1.0)
-    mine.hear(LAN, from_b(hears=True), True, now=2.0)
+    mine.on_heartbeat(LAN, from_b(hears=True), True, now=2.0)
     assert up in mine.routes(2.0)
     assert up in mine.routes(2.0 + L)
     assert up not in mine.routes(2.1 + L)
@@ -247,7 +247,7 @@ def test_a_route_is_up_while_it_is_heard_in_both_directions() -> None:
 
 def test_a_heartbeat_says_whether_its_receiver_is_heard_on_that_network() -> None:
     mine = beats()
-    mine.hear(LAN, from_b(hears=False), True, now=0.1)
+    mine.on_heartbeat(LAN, from_b(hears=False), True, now=0.1)
 
     said = {
         (send.message.to, send.network): send.message.hears
@@ -269,13 +269,13 @@ def test_a_cluster_of_one_supports_itself() -> None:
 
 def test_a_new_view_keeps_what_is_known_of_the_same_lives_and_forgets_others() -> None:
     mine = beats()
-    mine.hear(LAN, from_b(), True, now=1.0)
-    mine.live_by(view(2, member("a"), member("b"), member("c", 2)), CLUSTER, TIMING, 1.5)
+    mine.on_heartbeat(LAN, from_b(), True, now=1.0)
+    mine.adopt_view(view(2, member("a"), member("b"), member("c", 2)), CLUSTER, TIMING, 1.5)
     assert RouteReport(NodeName("b"), LAN, True) in mine.routes(2.0)
 
-    mine.live_by(view(3, member("a"), member("b", 2)), CLUSTER, TIMING, 2.0)
+    mine.adopt_view(view(3, member("a"), member("b", 2)), CLUSTER, TIMING, 2.0)
     assert mine.routes(2.0) == ()  # neither up nor down yet
-    assert mine.routes(2.1 + TIMING.support_s) == (
+    assert mine.routes(2.1 + TIMING.grant_s) == (
         RouteReport(NodeName("b"), CSV, False),
         RouteReport(NodeName("b"), LAN, False),
     )
@@ -284,15 +284,15 @@ def test_a_new_view_keeps_what_is_known_of_the_same_lives_and_forgets_others() -
 def test_a_lease_that_was_given_lasts_under_new_votes_but_is_renewed_only_by_them() -> None:
     mine = beats()
     old = sends(mine, until=0.3)[1][1]
-    mine.hear_answer(LAN, answer_to(old), now=0.3)
+    mine.on_answer(LAN, answer_to(old), now=0.3)
     end = mine.lease_end_s
 
     with_new_votes = dataclasses.replace(view(2, *ABC.members), votes=votes("abcd", index=2))
-    mine.live_by(with_new_votes, CLUSTER, TIMING, 1.0)
+    mine.adopt_view(with_new_votes, CLUSTER, TIMING, 1.0)
 
     assert mine.lease_end_s == end
     again = sends(mine, until=2.0)[-1][1]
-    assert not mine.hear_answer(again.network, answer_to(again), now=2.0), "of the old votes"
+    assert not mine.on_answer(again.network, answer_to(again), now=2.0), "of the old votes"
     assert mine.lease_end_s == end
 
 
@@ -300,18 +300,18 @@ def test_the_asker_stops_counting_before_the_giver_does_whatever_their_clocks_do
     timing = Timing(delay_s=1.0, threshold=5, drift_rate=0.01)
     slow, fast = 1 - timing.drift_rate, 1 + timing.drift_rate
 
-    asker_counts_real_s = timing.support_s / slow
-    giver_waits_real_s = timing.outlast_s / fast
+    asker_counts_real_s = timing.grant_s / slow
+    giver_waits_real_s = timing.grant_expiry_s / fast
 
     assert giver_waits_real_s >= asker_counts_real_s
 
 
 def test_a_shorter_promise_does_not_take_back_a_longer_one() -> None:
-    promises = Promises()
-    promises.promise(life("a"), 9.0)
-    promises.promise(life("a"), 8.0)
+    promises = LeaseGrants()
+    promises.grant(life("a"), 9.0)
+    promises.grant(life("a"), 8.0)
 
-    assert promises.ran_out_at(keep=()) == 9.0
-    assert promises.ran_out_at(keep={life("a")}) == float("-inf")
-    promises.forget_old(9.0)
-    assert promises.ran_out_at(keep=()) == float("-inf")
+    assert promises.last_expiry(keep=()) == 9.0
+    assert promises.last_expiry(keep={life("a")}) == float("-inf")
+    promises.drop_expired(9.0)
+    assert promises.last_expiry(keep=()) == float("-inf")

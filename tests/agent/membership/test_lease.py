@@ -3,7 +3,7 @@ import itertools
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.membership.lease import NO_LEASE, lease_end, suffices_alone
+from agent.membership.lease import NO_LEASE, is_quorum_alone, lease_end
 from protocol.names import NodeName, VoteConfig, Witness, WitnessKind
 
 NAMES = [NodeName(name) for name in "abcde"]
@@ -66,10 +66,10 @@ def test_the_lease_ends_with_the_support_that_the_quorum_needs() -> None:
 
 
 def test_a_cluster_of_one_needs_nobody_else() -> None:
-    assert suffices_alone(config(1), NAMES[0])
-    assert suffices_alone(config(3, 1, 1), NAMES[0])
-    assert not suffices_alone(config(1, 1), NAMES[0])
-    assert not suffices_alone(config(1), NodeName("z"))
+    assert is_quorum_alone(config(1), NAMES[0])
+    assert is_quorum_alone(config(3, 1, 1), NAMES[0])
+    assert not is_quorum_alone(config(1, 1), NAMES[0])
+    assert not is_quorum_alone(config(1), NodeName("z"))
 
 
 @given(
@@ -98,8 +98,8 @@ def test_a_witness_without_a_vote_counts_nothing() -> None:
 
 
 def test_only_the_disk_or_one_of_two_with_the_witness_is_enough() -> None:
-    assert suffices_alone(config(0, 0, witness_votes=1), NAMES[0], carries_witness=True)
-    assert not suffices_alone(config(0, 0, witness_votes=1), NAMES[0])
-    assert suffices_alone(config(1, 1, witness_votes=1), NAMES[0], carries_witness=True)
-    assert not suffices_alone(config(1, 1, 1, witness_votes=1), NAMES[0], carries_witness=True)
-    assert not suffices_alone(config(1, 1), NAMES[0], carries_witness=True)
+    assert is_quorum_alone(config(0, 0, witness_votes=1), NAMES[0], holds_witness=True)
+    assert not is_quorum_alone(config(0, 0, witness_votes=1), NAMES[0])
+    assert is_quorum_alone(config(1, 1, witness_votes=1), NAMES[0], holds_witness=True)
+    assert not is_quorum_alone(config(1, 1, 1, witness_votes=1), NAMES[0], holds_witness=True)
+    assert not is_quorum_alone(config(1, 1), NAMES[0], holds_witness=True)

@@ -18,7 +18,7 @@ ANOTHER_TERM = Term(1)
 def test_a_member_that_was_cut_off_serves_no_other_cluster_before_its_own_lets_it_go() -> None:
     core = running(living("a", ABC))
     promised = support_in([*core.handle(beat("b", "a"), 2.0)])
-    assert promised == TIMING.support_s
+    assert promised == TIMING.grant_s
 
     core.handle(LinkUp(), 3.0)
     out = told(core, Welcome(OTHER, ANOTHER_TERM, life("a"), TIMING), 3.0)
@@ -63,7 +63,7 @@ def test_wherever_it_goes_it_promises_nothing_while_an_earlier_promise_lasts(
         now += stays_s
         core.handle(Tick(), now)
         if now >= may_promise_s:
-            promised_until_s = now + timing.outlast_s
+            promised_until_s = now + timing.grant_expiry_s
         core.handle(MessageReceived(Evicted(cluster, TERM, life("a", number))), now)
         record = core.record
         assert record.cluster is None

@@ -3,7 +3,7 @@ from hypothesis import strategies as st
 
 from agent.actions import NodeRecord
 from agent.events import Tick
-from agent.membership.restart_wait import Pledges, forgotten, is_brand_new, wait_s
+from agent.membership.restart_wait import RestartWait, evicted_record, is_brand_new, restart_wait_s
 from protocol.messages import Welcome
 from protocol.names import Term, Timing
 from tests.agent.ground import CLUSTER, TERM, TIMING, agent, life
@@ -14,41 +14,43 @@ KNOWN = NodeRecord(CLUSTER, Term(1), timing=SLOW)
 
 
 def test_a_node_that_was_never_in_a_cluster_has_nothing_to_wait_for() -> None:
-    pledges = Pledges(NodeRecord(), 0.0)
-    record = pledges.retimed(NodeRecord(), FAST, 0.0)
+    pledges = RestartWait(NodeRecord(), 0.0)
+    record = pledges.apply_timing(NodeRecord(), FAST, 0.0)
 
     assert is_brand_new(NodeRecord())
     assert record.outlast_s == 0.0
-    assert pledges.drop_s == float("inf")
+    assert pledges.expires_at_s == float("inf")
 
 
 def test_shorter_clocks_leave_the_longer_wait_on_disk_until_old_promises_have_run_out() -> None:
-    pledges = Pledges(KNOWN, 0.0)
+    pledges = RestartWait(KNOWN, 0.0)
 
-    record = pledges.retimed(KNOWN, FAST, 100.0)
+    record = pledges.apply_timing(KNOWN, FAST, 100.0)
 
-    assert wait_s(record) == SLOW.outlast_s
-    assert pledges.drop_s == 100.0 + SLOW.outlast_s
-    assert pledges.dropped(record, pledges.drop_s - 0.001) == record
-    assert wait_s(pledges.dropped(record, pledges.drop_s)) == FAST.outlast_s
+    assert restart_wait_s(record) == SLOW.grant_expiry_s
+    assert pledges.expires_at_s == 100.0 + SLOW.grant_expiry_s
+    assert pledges.drop_if_expired(record, pledges.expires_at_s - 0.001) == record
+    assert (
+        restart_wait_s(pledges.drop_if_expired(record, pledges.expires_at_s)) == FAST.grant_expiry_s
+    )
 
 
 def test_longer_clocks_count_at_once() -> None:
-    pledges = Pledges(KNOWN, 0.0)
-    record = pledges.retimed(KNOWN, FAST, 100.0)
+    pledges = RestartWait(KNOWN, 0.0)
+    record = pledges.apply_timing(KNOWN, FAST, 100.0)
 
-    longer = pledges.retimed(record, Timing(delay_s=5.0), 101.0)
+    longer = pledges.apply_timing(record, Timing(delay_s=5.0), 101.0)
 
-    assert (wait_s(longer), longer.outlast_s) == (Timing(delay_s=5.0).outlast_s, 0.0)
-    assert pledges.drop_s == float("inf")
+    assert (restart_wait_s(longer), longer.outlast_s) == (Timing(delay_s=5.0).grant_expiry_s, 0.0)
+    assert pledges.expires_at_s == float("inf")
 
 
 def test_an_evicted_node_takes_its_wait_along() -> None:
-    record = Pledges(KNOWN, 0.0).retimed(KNOWN, FAST, 100.0)
+    record = RestartWait(KNOWN, 0.0).apply_timing(KNOWN, FAST, 100.0)
 
-    assert forgotten(record) == NodeRecord(outlast_s=SLOW.outlast_s)
-    assert not is_brand_new(forgotten(record))
-    assert is_brand_new(forgotten(NodeRecord()))
+    assert evicted_record(record) == NodeRecord(outlast_s=SLOW.grant_expiry_s)
+    assert not is_brand_new(evicted_record(record))
+    assert is_brand_new(evicted_record(NodeRecord()))
 
 
 @given(
@@ -63,18 +65,18 @@ def test_whenever_it_dies_the_next_life_waits_for_every_promise(
     """Clocks change, promises are made, lives end: at any moment the record covers what is out."""
     now, promised_until_s = 0.0, 0.0
     record = NodeRecord(CLUSTER, Term(1))
-    pledges = Pledges(record, now)
-    may_promise_s = wait_s(record)
+    pledges = RestartWait(record, now)
+    may_promise_s = restart_wait_s(record)
     for later_s, delay_s, restarts in steps:
         now += later_s
-        record = pledges.dropped(record, now)
+        record = pledges.drop_if_expired(record, now)
         if restarts:
-            pledges, may_promise_s = Pledges(record, now), now + wait_s(record)
+            pledges, may_promise_s = RestartWait(record, now), now + restart_wait_s(record)
             assert may_promise_s >= promised_until_s
-        record = pledges.retimed(record, Timing(delay_s=delay_s), now)
+        record = pledges.apply_timing(record, Timing(delay_s=delay_s), now)
         if now >= may_promise_s:
-            promised_until_s = max(promised_until_s, now + record.timing.outlast_s)
-        assert now + wait_s(record) >= promised_until_s
+            promised_until_s = max(promised_until_s, now + record.timing.grant_expiry_s)
+        assert now + restart_wait_s(record) >= promised_until_s
 
 
 # ---- in the agent
@@ -82,13 +84,13 @@ def test_whenever_it_dies_the_next_life_waits_for_every_promise(
 
 def test_a_running_agent_promises_by_the_new_clocks_from_when_they_are_on_disk() -> None:
     core = living("b")
-    assert support_in([*core.handle(beat("a", "b"), 2.0)]) == TIMING.support_s
+    assert support_in([*core.handle(beat("a", "b"), 2.0)]) == TIMING.grant_s
 
     told(core, Welcome(CLUSTER, TERM, life("b"), FAST), 3.0)
 
-    assert support_in([*core.handle(beat("a", "b", 2), 3.0)]) == FAST.support_s
-    assert core.record.outlast_s == TIMING.outlast_s
-    core.handle(Tick(), 3.0 + TIMING.outlast_s)
+    assert support_in([*core.handle(beat("a", "b", 2), 3.0)]) == FAST.grant_s
+    assert core.record.outlast_s == TIMING.grant_expiry_s
+    core.handle(Tick(), 3.0 + TIMING.grant_expiry_s)
     assert core.record.outlast_s == 0.0
 
 
@@ -99,7 +101,7 @@ def test_a_life_that_begins_in_between_waits_for_the_longer_promises() -> None:
     again = agent("b", 2, core.record)
     welcome(again)
 
-    assert again.views.waits_until_s == TIMING.outlast_s
+    assert again.views.waits_until_s == TIMING.grant_expiry_s
 
 
 def test_longer_clocks_do_not_begin_a_start_wait_that_is_over_again() -> None:
@@ -108,7 +110,7 @@ def test_longer_clocks_do_not_begin_a_start_wait_that_is_over_again() -> None:
 
     told(core, Welcome(CLUSTER, TERM, life("b"), SLOW), 6.0)
 
-    assert core.views.may_support(life("a"), 6.0)
+    assert core.views.may_grant(life("a"), 6.0)
 
 
 def test_who_lost_its_folder_waits_by_the_clusters_clocks_however_late_it_is_welcomed() -> None:
@@ -116,5 +118,5 @@ def test_who_lost_its_folder_waits_by_the_clusters_clocks_however_late_it_is_wel
 
     told(core, Welcome(CLUSTER, TERM, life("b", 2), SLOW), 8.0)
 
-    assert core.views.waits_until_s == SLOW.outlast_s
-    assert not core.views.may_support(life("a"), 8.0)
+    assert core.views.waits_until_s == SLOW.grant_expiry_s
+    assert not core.views.may_grant(life("a"), 8.0)

@@ -7,36 +7,38 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.memory.hot_pages import LOOKS_SPARED, SOON_S, STRETCH_PAGES, HotPages
-from agent.memory.io.dirty_tracker import MapTracker, MarkMap
-from agent.memory.io.hot_page_tracker import SparingTracker
+from agent.memory.hot_pages import REGION_PAGES, SCAN_INTERVAL_MAX_S, UNPROTECTED_SCANS, HotPages
+from agent.memory.io.dirty_tracker import DirtyMap, MapTracker
+from agent.memory.io.hot_page_tracker import HotPageTracker
 from agent.memory.page_runs import Runs, all_pages, no_runs
 
 STRETCHES = 4
-PAGES = STRETCHES * STRETCH_PAGES + 7
+PAGES = STRETCHES * REGION_PAGES + 7
 
 WHOLE = st.integers(0, STRETCHES - 1).map(
-    lambda number: range(number * STRETCH_PAGES, (number + 1) * STRETCH_PAGES)
+    lambda number: range(number * REGION_PAGES, (number + 1) * REGION_PAGES)
 )
 WRITES = st.lists(st.one_of(WHOLE, st.integers(0, PAGES - 1).map(lambda page: [page])), max_size=5)
 LOOKS = st.lists(
-    st.tuples(WRITES, st.sampled_from([0.0, SOON_S, 2 * SOON_S])), min_size=5, max_size=20
+    st.tuples(WRITES, st.sampled_from([0.0, SCAN_INTERVAL_MAX_S, 2 * SCAN_INTERVAL_MAX_S])),
+    min_size=5,
+    max_size=20,
 )
 
 
 @pytest.fixture
-def marked() -> Iterator[MarkMap]:
-    marks = MarkMap.create("test", PAGES)
+def marked() -> Iterator[DirtyMap]:
+    marks = DirtyMap.create("test", PAGES)
     yield marks
     marks.close()
 
 
-def test_no_write_is_lost_and_none_is_remembered_for_ever(marked: MarkMap) -> None:
+def test_no_write_is_lost_and_none_is_remembered_for_ever(marked: DirtyMap) -> None:
     @settings(max_examples=200, deadline=None)
     @given(LOOKS)
     def check(looks: list[tuple[list[list[int]], float]]) -> None:
         now_s = 0.0
-        tracker = SparingTracker(MapTracker(marked), PAGES, lambda: now_s)
+        tracker = HotPageTracker(MapTracker(marked), PAGES, lambda: now_s)
         tracker.begin()
         written_at = np.full(PAGES, -np.inf)
         for number, (writes, after_s) in enumerate(looks):
@@ -46,7 +48,7 @@ def test_no_write_is_lost_and_none_is_remembered_for_ever(marked: MarkMap) -> No
                 written_at[list(pages)] = number
             found = tracker.collect().to_map(PAGES)
             assert found[written_at == number].all()
-            assert not found[written_at < number - LOOKS_SPARED - 1].any()
+            assert not found[written_at < number - UNPROTECTED_SCANS - 1].any()
 
     check()
 
@@ -55,21 +57,21 @@ def looks_that_watch(written: Runs, every_s: float, looks: int) -> int:
     """In how many of them the first stretch is watched from then on."""
     hot, found = HotPages(PAGES), 0
     for number in range(looks):
-        warm = hot.warm(number * every_s)
-        _, watched = hot.spared(written if len(warm) else no_runs())
+        warm = hot.candidates(number * every_s)
+        _, watched = hot.partition(written if len(warm) else no_runs())
         found += int(watched.starts[0]) == 0
-        hot.looked(written, number * every_s)
+        hot.record_scan(written, number * every_s)
     return found
 
 
 def test_what_is_always_written_as_a_whole_is_watched_after_one_look_in_five() -> None:
     everything = all_pages(PAGES)
 
-    assert looks_that_watch(everything, SOON_S, looks=101) == 21
+    assert looks_that_watch(everything, SCAN_INTERVAL_MAX_S, looks=101) == 21
 
 
 def test_who_looks_seldom_or_finds_a_clean_page_goes_on_watching() -> None:
     but_one = Runs(np.array([1]), np.array([PAGES - 1]))
 
-    assert looks_that_watch(all_pages(PAGES), 2 * SOON_S, looks=20) == 20
-    assert looks_that_watch(but_one, SOON_S, looks=20) == 20
+    assert looks_that_watch(all_pages(PAGES), 2 * SCAN_INTERVAL_MAX_S, looks=20) == 20
+    assert looks_that_watch(but_one, SCAN_INTERVAL_MAX_S, looks=20) == 20

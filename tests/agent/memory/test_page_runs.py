@@ -8,7 +8,7 @@ from agent.memory.page_runs import (
     Runs,
     all_pages,
     batches,
-    joined,
+    fill_gaps,
     no_runs,
     runs_from_map,
     runs_from_numbers,
@@ -98,6 +98,6 @@ def test_a_whole_vm_is_one_run_and_an_empty_set_has_none() -> None:
 def test_small_gaps_are_filled_and_wide_ones_are_kept() -> None:
     runs = runs_from_numbers(np.array([1, 3, 4, 9, 30]))
 
-    assert joined(runs, 2).numbers().tolist() == [1, 2, 3, 4, 9, 30]
-    assert joined(runs, 4).numbers().tolist() == [*range(1, 10), 30]
-    assert joined(no_runs(), 4).pages == 0
+    assert fill_gaps(runs, 2).numbers().tolist() == [1, 2, 3, 4, 9, 30]
+    assert fill_gaps(runs, 4).numbers().tolist() == [*range(1, 10), 30]
+    assert fill_gaps(no_runs(), 4).pages == 0

@@ -11,20 +11,20 @@ from agent.events import (
     LinkDown,
     LinkUp,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
     ReserveDone,
     ReserveFailed,
-    RoundLanded,
+    RoundArrived,
     RoundSent,
     SourceConnected,
-    StorageDone,
+    StorageReady,
     Tick,
 )
 from protocol.messages import (
+    AttemptAbandoned,
     Decided,
     DeviceState,
     Ended,
-    GaveUp,
     Hello,
     Reserved,
     RoundReceived,
@@ -38,7 +38,7 @@ from tests.agent.leader import A1, living, migrate, reserve, running, said, told
 
 def refused(actions: list[object]) -> str:
     (message,) = said(actions)
-    assert isinstance(message, GaveUp)
+    assert isinstance(message, AttemptAbandoned)
     return message.reason
 
 
@@ -55,9 +55,9 @@ def test_a_node_takes_part_in_as_many_as_the_coordinator_allows() -> None:
     core = running(living())
     told(core, migrate(core))
 
-    second = replace(reserve(core, attempt=2, vm=VmName("web")), at_once=2)
-    assert not [one for one in said(told(core, second)) if isinstance(one, GaveUp)]
-    third = replace(reserve(core, attempt=3, vm=VmName("mail")), at_once=2)
+    second = replace(reserve(core, attempt=2, vm=VmName("web")), max_concurrent=2)
+    assert not [one for one in said(told(core, second)) if isinstance(one, AttemptAbandoned)]
+    third = replace(reserve(core, attempt=3, vm=VmName("mail")), max_concurrent=2)
     assert "busy with attempt 1" in refused(told(core, third))
 
 
@@ -65,10 +65,10 @@ def test_a_vm_is_moved_by_one_attempt_at_a_time_however_many_the_node_may_take_p
     core = running(living())
     told(core, migrate(core))
 
-    again = replace(migrate(core), attempt=AttemptId(2), at_once=9)
+    again = replace(migrate(core), attempt=AttemptId(2), max_concurrent=9)
 
     assert "Another attempt is migrating" in refused(told(core, again))
-    assert core.attempts.moves(VM)
+    assert core.attempts.is_migrating(VM)
 
 
 def test_a_vm_that_is_here_already_cannot_come() -> None:
@@ -104,8 +104,10 @@ def test_a_refusal_is_told_again_until_the_abort_comes_and_keeps_nobody_out() ->
     told(core, migrate(core))
 
     again = said(welcome(core))
-    assert isinstance(again[0], GaveUp)
-    assert not any(isinstance(m, GaveUp) for m in said(told(core, reserve(core, attempt=2))))
+    assert isinstance(again[0], AttemptAbandoned)
+    assert not any(
+        isinstance(m, AttemptAbandoned) for m in said(told(core, reserve(core, attempt=2)))
+    )
 
     aborted = Decided(CLUSTER, TERM, life("a"), A1, VM, Epoch(2), Decision.ABORTED, "no sql01")
     told(core, aborted)
@@ -119,7 +121,9 @@ def test_a_reservation_that_failed_leaves_its_place_to_the_next() -> None:
     assert refused([*core.handle(ReserveFailed(A1, "No memory is left."), 0.0)]) == (
         "No memory is left."
     )
-    assert not any(isinstance(m, GaveUp) for m in said(told(core, reserve(core, attempt=2))))
+    assert not any(
+        isinstance(m, AttemptAbandoned) for m in said(told(core, reserve(core, attempt=2)))
+    )
 
 
 def test_an_order_that_comes_twice_is_carried_out_once() -> None:
@@ -154,7 +158,7 @@ def test_a_deadline_is_when_it_wants_to_be_woken() -> None:
 
     assert core.wake_at() == 63.0
     (message,) = said([*core.handle(Tick(), 63.0)])
-    assert isinstance(message, GaveUp)
+    assert isinstance(message, AttemptAbandoned)
     assert message.reason == "The source did not connect within 60 s."
 
 
@@ -163,50 +167,52 @@ def test_a_source_is_awaited_from_the_stop_decision_and_tells_its_target_before_
     told(core, migrate(core))
     for event in (Connected(A1, LAN), RoundSent(A1, RoundRecord(0, 64, 0, 4096, 0.1, 0))):
         core.handle(event, 0.0)
-        assert not core.attempts.are_awaited
+        assert not core.attempts.in_blackout
 
-    first, *_, last = core.handle(PeerSaid(A1, RoundReceived(A1, 0, 64)), 0.0)
+    first, *_, last = core.handle(PeerMessageReceived(A1, RoundReceived(A1, 0, 64)), 0.0)
 
     assert first == SendToPeer(A1, StopDecided(A1))
     assert isinstance(last, SetHolds)
-    assert core.attempts.are_awaited
+    assert core.attempts.in_blackout
 
 
 def receiving_target() -> AgentCore:
     core = living()
     told(core, reserve(core))
-    for event in (ReserveDone(A1), SourceConnected(A1), RoundLanded(A1, 0, 64)):
+    for event in (ReserveDone(A1), SourceConnected(A1), RoundArrived(A1, 0, 64)):
         core.handle(event, 0.0)
-        assert not core.attempts.are_awaited
+        assert not core.attempts.in_blackout
     return core
 
 
 def test_a_target_is_awaited_from_the_stop_decision_also_if_the_last_pages_come_first() -> None:
     core = receiving_target()
 
-    assert core.handle(PeerSaid(A1, StopDecided(A1)), 0.0) == []
-    assert core.attempts.are_awaited
-    core.handle(RoundLanded(A1, 1, 3), 0.0)
-    assert core.attempts.are_awaited
+    assert core.handle(PeerMessageReceived(A1, StopDecided(A1)), 0.0) == []
+    assert core.attempts.in_blackout
+    core.handle(RoundArrived(A1, 1, 3), 0.0)
+    assert core.attempts.in_blackout
 
 
 def switching_target() -> AgentCore:
     core = receiving_target()
-    core.handle(PeerSaid(A1, DeviceState(A1, VM, Epoch(1), 1, 7, b"", with_storage=True)), 0.0)
+    core.handle(
+        PeerMessageReceived(A1, DeviceState(A1, VM, Epoch(1), 1, 7, b"", with_storage=True)), 0.0
+    )
     return core
 
 
 def test_a_target_is_awaited_from_the_device_state_until_its_guest_runs() -> None:
     core = switching_target()
-    for event in (StorageDone(A1), RoundLanded(A1, 1, 3)):
-        assert core.attempts.are_awaited
+    for event in (StorageReady(A1), RoundArrived(A1, 1, 3)):
+        assert core.attempts.in_blackout
         core.handle(event, 0.0)
     told(core, Decided(CLUSTER, TERM, life("a"), A1, VM, Epoch(2), Decision.COMMITTED, ""))
-    assert core.attempts.are_awaited
+    assert core.attempts.in_blackout
 
     core.handle(GuestResumed(VM), 0.0)
 
-    assert not core.attempts.are_awaited
+    assert not core.attempts.in_blackout
 
 
 def test_who_has_given_up_is_not_awaited_though_the_attempt_is_open() -> None:
@@ -215,7 +221,7 @@ def test_who_has_given_up_is_not_awaited_though_the_attempt_is_open() -> None:
     core.handle(PeerLost(A1, "it is gone"), 0.0)
 
     assert A1 in core.attempts.sides
-    assert not core.attempts.are_awaited
+    assert not core.attempts.in_blackout
 
 
 # ---- Attempt ids that are reused after the store was restored from a backup

@@ -98,18 +98,18 @@ class World:
             case actions.SendRound(_, number):
                 record = RoundRecord(number, 64 if number == 0 else 8, 0, 4096, 0.1, 0)
                 self.happen(name, events.RoundSent(A, record))
-                self.cross(TARGET, events.RoundLanded(A, number, record.pages))
+                self.cross(TARGET, events.RoundArrived(A, number, record.pages))
             case actions.SendLastPages(_, number):
                 assert self.running() == []
                 record = RoundRecord(number, 2, 0, 4096, 0.1, 0)
                 self.happen(name, events.LastPagesSent(A, record, b"d", 0.0))
-                self.cross(TARGET, events.RoundLanded(A, number, 2))
+                self.cross(TARGET, events.RoundArrived(A, number, 2))
             case actions.SendToPeer(_, message):
-                self.cross(other(name), events.PeerSaid(A, message))
+                self.cross(other(name), events.PeerMessageReceived(A, message))
             case actions.DigestMemory():
                 self.happen(name, events.MemoryDigested(A, b"d", 0.0))
             case actions.OpenStorage():
-                self.happen(name, events.StorageDone(A))
+                self.happen(name, events.StorageReady(A))
             case actions.CloseAttempt():
                 self.lose_connection()
             case actions.SendToCoordinator(message):
@@ -207,9 +207,9 @@ class World:
                     self.order_reserve()
             case messages.Reserved() if "Migrate" not in self.told:
                 self.order_migrate()
-            case messages.Consented():
+            case messages.CommitRequest():
                 self.decide(self.decision)
-            case messages.GaveUp():
+            case messages.AttemptAbandoned():
                 self.decide(Decision.ABORTED)
             case messages.Ended():
                 assert message.decision is self.decided

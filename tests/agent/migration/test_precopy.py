@@ -17,37 +17,50 @@ from agent.actions import (
     SetThrottle,
 )
 from agent.config import Limits
-from agent.events import Connected, GuestPaused, PagesMoved, PeerLost, PeerSaid, RoundSent
+from agent.events import (
+    Connected,
+    GuestPaused,
+    PeerLost,
+    PeerMessageReceived,
+    RoundProgressed,
+    RoundSent,
+)
 from agent.migration import target, target_states
-from agent.migration.context import DeadlinePassed, IllegalEvent, LeaderHeard, NodeContext, VmLost
-from agent.migration.precopy import RESUMES_MAX, decision_on
+from agent.migration.context import (
+    DeadlinePassed,
+    IllegalEvent,
+    LeaderConnected,
+    NodeContext,
+    VmLost,
+)
+from agent.migration.precopy import RESUMES_MAX, ask_policy
 from agent.migration.reconnect_events import (
     AwaitSource,
-    CopyBroke,
+    ConnectionBroken,
     Reconnect,
     Reconnected,
-    SourceReturned,
+    SourceReconnected,
 )
 from agent.migration.source import begin, step
 from agent.migration.source_states import (
+    AbortedLocally,
+    AwaitingDecision,
+    AwaitingRoundAck,
+    CleaningUp,
     Connecting,
     Copying,
-    Deciding,
     Done,
-    GivenUp,
-    Landing,
-    Leaving,
     Pausing,
     PrecopyProgress,
-    Ready,
+    ReadyToPause,
     Reconnecting,
-    SendingLast,
+    SendingLastPages,
     State,
     Switchover,
+    current_throttle,
     deadline_s,
-    throttle_of,
 )
-from agent.migration.target_states import AwaitingSource, Gathering, Receiving
+from agent.migration.target_states import AwaitingLastPages, AwaitingSource, Receiving
 from agent.policies import BUILT_IN, Another, Decision, Policy, PostCopy, Seen
 from protocol.messages import Progress, RoundEnded, RoundReceived, RoundRecord
 from protocol.migration_options import MigrationOptions
@@ -117,7 +130,7 @@ def copied(order: object, rounds: int, left: int = 60) -> tuple[State, list[tupl
     told = [actions]
     for number in range(rounds):
         state, _ = step(state, RoundSent(A, a_round(number, left)), order, at(), 1.0)
-        landed = PeerSaid(A, RoundReceived(A, number, PAGES))
+        landed = PeerMessageReceived(A, RoundReceived(A, number, PAGES))
         state, actions = step(state, landed, order, at(), 1.0)
         told.append(actions)
     return state, told
@@ -128,13 +141,15 @@ def copied(order: object, rounds: int, left: int = 60) -> tuple[State, list[tupl
 
 def test_without_a_coordinator_the_guest_is_not_paused_and_one_more_round_makes_up_for_it() -> None:
     alone = here(linked=False)
-    landed = PeerSaid(A, RoundReceived(A, 0, 64))
+    landed = PeerMessageReceived(A, RoundReceived(A, 0, 64))
 
-    state, actions = step(Landing(PrecopyProgress(CSV, (ENOUGH,)), 1.0), landed, ORDER, alone, 1.0)
-    assert isinstance(state, Ready)
+    state, actions = step(
+        AwaitingRoundAck(PrecopyProgress(CSV, (ENOUGH,)), 1.0), landed, ORDER, alone, 1.0
+    )
+    assert isinstance(state, ReadyToPause)
     assert not any(isinstance(action, SetHolds) for action in actions)
 
-    state, actions = step(state, LeaderHeard(), ORDER, here(), 6.0)
+    state, actions = step(state, LeaderConnected(), ORDER, here(), 6.0)
     assert isinstance(state, Copying)
     assert state.precopy.waited_s == 5.0
     assert actions == (SendRound(A, 1),)
@@ -142,7 +157,11 @@ def test_without_a_coordinator_the_guest_is_not_paused_and_one_more_round_makes_
 
 def test_a_round_that_landed_before_we_knew_that_it_was_sent_counts() -> None:
     state, _ = step(
-        Copying(PrecopyProgress(CSV)), PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0
+        Copying(PrecopyProgress(CSV)),
+        PeerMessageReceived(A, RoundReceived(A, 0, 64)),
+        ORDER,
+        here(),
+        1.0,
     )
     state, actions = step(state, RoundSent(A, MUCH), ORDER, here(), 1.1)
 
@@ -155,7 +174,7 @@ def test_while_a_round_travels_those_who_watch_hear_how_far_it_is() -> None:
     second = Copying(PrecopyProgress(CSV, (MUCH,)))
 
     for state, at, pages in ((first, Step.FIRST_ROUND, 7), (second, Step.ROUND, MUCH.pages + 7)):
-        after, actions = step(state, PagesMoved(A, 7), ORDER, here(), 1.0)
+        after, actions = step(state, RoundProgressed(A, 7), ORDER, here(), 1.0)
 
         assert after == state
         (told,) = actions
@@ -194,9 +213,9 @@ def test_a_policy_that_wants_no_rate_leaves_that_of_the_migration() -> None:
 
 def test_a_round_after_a_wait_for_the_coordinator_is_as_the_policy_wanted_it() -> None:
     asked = Another("Slow.", 3e6, 0.5)
-    waiting = Ready(PrecopyProgress(CSV, (MUCH,), asked=asked), since_s=1.0)
+    waiting = ReadyToPause(PrecopyProgress(CSV, (MUCH,), decision=asked), since_s=1.0)
 
-    state, actions = step(waiting, LeaderHeard(), ORDER, at(), 2.0)
+    state, actions = step(waiting, LeaderConnected(), ORDER, at(), 2.0)
 
     assert isinstance(state, Copying)
     assert shares(actions) == [0.5]
@@ -210,7 +229,7 @@ def test_the_throttle_follows_the_policy_and_each_change_is_noted_with_its_reaso
     state, told = copied(AUTO, 4)
 
     assert [shares(actions) for actions in told] == [[], [], [0.2], [], [0.3]]
-    assert throttle_of(state) == 0.3
+    assert current_throttle(state) == 0.3
     (note,) = (action for action in told[2] if isinstance(action, Log))
     assert note.text.endswith("The guest is throttled by 20 %.")
 
@@ -219,7 +238,9 @@ def test_from_the_pause_on_the_guests_time_is_its_own() -> None:
     state, _ = copied(AUTO, 4)
     state, _ = step(state, RoundSent(A, a_round(4, left=1)), AUTO, at(), 1.0)
 
-    after, actions = step(state, PeerSaid(A, RoundReceived(A, 4, PAGES)), AUTO, at(), 1.0)
+    after, actions = step(
+        state, PeerMessageReceived(A, RoundReceived(A, 4, PAGES)), AUTO, at(), 1.0
+    )
 
     assert isinstance(after, Pausing)
     assert actions[-2:] == (SetHolds(VM, E, Hold.ATTEMPT), SetThrottle(VM, 0.0)), "the pause first"
@@ -228,13 +249,13 @@ def test_from_the_pause_on_the_guests_time_is_its_own() -> None:
 def test_a_guest_is_not_throttled_while_nobody_could_hear_the_consent() -> None:
     state, _ = copied(AUTO, 4)
     state, _ = step(state, RoundSent(A, a_round(4, left=1)), AUTO, at(), 1.0)
-    landed = PeerSaid(A, RoundReceived(A, 4, PAGES))
+    landed = PeerMessageReceived(A, RoundReceived(A, 4, PAGES))
 
     after, actions = step(state, landed, AUTO, at(linked=False), 1.0)
-    assert isinstance(after, Ready)
+    assert isinstance(after, ReadyToPause)
     assert shares(actions) == [0.0]
 
-    _, actions = step(after, LeaderHeard(), AUTO, at(), 9.0)
+    _, actions = step(after, LeaderConnected(), AUTO, at(), 9.0)
     assert shares(actions) == [0.3]
 
 
@@ -245,7 +266,7 @@ def test_whoever_ends_the_attempt_the_throttle_ends_with_it(end: object, rounds:
 
     after, actions = step(state, end, AUTO, at(), 2.0)  # type: ignore[arg-type]
 
-    assert isinstance(after, GivenUp | Done)
+    assert isinstance(after, AbortedLocally | Done)
     assert shares(actions) == [0.0]
 
 
@@ -260,11 +281,13 @@ def test_no_state_and_no_event_leaves_a_guest_throttled_that_no_round_needs() ->
                     after, actions = step(state, event, ORDER, place, 2.0)
                 except IllegalEvent:
                     continue
-                ordered = shares(actions) or [throttle_of(state)]
-                lost = isinstance(after, GivenUp) and after.lost  # no guest is left to be slow
-                assert throttle_of(after) == ordered[-1] or lost
-                if not isinstance(after, Copying | Landing):
-                    assert throttle_of(after) == 0.0
+                ordered = shares(actions) or [current_throttle(state)]
+                lost = (
+                    isinstance(after, AbortedLocally) and after.lost
+                )  # no guest is left to be slow
+                assert current_throttle(after) == ordered[-1] or lost
+                if not isinstance(after, Copying | AwaitingRoundAck):
+                    assert current_throttle(after) == 0.0
 
 
 @settings(max_examples=300, deadline=None)
@@ -286,18 +309,18 @@ def test_every_life_of_an_attempt_ends_with_a_guest_that_has_its_time(
         except IllegalEvent:
             continue
         throttle = 0.0 if isinstance(event, VmLost) else [throttle, *shares(actions)][-1]
-        if not isinstance(state, GivenUp | Done):
-            assert throttle == throttle_of(state)
-        elif not (isinstance(state, GivenUp) and state.lost):
+        if not isinstance(state, AbortedLocally | Done):
+            assert throttle == current_throttle(state)
+        elif not (isinstance(state, AbortedLocally) and state.lost):
             assert throttle == 0.0
-        if not isinstance(state, Copying | Landing):
-            assert throttle_of(state) == 0.0
+        if not isinstance(state, Copying | AwaitingRoundAck):
+            assert current_throttle(state) == 0.0
 
 
 def likely(state: State, chance: int, left: int) -> object:
     """Mostly what goes on, and sometimes anything; the end of all is an abort."""
     if chance == 99:
-        return ABORTED if not isinstance(state, Leaving) else COMMITTED
+        return ABORTED if not isinstance(state, CleaningUp) else COMMITTED
     if chance >= 90:
         return EVENTS[chance * 7 % len(EVENTS)]
     match state:
@@ -305,13 +328,13 @@ def likely(state: State, chance: int, left: int) -> object:
             return Connected(A, CSV)
         case Copying(trip):
             return RoundSent(A, a_round(len(trip.rounds), left))
-        case Landing(trip):
-            return PeerSaid(A, RoundReceived(A, len(trip.rounds) - 1, PAGES))
-        case Ready():
-            return LeaderHeard()
+        case AwaitingRoundAck(trip):
+            return PeerMessageReceived(A, RoundReceived(A, len(trip.rounds) - 1, PAGES))
+        case ReadyToPause():
+            return LeaderConnected()
         case Pausing():
             return GuestPaused(VM, 9, 0.001)
-        case Deciding():
+        case AwaitingDecision():
             return COMMITTED
     return EVENTS[chance % len(EVENTS)]
 
@@ -338,16 +361,16 @@ def test_a_policy_that_breaks_costs_the_attempt_and_the_guest_stays() -> None:
     for policy, rounds in (("lab.breaks", 1), ("lab.breaks-first", 0)):
         order = replace(ORDER, policy=policy)
         state, event = (
-            Landing(PrecopyProgress(CSV, (MUCH,), throttle=0.5)),
-            PeerSaid(A, RoundReceived(A, 0, 1)),
+            AwaitingRoundAck(PrecopyProgress(CSV, (MUCH,), throttle=0.5)),
+            PeerMessageReceived(A, RoundReceived(A, 0, 1)),
         )
         if not rounds:
             state, event = Connecting(), Connected(A, CSV)  # type: ignore[assignment]
 
         after, actions = step(state, event, order, place, 1.0)
 
-        assert isinstance(after, GivenUp)
-        assert after.told.reason.startswith(f"The migration policy {policy!r} failed ")
+        assert isinstance(after, AbortedLocally)
+        assert after.report.reason.startswith(f"The migration policy {policy!r} failed ")
         assert shares(actions) == ([0.0] if rounds else [])
 
 
@@ -371,8 +394,8 @@ def test_a_plug_in_that_refuses_in_the_middle_costs_the_attempt_and_no_more() ->
 
     after, _ = step(Connecting(), Connected(A, CSV), order, at(policies=shelf), 1.0)
 
-    assert isinstance(after, GivenUp)
-    assert after.told.reason.endswith("': not twice.")
+    assert isinstance(after, AbortedLocally)
+    assert after.report.reason.endswith("': not twice.")
 
 
 def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
@@ -380,8 +403,8 @@ def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
     roomy = Limits(blackout_max_s=0.01)
 
     # 60 pages travel in 0.1 s: within what was asked for, and not within the node's own limit.
-    asked = decision_on(PrecopyProgress(CSV, (MUCH,)), order, replace(at(), limits=roomy))
-    usual = decision_on(PrecopyProgress(CSV, (MUCH,)), ORDER, replace(at(), limits=roomy))
+    asked = ask_policy(PrecopyProgress(CSV, (MUCH,)), order, replace(at(), limits=roomy))
+    usual = ask_policy(PrecopyProgress(CSV, (MUCH,)), ORDER, replace(at(), limits=roomy))
 
     assert isinstance(usual, Another)
     assert not isinstance(asked, Another)
@@ -391,8 +414,8 @@ def test_how_long_a_round_was_on_its_way_is_told_to_the_policy() -> None:
     # 50 pages left of 64 that took 0.1 s: 0.08 s. In 0.05 s on the way the guest writes 25 more.
     order = replace(ORDER, travel=MigrationOptions(downtime_s=0.1))
     for lag_s, kind in ((0.0, Pausing), (0.05, Copying)):
-        state = Landing(PrecopyProgress(CSV, (a_round(0, 50),)), since_s=1.0)
-        landed = PeerSaid(A, RoundReceived(A, 0, PAGES))
+        state = AwaitingRoundAck(PrecopyProgress(CSV, (a_round(0, 50),)), since_s=1.0)
+        landed = PeerMessageReceived(A, RoundReceived(A, 0, PAGES))
 
         after, _ = step(state, landed, order, at(), 1.0 + lag_s)
 
@@ -400,14 +423,14 @@ def test_how_long_a_round_was_on_its_way_is_told_to_the_policy() -> None:
 
 
 def test_states_that_have_no_guest_to_slow_say_so() -> None:
-    assert all(throttle_of(state) == 0.0 for state in BEFORE_CONSENT)
+    assert all(current_throttle(state) == 0.0 for state in BEFORE_CONSENT)
 
 
 # ---- Resuming a round after its connection broke
 
-BROKE = CopyBroke(A, "it was reset")
+BROKE = ConnectionBroken(A, "it was reset")
 ASKED = Another("Slow.", 3e6, 0.5)
-TRIP = PrecopyProgress(CSV, (MUCH,), asked=ASKED, throttle=0.5)
+TRIP = PrecopyProgress(CSV, (MUCH,), decision=ASKED, throttle=0.5)
 
 
 def of(kind: type, actions: tuple[Action, ...]) -> list[Action]:
@@ -416,7 +439,7 @@ def of(kind: type, actions: tuple[Action, ...]) -> list[Action]:
 
 @pytest.mark.parametrize(
     ("state", "number"),
-    [(Copying(TRIP), 1), (Landing(TRIP, 1.0), 0), (Ready(TRIP, 1.0), 1)],
+    [(Copying(TRIP), 1), (AwaitingRoundAck(TRIP, 1.0), 0), (ReadyToPause(TRIP, 1.0), 1)],
     ids=["on its way", "sent", "enough"],
 )
 def test_a_break_before_the_pause_lets_the_guest_run_and_the_round_go_on(
@@ -434,7 +457,7 @@ def test_a_break_before_the_pause_lets_the_guest_run_and_the_round_go_on(
 
     after, actions = step(after, Reconnected(A, LAN), ORDER, here(), 3.5)
     assert isinstance(after, Copying)
-    assert (after.precopy.network, after.precopy.stood_s) == (LAN, 1.5)
+    assert (after.precopy.network, after.precopy.stalled_s) == (LAN, 1.5)
     assert actions[-1] == SendRound(A, number, 3_000_000)
 
 
@@ -454,7 +477,9 @@ def test_the_record_of_the_round_tells_how_it_went_on_and_that_of_the_next_does_
     state, (ended,) = step(state, RoundSent(A, MUCH), ORDER, here(), 5.0)
     assert ended == SendToPeer(A, RoundEnded(A, 0, MUCH.pages))
 
-    state, actions = step(state, PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 5.1)
+    state, actions = step(
+        state, PeerMessageReceived(A, RoundReceived(A, 0, 64)), ORDER, here(), 5.1
+    )
 
     told = actions[0]
     assert isinstance(told, SendToCoordinator)
@@ -462,7 +487,7 @@ def test_the_record_of_the_round_tells_how_it_went_on_and_that_of_the_next_does_
     record = told.message.round
     assert record == replace(MUCH, resumed=2, stood_s=1.0, resumed_over=CSV)
     assert isinstance(state, Copying)
-    assert (state.precopy.resumed, state.precopy.stood_s) == (0, 0.0)
+    assert (state.precopy.reconnects, state.precopy.stalled_s) == (0, 0.0)
 
 
 def test_after_the_grace_time_the_guest_stays_and_nobody_waits() -> None:
@@ -472,23 +497,23 @@ def test_after_the_grace_time_the_guest_stays_and_nobody_waits() -> None:
 
     after, actions = step(state, DeadlinePassed(), ORDER, here(limits=limits), 6.0)
 
-    assert isinstance(after, GivenUp)
-    assert "it was reset; could not reconnect on any network within 4 s" in after.told.reason
+    assert isinstance(after, AbortedLocally)
+    assert "it was reset; could not reconnect on any network within 4 s" in after.report.reason
     assert of(CloseAttempt, actions) == [CloseAttempt(A)]
-    assert after.told.step is Step.FIRST_ROUND
+    assert after.report.step is Step.FIRST_ROUND
 
 
 @pytest.mark.parametrize("end", [ABORTED, VmLost("it ended"), PeerLost(A, "turned away")], ids=str)
 def test_what_else_ends_an_attempt_ends_it_while_it_reconnects(end: object) -> None:
     after, actions = step(Reconnecting(TRIP, 2.0), end, ORDER, here(), 3.0)  # type: ignore[arg-type]
 
-    assert isinstance(after, GivenUp | Done)
+    assert isinstance(after, AbortedLocally | Done)
     assert of(CloseAttempt, actions) == [CloseAttempt(A)]
 
 
 def test_a_leader_that_is_heard_meanwhile_changes_nothing() -> None:
     state = Reconnecting(TRIP, 2.0)
-    assert step(state, LeaderHeard(), ORDER, here(), 3.0) == (state, ())
+    assert step(state, LeaderConnected(), ORDER, here(), 3.0) == (state, ())
 
 
 def test_a_round_that_breaks_over_and_over_is_given_up() -> None:
@@ -499,23 +524,23 @@ def test_a_round_that_breaks_over_and_over_is_given_up() -> None:
 
     state, _ = step(state, BROKE, ORDER, here(), 2.0)
 
-    assert isinstance(state, GivenUp)
+    assert isinstance(state, AbortedLocally)
 
 
 def test_from_the_pause_on_a_break_ends_the_attempt() -> None:
-    after, _ = step(SendingLast(Switchover(TRIP, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
+    after, _ = step(SendingLastPages(Switchover(TRIP, 1.0, 1.0)), BROKE, ORDER, here(), 2.0)
 
-    assert isinstance(after, GivenUp)
+    assert isinstance(after, AbortedLocally)
 
 
 # ---- the target
 
 
 def test_the_target_keeps_its_place_and_counts_from_the_round_that_broke_off() -> None:
-    state, actions = target.step(Receiving(2), CopyBroke(A, "reset"), RESERVED, here(), 2.0)
+    state, actions = target.step(Receiving(2), ConnectionBroken(A, "reset"), RESERVED, here(), 2.0)
     assert (state, actions) == (AwaitingSource(2.0, "reset"), (AwaitSource(A),))
 
-    state, actions = target.step(state, SourceReturned(A, 2), RESERVED, here(), 3.0)
+    state, actions = target.step(state, SourceReconnected(A, 2), RESERVED, here(), 3.0)
     assert (state, actions) == (Receiving(1), ())
 
 
@@ -526,11 +551,13 @@ def test_a_place_that_no_source_comes_back_to_is_given_back() -> None:
 
     after, actions = target.step(state, DeadlinePassed(), RESERVED, here(limits=limits), 14.0)
 
-    assert isinstance(after, target_states.GivenUp)
+    assert isinstance(after, target_states.AbortedLocally)
     assert of(DestroyVm, actions) == [DestroyVm(VM)]
 
 
 def test_a_target_that_has_heard_of_the_pause_waits_for_nobody() -> None:
-    after, _ = target.step(Gathering(DEVICE), CopyBroke(A, "reset"), RESERVED, here(), 2.0)
+    after, _ = target.step(
+        AwaitingLastPages(DEVICE), ConnectionBroken(A, "reset"), RESERVED, here(), 2.0
+    )
 
-    assert isinstance(after, target_states.GivenUp)
+    assert isinstance(after, target_states.AbortedLocally)

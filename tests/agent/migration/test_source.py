@@ -17,76 +17,76 @@ from agent.actions import (
 from agent.config import Limits
 from agent.events import (
     Connected,
-    DiskFlows,
-    DiskGone,
-    DiskRefused,
-    DiskStuck,
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     LastPagesSent,
     MemoryDigested,
-    PagesMoved,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
+    RoundProgressed,
     RoundSent,
     VmDestroyed,
+    VmDiskLost,
+    VmDiskRecovered,
+    VmDiskRequestRejected,
+    VmDiskStalled,
 )
-from agent.migration.context import DeadlinePassed, LeaderHeard, VmLost, gave_up
+from agent.migration.context import DeadlinePassed, LeaderConnected, VmLost, build_gave_up
 from agent.migration.postcopy.events import (
-    MapDrawn,
+    DiscardBitmapReady,
     PeerLeft,
-    PullBroke,
-    PullJoined,
-    PullServed,
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyServed,
     Superseded,
 )
 from agent.migration.precopy import RESUMES_MAX
-from agent.migration.reconnect_events import CopyBroke, Reconnected
-from agent.migration.source import begin, step, words_of_consent
+from agent.migration.reconnect_events import ConnectionBroken, Reconnected
+from agent.migration.source import begin, commit_request_log_text, step
 from agent.migration.source_states import (
-    MOVES,
-    AwaitingState,
+    TRANSITIONS,
+    AbortedLocally,
+    AwaitingDecision,
+    AwaitingRoundAck,
+    AwaitingStateAck,
+    CleaningUp,
     Connecting,
-    Consenting,
     Copying,
-    Deciding,
     Digesting,
     Done,
     Draining,
     Event,
-    GivenUp,
-    Landing,
-    Leaving,
-    Listing,
-    OfTheEdge,
+    IoCompletion,
     OpeningStorage,
     Pausing,
     PrecopyProgress,
-    Ready,
+    PreparingPostcopy,
+    ReadyToCommit,
+    ReadyToPause,
     Reconnecting,
-    SendingLast,
-    Serving,
+    SendingLastPages,
+    ServingPages,
     State,
     Switchover,
+    current_step,
     deadline_s,
     diagram,
-    step_of,
 )
 from agent.storage import reports
-from agent.vm.registry import Stopped, Vms
+from agent.vm.registry import Stopped, VmRegistry
 from protocol.messages import (
     Abandoned,
-    Consented,
+    BlackoutPart,
+    CommitRequest,
     Decided,
     DeviceState,
+    DiscardReply,
     Ended,
     Migrate,
     MigrationMessage,
     MissingPages,
-    MissingTaken,
     OpenStorage,
-    Part,
     Progress,
     RoundEnded,
     RoundReceived,
@@ -106,18 +106,18 @@ ENOUGH = RoundRecord(0, 64, 0, 64 * 4096, 0.1, dirty_pages_at_end=3)
 MUCH = replace(ENOUGH, dirty_pages_at_end=60)
 LAST = RoundRecord(1, 3, 0, 3 * 4096, 0.001, 0)
 TRIP = PrecopyProgress(CSV, (ENOUGH,), stop_reason="small enough")
-SWITCH = Switchover(TRIP, asked_s=1.0, part_s=1.0, steps=9, digest=b"d")
+SWITCH = Switchover(TRIP, requested_s=1.0, part_s=1.0, steps=9, digest=b"d")
 ABORTED = Decided(CLUSTER, TERM, life("a"), A, VM, Epoch(5), Decision.ABORTED, "the target died")
 COMMITTED = replace(ABORTED, decision=Decision.COMMITTED, reason="")
 ENDED = Ended(CLUSTER, TERM, life("a"), A, True, Decision.ABORTED, ())
-TOLD = gave_up(ORDER, here(), Step.ROUND, "the target was lost")
+TOLD = build_gave_up(ORDER, here(), Step.ROUND, "the target was lost")
 ENDED_WELL = replace(ENDED, decision=Decision.COMMITTED)
 BLIND = replace(ORDER, verify=Verify.OFF)
-AT_ONCE = replace(SWITCH, digest=b"", at_once=True)
+AT_ONCE = replace(SWITCH, digest=b"", pipelined=True)
 """The target was asked for all when the guest stood."""
 
 LEAVING = replace(TRIP, post_copy=True)
-PULLED = replace(SWITCH, precopy=replace(LEAVING, opened=True), digest=b"")
+PULLED = replace(SWITCH, precopy=replace(LEAVING, storage_opened=True), digest=b"")
 """A switch that leaves pages behind; its disks are open at the target."""
 
 SHARED = replace(PULLED, precopy=LEAVING)
@@ -131,48 +131,48 @@ SLOWED = replace(TRIP, rounds=(MUCH,), throttle=0.3)
 BEFORE_CONSENT: list[State] = [
     Connecting(),
     Copying(PrecopyProgress(CSV)),
-    Landing(TRIP, 2.0),
-    Ready(TRIP, 0.5),
+    AwaitingRoundAck(TRIP, 2.0),
+    ReadyToPause(TRIP, 0.5),
     Reconnecting(replace(TRIP, rounds=()), 1.0, "reset"),
-    Listing(TRIP, 0.5),
-    Listing(TRIP, 0.5, again=True),
+    PreparingPostcopy(TRIP, 0.5),
+    PreparingPostcopy(TRIP, 0.5, second_bitmap=True),
     Pausing(SWITCH),
     Draining(SWITCH, 2),
-    SendingLast(SWITCH),
+    SendingLastPages(SWITCH),
     Digesting(SHARED),
-    AwaitingState(SWITCH),
+    AwaitingStateAck(SWITCH),
     OpeningStorage(SWITCH),
-    Consenting(SWITCH),
+    ReadyToCommit(SWITCH),
 ]
 STATES: list[State] = [
     *BEFORE_CONSENT,
-    Copying(PrecopyProgress(CSV), landed=True),
-    Landing(replace(TRIP, rounds=(MUCH,)), 2.0),
+    Copying(PrecopyProgress(CSV), acked=True),
+    AwaitingRoundAck(replace(TRIP, rounds=(MUCH,)), 2.0),
     Copying(replace(SLOWED, rounds=())),
-    Copying(replace(SLOWED, rounds=()), landed=True),
-    Landing(SLOWED, 2.0),
+    Copying(replace(SLOWED, rounds=()), acked=True),
+    AwaitingRoundAck(SLOWED, 2.0),
     Reconnecting(TRIP, 1.0),
-    Copying(replace(TRIP, rounds=(), resumed=RESUMES_MAX)),
-    Deciding(SWITCH),
-    Deciding(SWITCH, lost=True),
-    Listing(LEAVING, 0.5, opening=True),
-    Listing(LEAVING, 0.5, ready=True),
+    Copying(replace(TRIP, rounds=(), reconnects=RESUMES_MAX)),
+    AwaitingDecision(SWITCH),
+    AwaitingDecision(SWITCH, lost=True),
+    PreparingPostcopy(LEAVING, 0.5, opening=True),
+    PreparingPostcopy(LEAVING, 0.5, ready=True),
     Pausing(PULLED),
     Pausing(SHARED),
     Draining(PULLED, 2),
     Draining(SHARED, 2),
     OpeningStorage(SHARED),
-    Consenting(PULLED),
-    SendingLast(AT_ONCE),
-    SendingLast(AT_ONCE, opened=True),
+    ReadyToCommit(PULLED),
+    SendingLastPages(AT_ONCE),
+    SendingLastPages(AT_ONCE, storage_opened=True),
     OpeningStorage(AT_ONCE),
-    Deciding(PULLED),
-    Deciding(PULLED, served=MUCH),
-    Serving(ENDED_WELL, TRIP),
-    Serving(ENDED_WELL, TRIP, broken_s=1.0),
-    Serving(ENDED_WELL, TRIP, has_left=True),
-    Leaving(replace(ENDED, decision=Decision.COMMITTED)),
-    GivenUp(TOLD),
+    AwaitingDecision(PULLED),
+    AwaitingDecision(PULLED, served=MUCH),
+    ServingPages(ENDED_WELL, TRIP),
+    ServingPages(ENDED_WELL, TRIP, broken_s=1.0),
+    ServingPages(ENDED_WELL, TRIP, has_left=True),
+    CleaningUp(replace(ENDED, decision=Decision.COMMITTED)),
+    AbortedLocally(TOLD),
     Done(ENDED),
 ]
 SAID: list[MigrationMessage] = [
@@ -183,35 +183,35 @@ SAID: list[MigrationMessage] = [
     StorageOpened(A),
     Abandoned(A, "no memory"),
     OpenStorage(A, E),
-    MissingTaken(A, 60),
-    MissingTaken(A, 0, "its kernel cannot."),
+    DiscardReply(A, 60),
+    DiscardReply(A, 0, "its kernel cannot."),
 ]
 EVENTS: list[Event] = [
     Connected(A, CSV),
-    PagesMoved(A, 7),
+    RoundProgressed(A, 7),
     RoundSent(A, ENOUGH),
     RoundSent(A, MUCH),
     LastPagesSent(A, LAST, b"d", 0.01),
     MemoryDigested(A, b"d", 0.01),
-    *(PeerSaid(A, message) for message in SAID),
+    *(PeerMessageReceived(A, message) for message in SAID),
     PeerLost(A, "reset"),
-    CopyBroke(A, "reset"),
+    ConnectionBroken(A, "reset"),
     Reconnected(A, LAN),
     GuestPaused(VM, 9, 0.001),
     GuestPaused(VM, 9, 0.001, unanswered=2),
-    GuestSettled(VM),
+    GuestIoDrained(VM),
     GuestResumed(VM, 0.001),
     VmDestroyed(VM),
     ABORTED,
     COMMITTED,
-    LeaderHeard(),
+    LeaderConnected(),
     DeadlinePassed(),
     VmLost("its worker ended"),
-    MapDrawn(A, PARTS),
-    PullJoined(A),
-    PullBroke(A, "it broke."),
-    PullBroke(A, "the target gave up", is_over=True),
-    PullServed(A, MUCH),
+    DiscardBitmapReady(A, PARTS),
+    PostcopyConnected(A),
+    PostcopyDisconnected(A, "it broke."),
+    PostcopyDisconnected(A, "the target gave up", is_final=True),
+    PostcopyServed(A, MUCH),
     PeerLeft("node b was removed"),
     Superseded(),
 ]
@@ -223,16 +223,20 @@ REFUSED = {
         for state in BEFORE_CONSENT
         for event in (*EDGE, "Decided committed")
     ),
-    *((state, event) for state in ("Deciding", "Serving", "Leaving") for event in EDGE),
-    ("Serving", "Decided aborted"),
-    ("Leaving", "Decided aborted"),
-    ("GivenUp", "Decided committed"),
+    *(
+        (state, event)
+        for state in ("AwaitingDecision", "ServingPages", "CleaningUp")
+        for event in EDGE
+    ),
+    ("ServingPages", "Decided aborted"),
+    ("CleaningUp", "Decided aborted"),
+    ("AbortedLocally", "Decided committed"),
     ("Done", "Decided committed"),
 } - {
     ("Connecting", "Connected"),
     ("Reconnecting", "Reconnected"),
     ("Copying", "RoundSent"),
-    ("SendingLast", "LastPagesSent"),
+    ("SendingLastPages", "LastPagesSent"),
     ("Digesting", "MemoryDigested"),
 }
 
@@ -254,7 +258,7 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
 
     assert refused == REFUSED
     said = {type(message).__name__ for message in SAID} - {"RoundReceived", "Abandoned"}
-    assert moves == declared(MOVES, said) | OUT_OF_TURN
+    assert moves == declared(TRANSITIONS, said) | OUT_OF_TURN
     assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
     assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
 
@@ -263,14 +267,14 @@ HASTY = Limits(resume_grace_s=0.0)
 """A node that never goes on over another connection."""
 
 OUT_OF_TURN = {
-    (was, "RoundReceived", "GivenUp")
+    (was, "RoundReceived", "AbortedLocally")
     for was in (
         "Connecting",
-        "Ready",
+        "ReadyToPause",
         "Reconnecting",
-        "Listing",
+        "PreparingPostcopy",
     )
-} | {("Listing", said, "GivenUp") for said in ("MissingTaken", "StorageOpened")}
+} | {("PreparingPostcopy", said, "AbortedLocally") for said in ("MissingTaken", "StorageOpened")}
 """A round that nobody sent, and answers that nobody asked for. In the later states the round is
 that of the last pages, and in time.
 """
@@ -285,13 +289,13 @@ def test_the_picture_shows_every_state() -> None:
 
 
 def test_every_state_has_a_step_by_its_name() -> None:
-    assert step_of(Copying(PrecopyProgress(CSV))) is Step.FIRST_ROUND
-    assert step_of(Copying(TRIP)) is Step.ROUND
-    assert step_of(GivenUp(TOLD)) is Step.ROUND
-    assert all(isinstance(step_of(state), Step) for state in STATES)
+    assert current_step(Copying(PrecopyProgress(CSV))) is Step.FIRST_ROUND
+    assert current_step(Copying(TRIP)) is Step.ROUND
+    assert current_step(AbortedLocally(TOLD)) is Step.ROUND
+    assert all(isinstance(current_step(state), Step) for state in STATES)
 
 
-ALL = (PeerSaid(A, StorageOpened(A)),)
+ALL = (PeerMessageReceived(A, StorageOpened(A)),)
 SENT = LastPagesSent(A, LAST, b"", 0.0)
 
 
@@ -311,7 +315,7 @@ def test_what_is_not_compared_and_has_no_files_is_asked_for_when_the_guest_stand
 def test_the_pause_is_counted_from_when_the_guest_was_told() -> None:
     state, _ = step(Pausing(SWITCH), GuestPaused(VM, 77, 0.002), BLIND, here(), SWITCH.part_s + 0.5)
 
-    assert isinstance(state, SendingLast)
+    assert isinstance(state, SendingLastPages)
     assert {part.name: round(part.seconds, 6) for part in state.switchover.parts} == {
         "pause": 0.002
     }
@@ -323,17 +327,17 @@ def test_it_consents_once_all_is_sent_received_and_opened_in_whatever_order(
 ) -> None:
     paused, events = here(holds=Hold.ATTEMPT), list[Event](ALL)
     events.insert(sent_after, SENT)
-    state: State = SendingLast(replace(AT_ONCE, part_s=1.0))
+    state: State = SendingLastPages(replace(AT_ONCE, part_s=1.0))
 
     told = []
     for at, event in enumerate(events, 1):
         state, actions = step(state, event, BLIND, paused, 1.0 + at / 1000)
         told += [action.message for action in actions if isinstance(action, SendToCoordinator)]
-        assert bool(told) == isinstance(state, Deciding) == (at == len(events))
+        assert bool(told) == isinstance(state, AwaitingDecision) == (at == len(events))
 
     (consent,) = told
-    assert isinstance(consent, Consented)
-    assert isinstance(state, Deciding)
+    assert isinstance(consent, CommitRequest)
+    assert isinstance(state, AwaitingDecision)
     assert state.switchover.precopy.rounds == (ENOUGH, LAST)
     assert [part.name for part in state.switchover.parts] == ["last pages", "storage"]
 
@@ -348,7 +352,9 @@ def test_a_migration_that_meets_no_trouble() -> None:
     state, actions = step(state, RoundSent(A, ENOUGH), ORDER, here(), 1.0)
     assert actions == (SendToPeer(A, RoundEnded(A, 0, 64)),)
 
-    state, actions = step(state, PeerSaid(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0)
+    state, actions = step(
+        state, PeerMessageReceived(A, RoundReceived(A, 0, 64)), ORDER, here(), 1.0
+    )
     _, told, hold = actions
     assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Progress)
@@ -363,13 +369,15 @@ def test_a_migration_that_meets_no_trouble() -> None:
         SendToPeer(A, RoundEnded(A, 1, 3)),
         SendToPeer(A, DeviceState(A, VM, E, 1, 77, b"d")),
     )
-    state, actions = step(state, PeerSaid(A, StateReceived(A, b"d", 0.010)), ORDER, paused, 1.030)
+    state, actions = step(
+        state, PeerMessageReceived(A, StateReceived(A, b"d", 0.010)), ORDER, paused, 1.030
+    )
     assert actions[-1] == SendToPeer(A, OpenStorage(A, E))
-    state, actions = step(state, PeerSaid(A, StorageOpened(A)), ORDER, paused, 1.031)
+    state, actions = step(state, PeerMessageReceived(A, StorageOpened(A)), ORDER, paused, 1.031)
     said, noted = actions
-    assert noted == Log("info", words_of_consent(A), VM)
+    assert noted == Log("info", commit_request_log_text(A), VM)
     assert isinstance(said, SendToCoordinator)
-    assert isinstance(said.message, Consented)
+    assert isinstance(said.message, CommitRequest)
 
     state, actions = step(state, COMMITTED, ORDER, paused, 1.041)
     assert actions == (CloseAttempt(A), DestroyVm(VM, moved=True))
@@ -394,9 +402,9 @@ def test_a_migration_that_meets_no_trouble() -> None:
 def test_until_the_consent_a_lost_target_costs_nothing(state: State) -> None:
     after, actions = step(state, PeerLost(A, "reset"), ORDER, here(holds=Hold.ATTEMPT), 2.0)
 
-    assert isinstance(after, GivenUp)
-    assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), SendToCoordinator(after.told))
-    assert after.told.reason == "Lost the target: reset"
+    assert isinstance(after, AbortedLocally)
+    assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), SendToCoordinator(after.report))
+    assert after.report.reason == "Lost the target: reset"
 
 
 @pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
@@ -414,85 +422,87 @@ def test_until_the_consent_an_abort_gives_the_guest_back_under_its_new_epoch(sta
 
 
 def test_after_the_consent_nothing_but_the_decision_ends_it() -> None:
-    state = Deciding(SWITCH)
+    state = AwaitingDecision(SWITCH)
     for event in EVENTS:
-        if isinstance(event, Decided | OfTheEdge):
+        if isinstance(event, Decided | IoCompletion):
             continue
         after, actions = step(state, event, ORDER, here(holds=Hold.ATTEMPT), 2.0)
-        assert isinstance(after, Deciding)
+        assert isinstance(after, AwaitingDecision)
         assert not any(isinstance(action, SetHolds | DestroyVm) for action in actions)
 
 
 def test_the_consent_is_told_again_to_a_leader_who_may_not_have_heard_it() -> None:
-    _, actions = step(Deciding(SWITCH), LeaderHeard(), ORDER, here(), 2.0)
+    _, actions = step(AwaitingDecision(SWITCH), LeaderConnected(), ORDER, here(), 2.0)
 
     (said,) = actions
     assert isinstance(said, SendToCoordinator)
-    assert isinstance(said.message, Consented)
+    assert isinstance(said.message, CommitRequest)
 
 
 def test_an_abort_after_the_consent_lets_the_guest_run_on_here() -> None:
-    after, actions = step(Deciding(SWITCH), ABORTED, ORDER, here(holds=Hold.ATTEMPT), 1.5)
+    after, actions = step(AwaitingDecision(SWITCH), ABORTED, ORDER, here(holds=Hold.ATTEMPT), 1.5)
 
     assert actions[:2] == (SetHolds(VM, Epoch(5), Hold.NONE), CloseAttempt(A))
     assert isinstance(after, Done)
-    assert after.ended.parts == (*SWITCH.parts, Part("commit", 0.5))
+    assert after.ended.parts == (*SWITCH.parts, BlackoutPart("commit", 0.5))
 
 
 def test_a_consent_that_nobody_could_hear_is_not_given() -> None:
-    opened = PeerSaid(A, StorageOpened(A))
+    opened = PeerMessageReceived(A, StorageOpened(A))
 
     state, actions = step(OpeningStorage(SWITCH), opened, ORDER, here(linked=False), 1.1)
-    assert (type(state), actions) == (Consenting, ())
-    state, actions = step(state, LeaderHeard(), ORDER, here(), 1.2)
-    assert isinstance(state, Deciding)
+    assert (type(state), actions) == (ReadyToCommit, ())
+    state, actions = step(state, LeaderConnected(), ORDER, here(), 1.2)
+    assert isinstance(state, AwaitingDecision)
 
 
 def test_memory_that_differs_is_never_handed_over() -> None:
-    differs = PeerSaid(A, StateReceived(A, b"x", 0.0))
+    differs = PeerMessageReceived(A, StateReceived(A, b"x", 0.0))
 
-    state, actions = step(AwaitingState(SWITCH), differs, ORDER, here(holds=Hold.ATTEMPT), 1.1)
+    state, actions = step(AwaitingStateAck(SWITCH), differs, ORDER, here(holds=Hold.ATTEMPT), 1.1)
 
-    assert isinstance(state, GivenUp)
-    assert "memory differs" in state.told.reason
+    assert isinstance(state, AbortedLocally)
+    assert "memory differs" in state.report.reason
     assert SetHolds(VM, E, Hold.NONE) in actions
 
 
 def test_without_a_digest_nothing_is_claimed_to_be_verified() -> None:
     blind = replace(SWITCH, digest=b"")
-    same = PeerSaid(A, StateReceived(A, b"", 0.0))
+    same = PeerMessageReceived(A, StateReceived(A, b"", 0.0))
 
-    state, _ = step(AwaitingState(blind), same, ORDER, here(), 1.1)
-    state, _ = step(state, PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.2)
+    state, _ = step(AwaitingStateAck(blind), same, ORDER, here(), 1.1)
+    state, _ = step(state, PeerMessageReceived(A, StorageOpened(A)), ORDER, here(), 1.2)
     state, _ = step(state, COMMITTED, ORDER, here(), 1.3)
 
-    assert isinstance(state, Leaving)
+    assert isinstance(state, CleaningUp)
     assert state.ended.verified is None
 
 
 def test_a_guest_does_not_wait_for_ever_for_a_target_that_says_nothing() -> None:
     assert deadline_s(Copying(TRIP), Limits()) == float("inf")
-    assert deadline_s(AwaitingState(SWITCH), Limits(switch_max_s=30.0)) == 31.0
-    assert deadline_s(Deciding(SWITCH), Limits()) == float("inf"), "the decision has no deadline"
+    assert deadline_s(AwaitingStateAck(SWITCH), Limits(switch_max_s=30.0)) == 31.0
+    assert deadline_s(AwaitingDecision(SWITCH), Limits()) == float("inf"), (
+        "the decision has no deadline"
+    )
 
     state, actions = step(
-        AwaitingState(SWITCH), DeadlinePassed(), ORDER, here(holds=Hold.ATTEMPT), 31.0
+        AwaitingStateAck(SWITCH), DeadlinePassed(), ORDER, here(holds=Hold.ATTEMPT), 31.0
     )
-    assert isinstance(state, GivenUp)
+    assert isinstance(state, AbortedLocally)
     assert SetHolds(VM, E, Hold.NONE) in actions
 
 
 def test_a_target_that_speaks_out_of_turn_is_left() -> None:
-    state, _ = step(Copying(TRIP), PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.0)
+    state, _ = step(Copying(TRIP), PeerMessageReceived(A, StorageOpened(A)), ORDER, here(), 1.0)
 
-    assert isinstance(state, GivenUp)
-    assert state.told.reason == "Unexpected message StorageOpened from the target."
+    assert isinstance(state, AbortedLocally)
+    assert state.report.reason == "Unexpected message StorageOpened from the target."
 
 
 def test_giving_up_is_told_again_until_the_row_says_so() -> None:
-    given_up = GivenUp(TOLD)
+    given_up = AbortedLocally(TOLD)
 
-    _, actions = step(given_up, LeaderHeard(), ORDER, here(), 2.0)
+    _, actions = step(given_up, LeaderConnected(), ORDER, here(), 2.0)
     assert actions == (SendToCoordinator(TOLD),)
     after, actions = step(given_up, ABORTED, ORDER, here(), 2.0)
     assert isinstance(after, Done)
@@ -510,79 +520,79 @@ def test_a_guest_whose_disk_has_not_answered_all_is_not_moved_before_it_has() ->
     told = replace(SWITCH, part_s=1.1 - 0.001)
     assert (state, actions) == (Draining(told, 2), ()), "it began when the guest was told"
 
-    state, actions = step(state, GuestSettled(VM), ORDER, paused, 1.5)
-    assert isinstance(state, SendingLast)
+    state, actions = step(state, GuestIoDrained(VM), ORDER, paused, 1.5)
+    assert isinstance(state, SendingLastPages)
     assert SendLastPages(A, 1, Verify.FULL) in actions
 
 
 def test_storage_that_is_busy_ends_the_attempt_and_the_guest_runs_on() -> None:
     paused, draining = here(holds=Hold.ATTEMPT), Draining(SWITCH, 2)
-    assert deadline_s(draining, Limits()) == SWITCH.asked_s + Limits().drain_max_s
+    assert deadline_s(draining, Limits()) == SWITCH.requested_s + Limits().drain_max_s
 
     state, actions = step(draining, DeadlinePassed(), ORDER, paused, 6.0)
 
-    assert isinstance(state, GivenUp)
-    assert state.told.step is Step.PAUSE
-    assert "2 disk requests of sql01 did not complete within 5 s" in state.told.reason
+    assert isinstance(state, AbortedLocally)
+    assert state.report.step is Step.PAUSE
+    assert "2 disk requests of sql01 did not complete within 5 s" in state.report.reason
     assert actions[0] == SetHolds(VM, E, Hold.NONE)
 
 
 def test_a_disk_that_does_not_answer_holds_its_guest_until_it_does() -> None:
-    vms = Vms()
+    vms = VmRegistry()
     vms.start(VM, E, SPEC)
-    vms.created(VM)
+    vms.on_created(VM)
 
-    note, holds = vms.disk_turned(DiskStuck(VM, "No path to the disk is left."))
+    note, holds = vms.on_disk_event(VmDiskStalled(VM, "No path to the disk is left."))
     assert "No path to the disk is left." in note.text  # type: ignore[union-attr]
     assert holds == SetHolds(VM, E, Hold.FAULT)
-    assert vms.disk_turned(DiskStuck(VM, "again")) == [], "it is said once"
+    assert vms.on_disk_event(VmDiskStalled(VM, "again")) == [], "it is said once"
 
-    _, holds = vms.disk_turned(DiskFlows(VM))
+    _, holds = vms.on_disk_event(VmDiskRecovered(VM))
     assert holds == SetHolds(VM, E, Hold.NONE)
-    assert vms.disk_turned(DiskFlows(VM)) == []
+    assert vms.on_disk_event(VmDiskRecovered(VM)) == []
 
 
 def test_the_fault_of_a_disk_leaves_the_holds_of_others() -> None:
-    vms = Vms()
+    vms = VmRegistry()
     vms.start(VM, E, SPEC)
-    vms.created(VM)
-    vms.carry(SetHolds(VM, E, Hold.ATTEMPT))
-    vms.disk_turned(DiskStuck(VM, "No path to the disk is left."))
-    vms.carry(SetHolds(VM, Epoch(E + 1), Hold.FAULT))
+    vms.on_created(VM)
+    vms.apply_migration_action(SetHolds(VM, E, Hold.ATTEMPT))
+    vms.on_disk_event(VmDiskStalled(VM, "No path to the disk is left."))
+    vms.apply_migration_action(SetHolds(VM, Epoch(E + 1), Hold.FAULT))
 
     assert vms.vms[VM].holds == Hold.FAULT
-    assert vms.disk_turned(DiskFlows(VM))[-1] == SetHolds(VM, Epoch(E + 1), Hold.NONE)
+    assert vms.on_disk_event(VmDiskRecovered(VM))[-1] == SetHolds(VM, Epoch(E + 1), Hold.NONE)
 
 
 def test_a_disk_that_is_gone_for_good_ends_the_guest_as_a_failure() -> None:
-    vms = Vms()
+    vms = VmRegistry()
     vms.start(VM, E, SPEC)
-    vms.created(VM)
+    vms.on_created(VM)
 
-    note, destroy = vms.disk_turned(DiskGone(VM, "The registration was preempted."))
+    note, destroy = vms.on_disk_event(VmDiskLost(VM, "The registration was preempted."))
     assert "this node lost access to its disk: The registration was preempted." in note.text  # type: ignore[union-attr]
     assert destroy == DestroyVm(VM)
-    assert vms.disk_turned(DiskGone(VM, "again")) == [], "it is said once"
-    assert vms.destroyed(VM) == [
+    assert vms.on_disk_event(VmDiskLost(VM, "again")) == [], "it is said once"
+    assert vms.on_destroyed(VM) == [
         Stopped(VM, E, "this node lost access to its disk: The registration was preempted.")
     ]
-    assert vms.disk_turned(DiskGone(VM, "late")) == []
+    assert vms.on_disk_event(VmDiskLost(VM, "late")) == []
 
 
 def test_while_an_attempt_decides_a_disk_that_is_gone_only_holds_the_guest() -> None:
-    vms = Vms()
+    vms = VmRegistry()
     vms.start(VM, E, SPEC)
-    vms.created(VM)
+    vms.on_created(VM)
 
-    _, holds = vms.disk_turned(DiskGone(VM, "Epoch 3 is over."), moves=True)
+    _, holds = vms.on_disk_event(VmDiskLost(VM, "Epoch 3 is over."), moves=True)
     assert holds == SetHolds(VM, E, Hold.FAULT)
-    assert vms.disk_turned(DiskGone(VM, "Epoch 3 is over."))[-1] == DestroyVm(VM)
+    assert vms.on_disk_event(VmDiskLost(VM, "Epoch 3 is over."))[-1] == DestroyVm(VM)
 
 
 def test_what_was_refused_is_told_to_the_coordinator() -> None:
-    vms = Vms()
+    vms = VmRegistry()
 
-    note, told = vms.disk_turned(DiskRefused(VM, E, "write"))
+    note, told = vms.on_disk_event(VmDiskRequestRejected(VM, E, "write"))
 
     assert "Refused a disk request (write)" in note.text  # type: ignore[union-attr]
     assert told == reports.request_refused(VM, E, "write")

@@ -16,64 +16,64 @@ from agent.actions import (
 )
 from agent.config import Limits
 from agent.events import (
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     MemoryDigested,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
     ReserveDone,
     ReserveFailed,
-    RoundLanded,
+    RoundArrived,
     SourceConnected,
-    StorageDone,
     StorageFailed,
+    StorageReady,
     VmDestroyed,
 )
-from agent.migration.context import DeadlinePassed, LeaderHeard, VmLost, gave_up
+from agent.migration.context import DeadlinePassed, LeaderConnected, VmLost, build_gave_up
 from agent.migration.postcopy.events import (
-    LateLanded,
-    MissingCounted,
+    LatePagesArrived,
+    PagesDiscarded,
     PeerLeft,
-    PullBroke,
-    PullDone,
-    PullJoined,
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyDone,
     Superseded,
 )
-from agent.migration.reconnect_events import CopyBroke, SourceReturned
+from agent.migration.reconnect_events import ConnectionBroken, SourceReconnected
 from agent.migration.target import begin, step
 from agent.migration.target_states import (
-    MOVES,
+    TRANSITIONS,
+    AbortedLocally,
+    AwaitingLastPages,
     AwaitingSource,
-    Clearing,
     Digesting,
     Done,
     Event,
-    Gathering,
-    GivenUp,
+    FetchingPages,
+    FetchProgress,
     Listening,
     Missing,
-    Opening,
+    OpeningDisks,
+    OpeningDisksEarly,
     Prepared,
-    Preparing,
-    Pull,
-    Pulling,
     Received,
     Receiving,
     Reserving,
     Resuming,
+    RollingBack,
     State,
+    current_step,
     deadline_s,
     diagram,
-    step_of,
 )
 from protocol.messages import (
     Abandoned,
     Decided,
     DeviceState,
+    DiscardRequest,
     Ended,
     MigrationMessage,
-    MissingNamed,
     MissingPages,
     OpenStorage,
     Reserve,
@@ -95,55 +95,55 @@ DEVICE = DeviceState(A, VM, E, 1, 77, b"d")
 UNCOMPARED = DeviceState(A, VM, E, 1, 77, b"", with_storage=True)
 NAMED, KNOWN = Missing(60), Missing(60, has_late=True)
 PULLS = [
-    Pull(60),
-    Pull(60, awaits_late=True),
-    Pull(60, broken_s=1.0),
-    Pull(60, has_left=True),
-    Pull(60, is_done=True),
+    FetchProgress(60),
+    FetchProgress(60, awaits_late=True),
+    FetchProgress(60, broken_s=1.0),
+    FetchProgress(60, has_left=True),
+    FetchProgress(60, is_done=True),
 ]
 ABORTED = Decided(CLUSTER, TERM, life("b"), A, VM, Epoch(5), Decision.ABORTED, "cancelled")
 COMMITTED = replace(ABORTED, decision=Decision.COMMITTED, reason="")
 ENDED = Ended(CLUSTER, TERM, life("a"), A, False, Decision.ABORTED, ())
 CAME = replace(ENDED, decision=Decision.COMMITTED)
-TOLD = gave_up(ORDER, here(), Step.ROUND, "the source was lost")
+TOLD = build_gave_up(ORDER, here(), Step.ROUND, "the source was lost")
 
 BEFORE_PREPARED: list[State] = [
     Reserving(),
     Listening(1.0),
     Receiving(0),
     AwaitingSource(1.0, "reset"),
-    Gathering(DEVICE),
-    Preparing(UNCOMPARED),
+    AwaitingLastPages(DEVICE),
+    OpeningDisksEarly(UNCOMPARED),
     Digesting(),
     Received(),
-    Opening(),
+    OpeningDisks(),
 ]
 STATES: list[State] = [
     *BEFORE_PREPARED,
     Receiving(1),
-    Receiving(0, is_awaited=True),
+    Receiving(0, in_blackout=True),
     Prepared(),
     Prepared(lost=True),
     Resuming(CAME, Epoch(5), 1.0),
-    Gathering(replace(DEVICE, digest=b"")),
-    Preparing(UNCOMPARED, are_open=True),
-    Preparing(replace(UNCOMPARED, round=2)),
+    AwaitingLastPages(replace(DEVICE, digest=b"")),
+    OpeningDisksEarly(UNCOMPARED, are_open=True),
+    OpeningDisksEarly(replace(UNCOMPARED, round=2)),
     *(Digesting(missing) for missing in (NAMED, KNOWN)),
     *(Received(missing) for missing in (NAMED, KNOWN)),
-    *(Opening(missing) for missing in (NAMED, KNOWN)),
+    *(OpeningDisks(missing) for missing in (NAMED, KNOWN)),
     *(Prepared(missing=missing) for missing in (NAMED, KNOWN)),
     *(Resuming(CAME, Epoch(5), 1.0, pull) for pull in PULLS),
-    *(Pulling(CAME, Epoch(5), pull) for pull in PULLS[:-1] if not pull.awaits_late),
-    GivenUp(TOLD, cleared=False),
-    GivenUp(TOLD, cleared=True),
-    Clearing(ENDED),
+    *(FetchingPages(CAME, Epoch(5), pull) for pull in PULLS[:-1] if not pull.awaits_late),
+    AbortedLocally(TOLD, cleared=False),
+    AbortedLocally(TOLD, cleared=True),
+    RollingBack(ENDED),
     Done(ENDED),
 ]
 SAID: list[MigrationMessage] = [
     DEVICE,
     UNCOMPARED,
     MissingPages(A, 0, b"\x0f"),
-    MissingNamed(A),
+    DiscardRequest(A),
     RoundEnded(A, 1, 3),
     StopDecided(A),
     OpenStorage(A, E),
@@ -154,31 +154,31 @@ EVENTS: list[Event] = [
     ReserveDone(A),
     ReserveFailed(A, "no memory is left"),
     SourceConnected(A),
-    SourceReturned(A, 1),
-    RoundLanded(A, 1, 3),
+    SourceReconnected(A, 1),
+    RoundArrived(A, 1, 3),
     MemoryDigested(A, b"d", 0.01),
-    StorageDone(A),
+    StorageReady(A),
     StorageFailed(A, "the volume is offline"),
-    *(PeerSaid(A, message) for message in SAID),
+    *(PeerMessageReceived(A, message) for message in SAID),
     PeerLost(A, "reset"),
-    CopyBroke(A, "reset"),
+    ConnectionBroken(A, "reset"),
     GuestPaused(VM, 9, 0.001),
-    GuestSettled(VM),
+    GuestIoDrained(VM),
     GuestResumed(VM, 0.001),
     VmDestroyed(VM),
     ABORTED,
     COMMITTED,
-    LeaderHeard(),
+    LeaderConnected(),
     DeadlinePassed(),
     VmLost("its worker ended"),
-    MissingCounted(A, 60),
-    MissingCounted(A, 59),
-    MissingCounted(A, 60, "no memory"),
-    LateLanded(A, 63),
-    PullJoined(A),
-    PullBroke(A, "it broke.", left_pages=7),
-    PullBroke(A, "it is gone.", is_over=True, left_pages=7),
-    PullDone(A),
+    PagesDiscarded(A, 60),
+    PagesDiscarded(A, 59),
+    PagesDiscarded(A, 60, "no memory"),
+    LatePagesArrived(A, 63),
+    PostcopyConnected(A),
+    PostcopyDisconnected(A, "it broke.", left_pages=7),
+    PostcopyDisconnected(A, "it is gone.", is_final=True, left_pages=7),
+    PostcopyDone(A),
     PeerLeft("node a was removed"),
     Superseded(),
 ]
@@ -187,10 +187,10 @@ EDGE = (
     "ReserveDone",
     "ReserveFailed",
     "SourceConnected",
-    "SourceReturned",
-    "RoundLanded",
+    "SourceReconnected",
+    "RoundArrived",
     "MemoryDigested",
-    "StorageDone",
+    "StorageReady",
     "StorageFailed",
 )
 REFUSED = {
@@ -199,24 +199,24 @@ REFUSED = {
         for state in BEFORE_PREPARED
         for event in (*EDGE, "Decided committed")
     ),
-    *((state, event) for state in ("Prepared", "Resuming", "Pulling") for event in EDGE),
+    *((state, event) for state in ("Prepared", "Resuming", "FetchingPages") for event in EDGE),
     ("Resuming", "Decided aborted"),
-    ("Pulling", "Decided aborted"),
-    ("GivenUp", "Decided committed"),
-    ("Clearing", "Decided committed"),
+    ("FetchingPages", "Decided aborted"),
+    ("AbortedLocally", "Decided committed"),
+    ("RollingBack", "Decided committed"),
     ("Done", "Decided committed"),
 } - {
     ("Reserving", "ReserveDone"),
     ("Reserving", "ReserveFailed"),
     ("Listening", "SourceConnected"),
-    ("AwaitingSource", "SourceReturned"),
-    ("Receiving", "RoundLanded"),
-    ("Gathering", "RoundLanded"),
-    ("Preparing", "RoundLanded"),
-    ("Preparing", "StorageFailed"),
+    ("AwaitingSource", "SourceReconnected"),
+    ("Receiving", "RoundArrived"),
+    ("AwaitingLastPages", "RoundArrived"),
+    ("OpeningDisksEarly", "RoundArrived"),
+    ("OpeningDisksEarly", "StorageFailed"),
     ("Digesting", "MemoryDigested"),
-    ("Opening", "StorageDone"),
-    ("Opening", "StorageFailed"),
+    ("OpeningDisks", "StorageReady"),
+    ("OpeningDisks", "StorageFailed"),
 }
 
 
@@ -234,7 +234,7 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
 
     assert refused == REFUSED
     said = {"DeviceState", "OpenStorage", "StorageOpened", *IN_ROUNDS}
-    assert moves == declared(MOVES, said) - IN_TURN | TWICE
+    assert moves == declared(TRANSITIONS, said) - IN_TURN | TWICE
     assert {type(event) for event in EVENTS} == set(get_args(Event)), "a new event needs a row"
     assert {type(state) for state in STATES} == set(get_args(State)), "a new state needs a row"
 
@@ -243,10 +243,10 @@ HASTY = Limits(resume_grace_s=0.0)
 """A node that never lets a source in again."""
 
 IN_ROUNDS = ("MissingPages", "MissingNamed", "StopDecided")
-IN_TURN = {("Receiving", said, "GivenUp") for said in IN_ROUNDS}
+IN_TURN = {("Receiving", said, "AbortedLocally") for said in IN_ROUNDS}
 """Told while pages come, it changes no state."""
 
-TWICE = {("Received", "DeviceState", "GivenUp")}
+TWICE = {("Received", "DeviceState", "AbortedLocally")}
 """Where no page is missing it has been told before."""
 
 
@@ -259,10 +259,10 @@ def test_the_picture_shows_every_state() -> None:
 
 
 def test_every_state_has_a_step_by_its_name() -> None:
-    assert step_of(Receiving()) is Step.FIRST_ROUND
-    assert step_of(Receiving(0)) is Step.ROUND
-    assert step_of(GivenUp(TOLD, True)) is Step.ROUND
-    assert all(isinstance(step_of(state), Step) for state in STATES)
+    assert current_step(Receiving()) is Step.FIRST_ROUND
+    assert current_step(Receiving(0)) is Step.ROUND
+    assert current_step(AbortedLocally(TOLD, True)) is Step.ROUND
+    assert all(isinstance(current_step(state), Step) for state in STATES)
 
 
 def test_a_migration_that_meets_no_trouble() -> None:
@@ -276,16 +276,16 @@ def test_a_migration_that_meets_no_trouble() -> None:
     assert isinstance(told, SendToCoordinator)
     assert isinstance(told.message, Reserved)
     state, _ = step(state, SourceConnected(A), ORDER, here(), 1.0)
-    state, actions = step(state, RoundLanded(A, 0, 64), ORDER, here(), 1.0)
+    state, actions = step(state, RoundArrived(A, 0, 64), ORDER, here(), 1.0)
     assert actions == (SendToPeer(A, RoundReceived(A, 0, 64)),)
-    state, actions = step(state, RoundLanded(A, 1, 3), ORDER, here(), 1.0)
-    state, actions = step(state, PeerSaid(A, DEVICE), ORDER, here(), 1.0)
+    state, actions = step(state, RoundArrived(A, 1, 3), ORDER, here(), 1.0)
+    state, actions = step(state, PeerMessageReceived(A, DEVICE), ORDER, here(), 1.0)
     assert actions == (DigestMemory(A, Verify.FULL),)
     state, actions = step(state, MemoryDigested(A, b"d", 0.01), ORDER, here(), 1.0)
     assert actions == (SendToPeer(A, StateReceived(A, b"d", 0.01)),)
-    state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
+    state, actions = step(state, PeerMessageReceived(A, OpenStorage(A, E)), ORDER, here(), 1.0)
     assert actions == (agent.actions.OpenStorage(A, VM, Epoch(E + 1)),)
-    state, actions = step(state, StorageDone(A), ORDER, here(), 1.0)
+    state, actions = step(state, StorageReady(A), ORDER, here(), 1.0)
     assert actions == (SendToPeer(A, StorageOpened(A)),)
 
     held = here(holds=Hold.ATTEMPT)
@@ -303,7 +303,7 @@ def test_a_migration_that_meets_no_trouble() -> None:
 
 @pytest.mark.parametrize("late", [True, False])
 def test_pages_and_state_may_come_in_any_order(late: bool) -> None:
-    pages, device = RoundLanded(A, 1, 3), PeerSaid(A, DEVICE)
+    pages, device = RoundArrived(A, 1, 3), PeerMessageReceived(A, DEVICE)
     first, second = (device, pages) if late else (pages, device)
 
     state, _ = step(Receiving(0), first, ORDER, here(), 1.0)
@@ -318,19 +318,22 @@ READY = SendToPeer(A, StorageOpened(A))
 
 
 def test_the_disks_are_opened_while_the_last_pages_come_and_both_are_told_together() -> None:
-    state, actions = step(Receiving(0), PeerSaid(A, UNCOMPARED), BLIND, here(), 1.0)
+    state, actions = step(Receiving(0), PeerMessageReceived(A, UNCOMPARED), BLIND, here(), 1.0)
     assert actions == (OPENS,)
 
-    opened, actions = step(state, StorageDone(A), BLIND, here(), 1.0)
+    opened, actions = step(state, StorageReady(A), BLIND, here(), 1.0)
     assert actions == ()
     assert not isinstance(opened, Prepared)
-    assert step(opened, RoundLanded(A, 1, 3), BLIND, here(), 1.0) == (Prepared(), (READY,))
+    assert step(opened, RoundArrived(A, 1, 3), BLIND, here(), 1.0) == (Prepared(), (READY,))
 
-    assert step(state, RoundLanded(A, 1, 3), BLIND, here(), 1.0) == (Opening(), ())
+    assert step(state, RoundArrived(A, 1, 3), BLIND, here(), 1.0) == (OpeningDisks(), ())
 
 
 def test_last_pages_that_overtake_their_state_leave_only_the_disks_to_be_opened() -> None:
-    assert step(Receiving(1), PeerSaid(A, UNCOMPARED), BLIND, here(), 1.0) == (Opening(), (OPENS,))
+    assert step(Receiving(1), PeerMessageReceived(A, UNCOMPARED), BLIND, here(), 1.0) == (
+        OpeningDisks(),
+        (OPENS,),
+    )
 
 
 def test_a_blackout_ends_when_the_guest_runs_however_late_that_is_heard() -> None:
@@ -343,22 +346,27 @@ def test_a_blackout_ends_when_the_guest_runs_however_late_that_is_heard() -> Non
 def test_disks_that_fail_beside_the_last_pages_end_the_attempt_and_are_closed() -> None:
     failed = StorageFailed(A, "the volume is offline")
 
-    state, actions = step(Preparing(UNCOMPARED), failed, BLIND, here(), 1.0)
+    state, actions = step(OpeningDisksEarly(UNCOMPARED), failed, BLIND, here(), 1.0)
 
-    assert isinstance(state, GivenUp)
+    assert isinstance(state, AbortedLocally)
     assert CloseStorage(VM, A) in actions
 
 
 def test_disks_are_not_opened_before_a_memory_that_is_to_be_compared() -> None:
-    state, _ = step(Gathering(DEVICE), PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
+    state, _ = step(
+        AwaitingLastPages(DEVICE), PeerMessageReceived(A, OpenStorage(A, E)), ORDER, here(), 1.0
+    )
 
-    assert isinstance(state, GivenUp)
+    assert isinstance(state, AbortedLocally)
     both = replace(DEVICE, with_storage=True)
-    assert step(Receiving(0), PeerSaid(A, both), ORDER, here(), 1.0) == (Gathering(both), ())
+    assert step(Receiving(0), PeerMessageReceived(A, both), ORDER, here(), 1.0) == (
+        AwaitingLastPages(both),
+        (),
+    )
 
 
 def test_what_the_source_did_not_digest_is_not_digested_here() -> None:
-    state, actions = step(Receiving(1), PeerSaid(A, DEVICE), BLIND, here(), 1.0)
+    state, actions = step(Receiving(1), PeerMessageReceived(A, DEVICE), BLIND, here(), 1.0)
 
     assert state == Received()
     assert actions == (SendToPeer(A, StateReceived(A, b"", 0.0)),)
@@ -368,11 +376,11 @@ def test_what_the_source_did_not_digest_is_not_digested_here() -> None:
 def test_until_the_disks_are_open_a_lost_source_leaves_nothing_behind(state: State) -> None:
     after, actions = step(state, PeerLost(A, "reset"), ORDER, here(), 2.0)
 
-    assert isinstance(after, GivenUp)
-    assert after.told.reason == "Lost the source: reset"
-    assert not after.told.is_source
-    closed = [CloseStorage(VM, A)] if isinstance(state, Opening | Preparing) else []
-    assert [*actions] == [*closed, CloseAttempt(A), DestroyVm(VM), SendToCoordinator(after.told)]
+    assert isinstance(after, AbortedLocally)
+    assert after.report.reason == "Lost the source: reset"
+    assert not after.report.is_source
+    closed = [CloseStorage(VM, A)] if isinstance(state, OpeningDisks | OpeningDisksEarly) else []
+    assert [*actions] == [*closed, CloseAttempt(A), DestroyVm(VM), SendToCoordinator(after.report)]
 
 
 def test_once_the_disks_are_open_nothing_but_the_decision_ends_it() -> None:
@@ -408,21 +416,23 @@ def test_a_source_that_never_comes_does_not_keep_the_place_for_ever() -> None:
     assert deadline_s(Prepared(), Limits()) == float("inf")
 
     state, actions = step(Listening(1.0), DeadlinePassed(), ORDER, here(), 61.0)
-    assert isinstance(state, GivenUp)
+    assert isinstance(state, AbortedLocally)
     assert DestroyVm(VM) in actions
 
 
 def test_disks_that_cannot_be_opened_end_it_in_a_sentence() -> None:
-    state, actions = step(Opening(), StorageFailed(A, "the volume is offline"), ORDER, here(), 2.0)
+    state, actions = step(
+        OpeningDisks(), StorageFailed(A, "the volume is offline"), ORDER, here(), 2.0
+    )
 
-    assert isinstance(state, GivenUp)
-    assert state.told.step is Step.STORAGE
-    assert state.told.reason.endswith("disks of sql01: the volume is offline")
-    assert SendToPeer(A, Abandoned(A, state.told.reason)) in actions
+    assert isinstance(state, AbortedLocally)
+    assert state.report.step is Step.STORAGE
+    assert state.report.reason.endswith("disks of sql01: the volume is offline")
+    assert SendToPeer(A, Abandoned(A, state.report.reason)) in actions
 
 
 def test_the_reservation_is_told_again_to_a_new_leader() -> None:
-    _, actions = step(Listening(1.0), LeaderHeard(), ORDER, here(), 2.0)
+    _, actions = step(Listening(1.0), LeaderConnected(), ORDER, here(), 2.0)
 
     (told,) = actions
     assert isinstance(told, SendToCoordinator)

@@ -6,96 +6,96 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from agent.network.proxy import ProxiedClients
-from agent.network.tcp_state import ECHO_PORT, PLACES, WEB_PORT, ConnectionsLost
+from agent.network.tcp_state import CONNECTION_SLOTS, ECHO_PORT, HTTP_PORT, ConnectionStateError
 from protocol.errors import BadFrame
-from protocol.messages import Carried, ClientAt, Rehomed
-from protocol.proxy_stream import numbered
+from protocol.messages import ClientOffset, TunnelData, TunnelResumed
+from protocol.proxy_stream import make_client_id
 
 ROOM_BYTES = 1 << 20
-ONE, TWO = numbered(1, ECHO_PORT), numbered(2, WEB_PORT)
+ONE, TWO = make_client_id(1, ECHO_PORT), make_client_id(2, HTTP_PORT)
 
 
-def resumed(stored: bytes = b"", known: Iterable[ClientAt] = ()) -> ProxiedClients:
+def resumed(stored: bytes = b"", known: Iterable[ClientOffset] = ()) -> ProxiedClients:
     clients = ProxiedClients(stored)
-    clients.plugged_in()
-    clients.rehomed(Rehomed(tuple(known)))
+    clients.on_tunnel_open()
+    clients.on_resumed(TunnelResumed(tuple(known)))
     return clients
 
 
-def said(client: int) -> Carried:
-    return Carried(client, 0, 0, b"hi")
+def said(client: int) -> TunnelData:
+    return TunnelData(client, 0, 0, b"hi")
 
 
 def test_what_the_relay_has_not_heard_goes_along_with_the_places() -> None:
     here = resumed()
-    here.arrived(said(ONE))
-    here.arrived(said(TWO))
-    first, second = here.asking()
-    assert here.hear(second, 99) == b"hi"
-    assert here.say(second, b"hello")
-    there = resumed(here.packed(ROOM_BYTES), [ClientAt(ONE, 0), ClientAt(TWO, 2)])
-    assert list(there.next()) == [Carried(TWO, 2, 2, b"llo")]
-    there.arrived(Carried(ONE, 0, 0, b"again"))
-    assert list(there.asking()) == [first]
-    assert (there.port(first), there.port(second)) == (ECHO_PORT, WEB_PORT)
+    here.on_segment(said(ONE))
+    here.on_segment(said(TWO))
+    first, second = here.readable_slots()
+    assert here.recv(second, 99) == b"hi"
+    assert here.send(second, b"hello")
+    there = resumed(here.serialize(ROOM_BYTES), [ClientOffset(ONE, 0), ClientOffset(TWO, 2)])
+    assert list(there.outgoing()) == [TunnelData(TWO, 2, 2, b"llo")]
+    there.on_segment(TunnelData(ONE, 0, 0, b"again"))
+    assert list(there.readable_slots()) == [first]
+    assert (there.port(first), there.port(second)) == (ECHO_PORT, HTTP_PORT)
 
 
 def test_whom_the_relay_does_not_know_any_more_the_guest_hears_to_be_gone() -> None:
     here = resumed()
-    here.arrived(said(ONE))
-    (place,) = here.asking()
-    there = resumed(here.packed(ROOM_BYTES))
-    assert list(there.asking()) == [place]
-    assert there.hear(place, 99) == b""
-    there.leave(place)
-    assert list(there.asking()) == []
+    here.on_segment(said(ONE))
+    (place,) = here.readable_slots()
+    there = resumed(here.serialize(ROOM_BYTES))
+    assert list(there.readable_slots()) == [place]
+    assert there.recv(place, 99) == b""
+    there.close_slot(place)
+    assert list(there.readable_slots()) == []
 
 
 def test_for_whom_the_memory_has_no_room_is_gone() -> None:
     here = resumed()
-    here.arrived(said(ONE))
-    (place,) = here.asking()
-    here.say(place, bytes(5000))
-    there = ProxiedClients(here.packed(5000))
-    assert there.plugged_in() == ()
-    assert list(there.asking()) == [place]
+    here.on_segment(said(ONE))
+    (place,) = here.readable_slots()
+    here.send(place, bytes(5000))
+    there = ProxiedClients(here.serialize(5000))
+    assert there.on_tunnel_open() == ()
+    assert list(there.readable_slots()) == [place]
 
 
 def test_who_comes_when_every_place_is_taken_is_told_goodbye() -> None:
     here = resumed()
-    for nth in range(PLACES):
-        here.arrived(said(numbered(nth, ECHO_PORT)))
-    list(here.next())
-    last = numbered(PLACES, ECHO_PORT)
-    here.arrived(said(last))
-    (goodbye,) = here.next()
+    for nth in range(CONNECTION_SLOTS):
+        here.on_segment(said(make_client_id(nth, ECHO_PORT)))
+    list(here.outgoing())
+    last = make_client_id(CONNECTION_SLOTS, ECHO_PORT)
+    here.on_segment(said(last))
+    (goodbye,) = here.outgoing()
     assert (goodbye.client, goodbye.is_last) == (last, True)
 
 
 def test_a_client_that_does_not_listen_is_not_waited_for() -> None:
     here = resumed()
-    here.arrived(said(ONE))
-    (place,) = here.asking()
-    assert here.say(place, bytes(60_000))
-    assert not here.say(place, bytes(60_000))
+    here.on_segment(said(ONE))
+    (place,) = here.readable_slots()
+    assert here.send(place, bytes(60_000))
+    assert not here.send(place, bytes(60_000))
 
 
 @pytest.mark.parametrize(
     "wrong",
     [
-        Carried(ONE, 5, 0, b"later"),
-        Carried(ONE, 0, 7, b"heard what nobody said"),
-        Carried(TWO, 3, 0, b"a stranger who goes on"),
-        Carried(numbered(2, 22), 0, 0, b"to a port where nobody is"),
+        TunnelData(ONE, 5, 0, b"later"),
+        TunnelData(ONE, 0, 7, b"heard what nobody said"),
+        TunnelData(TWO, 3, 0, b"a stranger who goes on"),
+        TunnelData(make_client_id(2, 22), 0, 0, b"to a port where nobody is"),
     ],
 )
 def test_a_relay_that_does_not_keep_to_what_both_have_counted_is_not_believed(
-    wrong: Carried,
+    wrong: TunnelData,
 ) -> None:
     here = resumed()
-    here.arrived(said(ONE))
+    here.on_segment(said(ONE))
     with pytest.raises(BadFrame):
-        here.arrived(wrong)
+        here.on_segment(wrong)
 
 
 @given(st.binary(max_size=300))
@@ -103,7 +103,7 @@ def test_a_relay_that_does_not_keep_to_what_both_have_counted_is_not_believed(
 @example(b"\0\0\0\0\2\0\0\0\5\0\5\0")
 def test_bytes_that_nobody_packed_are_refused_or_are_clients(data: bytes) -> None:
     clients = ProxiedClients()
-    with contextlib.suppress(ConnectionsLost):
+    with contextlib.suppress(ConnectionStateError):
         clients = ProxiedClients(data)
-    packed = clients.packed(ROOM_BYTES)
-    assert ProxiedClients(packed).packed(ROOM_BYTES) == packed
+    packed = clients.serialize(ROOM_BYTES)
+    assert ProxiedClients(packed).serialize(ROOM_BYTES) == packed

@@ -21,7 +21,7 @@ def segment(packet: bytes) -> tuple[int, ...]:
 @pytest.mark.parametrize("said", [2, 0, 2**32 - 1])
 def test_a_peer_is_told_how_much_it_may_say_and_nothing_else_that_is_new(said: int) -> None:
     window = struct.pack("=5I", 0, 0, 0, 12800, 2**32 - 100)
-    one = replace(connection(0), said=said, heard=28, window=window, unsent=b"later")
+    one = replace(connection(0), write_seq=said, rcv_nxt=28, window=window, unsent=b"later")
     own, port, at, heard, _, room, _, _ = segment(window_packet(one, OWN, is_open=True))
     assert (own, port) == (7, 40000)
     assert (at, heard) == ((said - 5) % 2**32, 28)

@@ -9,7 +9,7 @@ import numpy as np
 
 from agent.policies import Another, Decision, Failed, Policy, Seen, ask
 from protocol.messages import RoundRecord
-from protocol.migration_options import AS_USUAL, Marking, MigrationOptions
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, Marking, MigrationOptions
 from protocol.names import PAGE_BYTES
 
 
@@ -57,7 +57,7 @@ def migrate(
     guest: Guest,
     wire_bytes_per_s: float,
     *,
-    travel: MigrationOptions = AS_USUAL,
+    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS,
     seed: int = 1,
     rounds_max: int = 500,
     **seen: float,

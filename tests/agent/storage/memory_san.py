@@ -85,7 +85,7 @@ class MemoryLun:
             return True
         return False
 
-    def let_go(self) -> None:
+    def stop_using(self) -> None:
         self.wanted = self.key = NO_KEY
         if self.stalled is not None:
             self.stalled.set()
@@ -176,15 +176,15 @@ class MemoryLuns:
         return {self.lun.disk: self.lun}
 
     @property
-    def why_down(self) -> str:
+    def down_reason(self) -> str:
         return ""
 
     def watch(
         self,
-        changed: Callable[[], None],
-        conflicted: Callable[[DiskId, RegistrationKey, str], None],
+        on_change: Callable[[], None],
+        on_conflict: Callable[[DiskId, RegistrationKey, str], None],
     ) -> None:
-        self.lun.changed, self.lun.conflicted = changed, conflicted
+        self.lun.changed, self.lun.conflicted = on_change, on_conflict
 
     async def start(self) -> None:
         pass

@@ -4,7 +4,7 @@ import pytest
 
 from agent.storage import events
 from agent.storage.machine import Storage
-from agent.storage.reports import Said
+from agent.storage.reports import PendingReport
 from agent.vm.registry import Outcome
 from protocol import messages
 from protocol.disks import (
@@ -14,7 +14,7 @@ from protocol.disks import (
     DiskName,
     DiskRole,
     DiskUse,
-    FencedLife,
+    FenceTarget,
     RegistrationKey,
     VolumeAccess,
     VolumeMode,
@@ -55,8 +55,8 @@ def own(epoch: int, volume: str = VOLUME) -> messages.OwnDisk:
     return messages.OwnDisk(*HEAD, DISK, Epoch(epoch), DiskRole.CSV, name, VolumeMode.DIRECT)
 
 
-def at(epoch: int) -> messages.VolumeAt:
-    return messages.VolumeAt(
+def at(epoch: int) -> messages.VolumeLocation:
+    return messages.VolumeLocation(
         *HEAD, DISK, VOLUME, "ClusterStorage", Epoch(epoch), None, VolumeMode.DIRECT, ()
     )
 
@@ -73,7 +73,7 @@ def seen(key: RegistrationKey = NO_KEY, registrations: int = 0) -> events.DisksS
 
 
 def reports(outcome: Outcome, kind: type[StorageReport]) -> list[StorageReport]:
-    made = [said.addressed(*HEAD) for said in outcome if isinstance(said, Said)]
+    made = [said.to_message(*HEAD) for said in outcome if isinstance(said, PendingReport)]
     return [report for report in made if isinstance(report, kind)]
 
 
@@ -86,42 +86,42 @@ VIEW = View(
 
 def used() -> Storage:
     storage = Storage(ME)
-    storage.live_by(VIEW)
-    storage.happened(seen())
-    assert storage.told(use(DISK)) == [events.UseDisk(DISK, KEYS[0])]
-    storage.happened(seen(KEYS[0], 1))
+    storage.adopt_view(VIEW)
+    storage.on_event(seen())
+    assert storage.on_order(use(DISK)) == [events.UseDisk(DISK, KEYS[0])]
+    storage.on_event(seen(KEYS[0], 1))
     return storage
 
 
 def granted() -> Storage:
     storage = used()
-    out = storage.told(messages.GrantDisk(*HEAD, DISK, 1))
+    out = storage.on_order(messages.GrantDisk(*HEAD, DISK, 1))
     assert out[0] == events.AdmitDisk(DISK, 1)
     return storage
 
 
 def owner(epoch: int = 5) -> Storage:
     storage = granted()
-    assert storage.told(own(epoch)) == [events.TakeDisk(CLUSTER, DISK, Epoch(epoch), VOLUME)]
-    (said,) = reports(storage.happened(events.DiskTaken(DISK, Epoch(epoch))), messages.DiskOwned)
+    assert storage.on_order(own(epoch)) == [events.AcquireDisk(CLUSTER, DISK, Epoch(epoch), VOLUME)]
+    (said,) = reports(storage.on_event(events.DiskAcquired(DISK, Epoch(epoch))), messages.DiskOwned)
     assert isinstance(said, messages.DiskOwned)
     assert not said.reason
     return storage
 
 
 def test_an_order_to_use_is_carried_out_once() -> None:
-    assert used().told(use(DISK)) == []
+    assert used().on_order(use(DISK)) == []
 
 
 def test_a_disk_that_is_not_named_any_more_is_let_go() -> None:
-    assert used().told(use(OTHER)) == [
+    assert used().on_order(use(OTHER)) == [
         events.UseDisk(OTHER, KEYS[0]),
-        events.LetGo(DISK),
+        events.StopUsingDisk(DISK),
     ]
 
 
 def test_nothing_is_owned_without_a_grant() -> None:
-    (said,) = reports(used().told(own(1)), messages.DiskOwned)
+    (said,) = reports(used().on_order(own(1)), messages.DiskOwned)
 
     assert isinstance(said, messages.DiskOwned)
     assert said.reason
@@ -129,58 +129,58 @@ def test_nothing_is_owned_without_a_grant() -> None:
 
 def test_a_late_grant_says_nothing_new() -> None:
     storage = granted()
-    assert storage.told(messages.GrantDisk(*HEAD, DISK, 1)) == []
+    assert storage.on_order(messages.GrantDisk(*HEAD, DISK, 1)) == []
 
 
 def test_what_is_owned_is_told_again_and_taken_once() -> None:
     storage = owner()
 
-    (said,) = storage.told(own(5))
+    (said,) = storage.on_order(own(5))
 
-    assert isinstance(said, Said)
-    assert isinstance(said.addressed(*HEAD), messages.DiskOwned)
+    assert isinstance(said, PendingReport)
+    assert isinstance(said.to_message(*HEAD), messages.DiskOwned)
 
 
 def test_a_release_is_told_when_it_has_come_about_and_lasts() -> None:
     storage = owner()
-    assert storage.told(release(5)) == [events.GiveDisk(DISK, Epoch(5), clear=False)]
-    assert storage.told(release(5)) == []
+    assert storage.on_order(release(5)) == [events.RelinquishDisk(DISK, Epoch(5), clear=False)]
+    assert storage.on_order(release(5)) == []
 
     (done,) = reports(
-        storage.happened(events.DiskGiven(DISK, Epoch(5), True)), messages.DiskReleased
+        storage.on_event(events.DiskRelinquished(DISK, Epoch(5), True)), messages.DiskReleased
     )
     assert isinstance(done, messages.DiskReleased)
     assert done.is_clean
-    assert reports(storage.told(own(5)), messages.DiskReleased)
-    assert reports(storage.told(own(4)), messages.DiskReleased)
-    assert storage.told(own(6)) == [events.TakeDisk(CLUSTER, DISK, Epoch(6), VOLUME)]
+    assert reports(storage.on_order(own(5)), messages.DiskReleased)
+    assert reports(storage.on_order(own(4)), messages.DiskReleased)
+    assert storage.on_order(own(6)) == [events.AcquireDisk(CLUSTER, DISK, Epoch(6), VOLUME)]
 
 
 def test_a_release_of_what_is_not_owned_is_a_promise_too() -> None:
     storage = granted()
 
-    (done,) = reports(storage.told(release(7)), messages.DiskReleased)
+    (done,) = reports(storage.on_order(release(7)), messages.DiskReleased)
 
     assert isinstance(done, messages.DiskReleased)
     assert done.is_clean
-    assert reports(storage.told(own(7)), messages.DiskReleased)
+    assert reports(storage.on_order(own(7)), messages.DiskReleased)
 
 
 def test_an_unclean_end_takes_another_key_and_is_told_until_a_higher_epoch_is_heard() -> None:
     storage = owner()
 
-    out = storage.happened(events.DiskGiven(DISK, Epoch(5), False, "the path was cut"))
+    out = storage.on_event(events.DiskRelinquished(DISK, Epoch(5), False, "the path was cut"))
 
     (done,) = reports(out, messages.DiskReleased)
     assert isinstance(done, messages.DiskReleased)
     assert (done.is_clean, done.generation) == (False, 1)
-    assert events.LetGo(DISK) in out
-    assert storage.told(use(DISK)) == [events.UseDisk(DISK, KEYS[1])]
-    (again,) = reports(storage.told(own(5)), messages.DiskReleased)
+    assert events.StopUsingDisk(DISK) in out
+    assert storage.on_order(use(DISK)) == [events.UseDisk(DISK, KEYS[1])]
+    (again,) = reports(storage.on_order(own(5)), messages.DiskReleased)
     assert isinstance(again, messages.DiskReleased)
     assert (again.is_clean, again.generation) == (False, 1)
-    storage.told(at(6))
-    (later,) = reports(storage.told(release(5)), messages.DiskReleased)
+    storage.on_order(at(6))
+    (later,) = reports(storage.on_order(release(5)), messages.DiskReleased)
     assert isinstance(later, messages.DiskReleased)
     assert later.is_clean
 
@@ -188,25 +188,25 @@ def test_an_unclean_end_takes_another_key_and_is_told_until_a_higher_epoch_is_he
 def test_a_key_that_was_given_up_is_followed_by_the_next_one() -> None:
     storage = granted()
 
-    out = storage.happened(events.KeyGivenUp(DISK, KEYS[0]))
+    out = storage.on_event(events.KeyGivenUp(DISK, KEYS[0]))
 
     assert out[0] == events.UseDisk(DISK, KEYS[1])
-    assert storage.happened(events.KeyGivenUp(DISK, KEYS[0])) == []
-    assert storage.happened(events.DiskConflicted(DISK, KEYS[0], "late")) == []
+    assert storage.on_event(events.KeyGivenUp(DISK, KEYS[0])) == []
+    assert storage.on_event(events.DiskConflicted(DISK, KEYS[0], "late")) == []
 
 
 def test_a_disk_that_is_lost_is_never_registered_with_again() -> None:
     storage = owner()
 
-    out = storage.happened(events.DiskConflicted(DISK, KEYS[0], "preempted"))
+    out = storage.on_event(events.DiskConflicted(DISK, KEYS[0], "preempted"))
 
-    assert events.LetGo(DISK) in out
+    assert events.StopUsingDisk(DISK) in out
     (lost,) = reports(out, messages.DiskLost)
     assert isinstance(lost, messages.DiskLost)
     assert lost.key == KEYS[0]
-    assert storage.told(use(DISK)) == []
-    assert storage.told(messages.GrantDisk(*HEAD, DISK, 9)) == []
-    (said,) = reports(storage.told(own(9)), messages.DiskOwned)
+    assert storage.on_order(use(DISK)) == []
+    assert storage.on_order(messages.GrantDisk(*HEAD, DISK, 9)) == []
+    (said,) = reports(storage.on_order(own(9)), messages.DiskOwned)
     assert isinstance(said, messages.DiskOwned)
     assert said.reason == "preempted"
 
@@ -214,10 +214,10 @@ def test_a_disk_that_is_lost_is_never_registered_with_again() -> None:
 def test_a_disk_is_formatted_under_an_epoch_of_its_own() -> None:
     storage = granted()
 
-    out = storage.told(messages.FormatDisk(*HEAD, DISK, Epoch(2), "Volume1", False))
+    out = storage.on_order(messages.FormatDisk(*HEAD, DISK, Epoch(2), "Volume1", False))
 
     assert out == [
-        events.TakeDisk(CLUSTER, DISK, Epoch(2), VolumeName("")),
+        events.AcquireDisk(CLUSTER, DISK, Epoch(2), VolumeName("")),
         events.FormatVolume(DISK, Epoch(2), "Volume1", False),
     ]
 
@@ -225,29 +225,29 @@ def test_a_disk_is_formatted_under_an_epoch_of_its_own() -> None:
 def test_only_the_owner_formats_and_checks() -> None:
     storage = used()
     assert reports(
-        storage.told(messages.FormatDisk(*HEAD, DISK, Epoch(2), "Volume1", False)),
+        storage.on_order(messages.FormatDisk(*HEAD, DISK, Epoch(2), "Volume1", False)),
         messages.DiskFormatted,
     )
     assert reports(
-        storage.told(messages.CheckVolume(*HEAD, DISK, Epoch(2), 1)), messages.VolumeChecked
+        storage.on_order(messages.CheckVolume(*HEAD, DISK, Epoch(2), 1)), messages.VolumeChecked
     )
 
 
 def test_an_older_place_of_a_volume_is_not_believed() -> None:
     storage = granted()
-    assert any(isinstance(one, events.ReachVolume) for one in storage.told(at(4)))
+    assert any(isinstance(one, events.AttachVolume) for one in storage.on_order(at(4)))
 
-    assert storage.told(at(3)) == []
+    assert storage.on_order(at(3)) == []
 
 
 def test_a_fence_is_carried_out_and_answered() -> None:
     storage = granted()
-    lives = (FencedLife(Incarnation("b-1")),)
-    assert storage.told(messages.FenceDisk(*HEAD, DISK, lives)) == [
-        events.RemoveLives(CLUSTER, DISK, lives)
+    lives = (FenceTarget(Incarnation("b-1")),)
+    assert storage.on_order(messages.FenceDisk(*HEAD, DISK, lives)) == [
+        events.FenceIncarnations(CLUSTER, DISK, lives)
     ]
 
-    (done,) = reports(storage.happened(events.LivesRemoved(DISK, lives)), messages.DiskFenced)
+    (done,) = reports(storage.on_event(events.IncarnationsFenced(DISK, lives)), messages.DiskFenced)
 
     assert isinstance(done, messages.DiskFenced)
     assert done.lives == lives
@@ -255,36 +255,36 @@ def test_a_fence_is_carried_out_and_answered() -> None:
 
 def test_a_report_says_all_that_is_seen_and_how_it_is_used() -> None:
     storage = granted()
-    storage.told(at(1))
+    storage.on_order(at(1))
     status = VolumeStatus(DISK, VOLUME, Epoch(1), VolumeAccess.DIRECT)
 
-    (report,) = reports(storage.happened(events.VolumeTurned(status)), messages.DiskReport)
+    (report,) = reports(storage.on_event(events.VolumeStatusChanged(status)), messages.DiskReport)
 
     assert isinstance(report, messages.DiskReport)
     assert report.volumes == (status,)
     (disk,) = report.disks
     assert (disk.key, disk.registrations, disk.granted) == (KEYS[0], 1, 1)
-    assert storage.happened(events.VolumeTurned(status)) == []
-    out = storage.told(messages.VolumeGone(*HEAD, DISK, VOLUME))
-    assert out[0] == events.LeaveVolume(DISK)
+    assert storage.on_event(events.VolumeStatusChanged(status)) == []
+    out = storage.on_order(messages.VolumeRemoved(*HEAD, DISK, VOLUME))
+    assert out[0] == events.DetachVolume(DISK)
 
 
 def test_who_lives_by_no_view_takes_no_disk_since_every_key_would_be_a_strangers() -> None:
     storage = Storage(ME)
-    storage.happened(seen())
-    storage.told(use(DISK))
-    storage.happened(seen(KEYS[0], 1))
-    storage.told(messages.GrantDisk(*HEAD, DISK, 1))
-    before = storage.told(own(5))
-    storage.live_by(VIEW)
+    storage.on_event(seen())
+    storage.on_order(use(DISK))
+    storage.on_event(seen(KEYS[0], 1))
+    storage.on_order(messages.GrantDisk(*HEAD, DISK, 1))
+    before = storage.on_order(own(5))
+    storage.adopt_view(VIEW)
 
     assert before == []
-    assert [type(action) for action in storage.told(own(5))] == [events.TakeDisk]
+    assert [type(action) for action in storage.on_order(own(5))] == [events.AcquireDisk]
 
 
 def test_a_node_without_disks_reports_none_to_a_new_leader() -> None:
-    assert Storage(ME).welcomed() == []
-    assert reports(used().welcomed(), messages.DiskReport)
+    assert Storage(ME).on_welcome() == []
+    assert reports(used().on_welcome(), messages.DiskReport)
 
 
 ORDERS = [
@@ -300,15 +300,15 @@ ORDERS = [
     messages.CheckVolume(*HEAD, DISK, Epoch(5), 1),
     at(5),
     at(6),
-    messages.VolumeGone(*HEAD, DISK, VOLUME),
+    messages.VolumeRemoved(*HEAD, DISK, VOLUME),
     seen(KEYS[0], 2),
     events.DisksSeen(()),
     events.DiskConflicted(DISK, KEYS[0], "x"),
     events.KeyGivenUp(DISK, KEYS[0]),
-    events.DiskTaken(DISK, Epoch(5)),
-    events.DiskTaken(DISK, Epoch(5), "no"),
-    events.DiskGiven(DISK, Epoch(5), True),
-    events.DiskGiven(DISK, Epoch(5), False, "x"),
+    events.DiskAcquired(DISK, Epoch(5)),
+    events.DiskAcquired(DISK, Epoch(5), "no"),
+    events.DiskRelinquished(DISK, Epoch(5), True),
+    events.DiskRelinquished(DISK, Epoch(5), False, "x"),
 ]
 
 
@@ -319,9 +319,9 @@ def test_no_two_things_in_a_row_bring_back_what_was_given_up(first: object, seco
     over = Epoch(0)
     for one in (first, second, own(5)):
         is_event = isinstance(one, events.DiskEvent)
-        out = storage.happened(one) if is_event else storage.told(one)  # type: ignore[arg-type]
+        out = storage.on_event(one) if is_event else storage.on_order(one)  # type: ignore[arg-type]
         for said in reports(out, messages.DiskReleased):
             assert isinstance(said, messages.DiskReleased)
             over = max(over, said.epoch)
-        taken = [action for action in out if isinstance(action, events.TakeDisk)]
+        taken = [action for action in out if isinstance(action, events.AcquireDisk)]
         assert all(action.epoch > over for action in taken)

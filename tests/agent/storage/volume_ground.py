@@ -9,10 +9,10 @@ from agent.storage.csv.io.server import VolumeServer
 from agent.storage.csv.io.volume_folder import VolumeFolders
 from agent.storage.csv.io.volumes import Volumes
 from agent.storage.events import DiskEvent
-from agent.storage.io.driver import NodeDisks
+from agent.storage.io.driver import StorageDriver
 from agent.storage.iscsi.io.lun import Luns
 from agent.storage.machine import Storage
-from agent.storage.reports import Said
+from agent.storage.reports import PendingReport
 from agent.vm.registry import Outcome
 from protocol import messages
 from protocol.disks import (
@@ -22,7 +22,7 @@ from protocol.disks import (
     DiskRole,
     DiskStatus,
     DiskUse,
-    FencedLife,
+    FenceTarget,
     VolumeAccess,
     VolumeMode,
 )
@@ -64,7 +64,7 @@ class Node:
         self.has_lease = True
         self.is_dead = False
         self.addresses = {CSV: "127.0.0.1", OTHER: "127.0.0.2"}
-        self.disks = NodeDisks(
+        self.disks = StorageDriver(
             self.me,
             self.luns,
             self.addresses,
@@ -72,8 +72,8 @@ class Node:
             self.feed,
             lambda: self.has_lease,
         )
-        self.volumes = Volumes(self.disks.use_of)
-        self.server = VolumeServer(self.disks.owned)
+        self.volumes = Volumes(self.disks.client_driver)
+        self.server = VolumeServer(self.disks.owner_driver)
         self.changed = asyncio.Event()
 
     @property
@@ -87,18 +87,18 @@ class Node:
         return Member(self.name, self.me, endpoint)
 
     def feed(self, event: DiskEvent) -> None:
-        self._perform(self.storage.happened(event))
+        self._perform(self.storage.on_event(event))
 
     def tell(self, order: StorageOrder) -> None:
         if not self.is_dead:
-            self._perform(self.storage.told(order))
+            self._perform(self.storage.on_order(order))
 
     def _perform(self, outcome: Outcome | list[Action]) -> None:
         for item in outcome:
-            if isinstance(item, Said):
-                self.said.append(item.addressed(CLUSTER, TERM, self.me))
+            if isinstance(item, PendingReport):
+                self.said.append(item.to_message(CLUSTER, TERM, self.me))
             elif type(item).__module__ == "agent.storage.events":
-                self.disks.do(item)  # type: ignore[arg-type]
+                self.disks.execute(item)  # type: ignore[arg-type]
         self.changed.set()
 
     @property
@@ -134,7 +134,7 @@ class Node:
 
     async def end(self) -> None:
         self.is_dead = True
-        await self.disks.end()
+        await self.disks.stop()
         await self.server.close()
         await self.luns.close()
 
@@ -160,7 +160,7 @@ class Ground:
     async def __aenter__(self) -> "Ground":
         for node in self.nodes.values():
             await node.server.listen(node.addresses.values(), 0)
-            node.disks.begin()
+            node.disks.start()
             await node.luns.start()
         self.set_view()
         for node in self.nodes.values():
@@ -177,7 +177,7 @@ class Ground:
         view = View(ViewNumber(1), members, VoteConfig(1, ()))
         for node in self.nodes.values():
             if not node.is_dead:
-                node._perform(node.storage.live_by(view))
+                node._perform(node.storage.adopt_view(view))
 
     async def grant(self, node: Node) -> None:
         use = DiskUse(self.disk, DiskName("Cluster Disk 1"), DiskRole.CSV)
@@ -211,7 +211,7 @@ class Ground:
         owner = None if self.owner is None else self.owner.member
         for node in self.nodes.values():
             node.tell(
-                messages.VolumeAt(
+                messages.VolumeLocation(
                     CLUSTER,
                     TERM,
                     node.me,
@@ -245,7 +245,7 @@ class Ground:
         self.set_view()
 
     async def fence(self, victim: Node, by: Node, generation: int = GENERATION_LAST) -> None:
-        lives = (FencedLife(victim.me, generation),)
+        lives = (FenceTarget(victim.me, generation),)
         by.tell(messages.FenceDisk(CLUSTER, TERM, by.me, self.disk, lives))
         done = await by.heard(messages.DiskFenced)
         assert isinstance(done, messages.DiskFenced)

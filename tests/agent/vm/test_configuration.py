@@ -3,7 +3,7 @@ from dataclasses import replace
 
 import pytest
 
-from agent.vm.configuration import configuration, is_made
+from agent.vm.configuration import format_configuration, is_provisioned
 from protocol.errors import Refused
 from protocol.names import Epoch, Fill, VmDisk, VmName, VmSpec, VolumeName, Workload
 
@@ -15,25 +15,25 @@ SPEC = VmSpec(
 
 
 def test_a_configuration_says_what_the_vm_is_and_on_its_node_under_which_epoch() -> None:
-    said = json.loads(configuration(VM, SPEC))
+    said = json.loads(format_configuration(VM, SPEC))
     assert said["disks"] == [["Volume1", "/sql01/data.vhd", 1 << 20]]
     assert "epoch" not in said
-    assert json.loads(configuration(VM, SPEC, Epoch(3))) == said | {"epoch": 3}
+    assert json.loads(format_configuration(VM, SPEC, Epoch(3))) == said | {"epoch": 3}
 
 
 def test_a_vm_is_made_once_its_configuration_is_there() -> None:
-    assert not is_made(None, VM, SPEC)
-    assert not is_made("", VM, SPEC)
-    assert is_made(configuration(VM, SPEC), VM, SPEC)
+    assert not is_provisioned(None, VM, SPEC)
+    assert not is_provisioned("", VM, SPEC)
+    assert is_provisioned(format_configuration(VM, SPEC), VM, SPEC)
 
 
 @pytest.mark.parametrize("other", [(VmName("sql02"), SPEC), (VM, replace(SPEC, seed=8))])
 def test_another_vms_place_is_not_taken(other: tuple[VmName, VmSpec]) -> None:
     with pytest.raises(Refused, match=r"/sql01/sql01\.json on Volume1 belongs to another VM"):
-        is_made(configuration(*other), VM, SPEC)
+        is_provisioned(format_configuration(*other), VM, SPEC)
 
 
 @pytest.mark.parametrize("found", ["{", "[]", "7", '{"name": "sql01"}'])
 def test_what_nobody_can_read_is_nobodys_to_take(found: str) -> None:
     with pytest.raises(Refused, match="cannot be read"):
-        is_made(found, VM, SPEC)
+        is_provisioned(found, VM, SPEC)

@@ -1,6 +1,6 @@
-from agent.storage.reports import Said
+from agent.storage.reports import PendingReport
 from agent.vm.export import ENDED_MAX, Transfers
-from agent.vm.export_events import CopyFiles, FilesCopied, FilesCopying, StopCopying
+from agent.vm.export_events import CopyFiles, FileCopyProgress, FilesCopied, StopCopying
 from protocol.messages import CancelTransfer, TransferEnded, TransferFiles, TransferProgress
 from protocol.names import Epoch
 from tests.agent.ground import CLUSTER, SPEC, TERM, VM, life
@@ -13,26 +13,28 @@ COPY = CopyFiles(VM, 1, Epoch(3), SPEC, "/srv/backup", inwards=False)
 def test_a_copy_is_begun_once_and_its_end_is_told_until_it_is_heard() -> None:
     transfers = Transfers(set(), {})
 
-    assert transfers.told(OUT) == [COPY]
-    assert transfers.told(OUT) == [], "it is under way"
-    assert transfers.happened(FilesCopying(VM, 1, 5, 9)) == [Said(TransferProgress, (VM, 1, 5, 9))]
-    ended = Said(TransferEnded, (VM, 1, "no room"))
-    assert transfers.happened(FilesCopied(VM, 1, "no room")) == [ended]
-    assert transfers.told(OUT) == [ended]
+    assert transfers.on_order(OUT) == [COPY]
+    assert transfers.on_order(OUT) == [], "it is under way"
+    assert transfers.on_event(FileCopyProgress(VM, 1, 5, 9)) == [
+        PendingReport(TransferProgress, (VM, 1, 5, 9))
+    ]
+    ended = PendingReport(TransferEnded, (VM, 1, "no room"))
+    assert transfers.on_event(FilesCopied(VM, 1, "no room")) == [ended]
+    assert transfers.on_order(OUT) == [ended]
 
 
 def test_only_what_is_under_way_is_cancelled() -> None:
     transfers = Transfers(set(), {})
     cancel = CancelTransfer(*HEAD, 1)
 
-    assert transfers.told(cancel) == []
-    transfers.told(OUT)
-    assert transfers.told(cancel) == [StopCopying(VM, 1)]
+    assert transfers.on_order(cancel) == []
+    transfers.on_order(OUT)
+    assert transfers.on_order(cancel) == [StopCopying(VM, 1)]
 
 
 def test_old_ends_are_forgotten() -> None:
     transfers = Transfers(set(), {})
     for number in range(ENDED_MAX + 3):
-        transfers.happened(FilesCopied(VM, number))
+        transfers.on_event(FilesCopied(VM, number))
 
     assert len(transfers.ended) == ENDED_MAX

@@ -4,7 +4,7 @@ import math
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.vm.holds import ALL_HOLDS, held, may_run, released
+from agent.vm.holds import ALL_HOLDS, may_run, with_hold, without_hold
 from protocol.names import Hold
 
 SETTERS = tuple(ALL_HOLDS)
@@ -23,11 +23,11 @@ def test_a_lease_that_is_not_a_number_or_was_never_given_stops_the_guest() -> No
 
 def test_a_hold_is_released_only_by_what_set_it() -> None:
     for holds, by in itertools.product(EVERY_SET, SETTERS):
-        assert by in held(holds, by)
-        assert by not in released(holds, by)
+        assert by in with_hold(holds, by)
+        assert by not in without_hold(holds, by)
         for other in set(SETTERS) - {by}:
-            assert (other in held(holds, by)) == (other in holds)
-            assert (other in released(holds, by)) == (other in holds)
+            assert (other in with_hold(holds, by)) == (other in holds)
+            assert (other in without_hold(holds, by)) == (other in holds)
 
 
 @given(st.lists(st.tuples(st.sampled_from(SETTERS), st.booleans())))
@@ -35,7 +35,7 @@ def test_the_holds_are_the_obvious_set_of_names(moves: list[tuple[Hold, bool]]) 
     holds = Hold.NONE
     obvious: set[str | None] = set()
     for by, sets in moves:
-        holds = held(holds, by) if sets else released(holds, by)
+        holds = with_hold(holds, by) if sets else without_hold(holds, by)
         obvious = obvious | {by.name} if sets else obvious - {by.name}
 
     assert {hold.name for hold in holds} == obvious

@@ -6,7 +6,7 @@ import pytest
 
 from agent.actions import CreateVm, DestroyVm, SetHolds
 from agent.core import AgentCore
-from agent.events import DiskStuck, GuestPaused, GuestSettled, VmCreated, VmDestroyed
+from agent.events import GuestIoDrained, GuestPaused, VmCreated, VmDestroyed, VmDiskStalled
 from agent.vm.save_events import RemoveState, StateNotWritten, StateWritten, WriteState
 from protocol.messages import (
     DropState,
@@ -52,7 +52,7 @@ def test_a_vm_is_written_once_its_guest_stands_and_ends_once_it_is_written() -> 
     assert told(core, save(core)) == [SetHolds(VM, E1, Hold.OPERATOR)]
     assert told(core, save(core)) == [], "it is told again with every ping"
     assert core.handle(GuestPaused(VM, 7, 0.001, unanswered=1), 0.0) == []
-    assert core.handle(GuestSettled(VM), 0.0) == [WriteState(VM, E1)]
+    assert core.handle(GuestIoDrained(VM), 0.0) == [WriteState(VM, E1)]
     assert core.handle(StateWritten(VM), 0.0) == [DestroyVm(VM)]
     assert said([*core.handle(VmDestroyed(VM), 0.0)]) == [stopped(core, saved=True)]
 
@@ -91,7 +91,7 @@ def test_a_vm_that_is_turned_off_while_it_is_written_is_not_saved() -> None:
 def test_nothing_is_saved_that_moves_or_whose_disk_does_not_answer() -> None:
     moving, stuck = running(living()), running(living())
     told(moving, migrate(moving))
-    stuck.handle(DiskStuck(VM, "the volume is away"), 0.0)
+    stuck.handle(VmDiskStalled(VM, "the volume is away"), 0.0)
 
     for core, why in ((moving, "it is being migrated"), (stuck, "its disk")):
         (refused,) = said(told(core, save(core)))

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from agent.actions import LeaveMirror, Log, MirrorStorage, SwitchStorage
-from agent.events import MirrorFailed, StorageCopied, StorageStands
-from agent.storage.reports import Said
+from agent.actions import AbortMirror, Log, MirrorStorage, SwitchStorage
+from agent.events import MirrorFailed, MirrorProgressed, MirrorSynced
+from agent.storage.reports import PendingReport
 from agent.vm import storage_move_dispatch
-from agent.vm.registry import Phase, Vm, Vms
-from agent.vm.storage_move import Asked, Copying, Failed, Mirrored, MoveEvent, State, step
+from agent.vm.registry import Phase, VmRecord, VmRegistry
+from agent.vm.storage_move import Copying, Failed, Mirrored, MoveEvent, RepeatReport, State, step
 from protocol.messages import (
     MoveStorage,
     StorageDecided,
@@ -54,18 +54,18 @@ EVENTS: tuple[MoveEvent, ...] = (
     STAYS,
     StorageDecided(*HEAD, 1, True, NEW),
     StorageDecided(*HEAD, 3, False, NEW),
-    StorageCopied(VM, 2, 2, 2),
-    StorageCopied(VM, 1, 2, 2),
-    StorageStands(VM, 2),
-    StorageStands(VM, 1),
+    MirrorProgressed(VM, 2, 2, 2),
+    MirrorProgressed(VM, 1, 2, 2),
+    MirrorSynced(VM, 2),
+    MirrorSynced(VM, 1),
     MirrorFailed(VM, 2, "gone"),
     MirrorFailed(VM, 1, "gone"),
-    Asked(),
+    RepeatReport(),
 )
 
 
 def kinds(done: tuple[object, ...]) -> list[object]:
-    return [one.kind if isinstance(one, Said) else type(one) for one in done]
+    return [one.kind if isinstance(one, PendingReport) else type(one) for one in done]
 
 
 @pytest.mark.parametrize(("state", "event"), list(itertools.product(STATES, EVENTS)))
@@ -78,15 +78,15 @@ def test_whatever_comes_only_the_decision_ends_what_was_consented_to(
     if isinstance(state, Mirrored) and event not in (SWITCHED, STAYS):
         assert isinstance(after, Mirrored)
         assert after.order == MOVE
-        assert not {LeaveMirror, SwitchStorage, MirrorStorage} & set(told)
+        assert not {AbortMirror, SwitchStorage, MirrorStorage} & set(told)
     if SwitchStorage in told:
         assert isinstance(state, Mirrored)
         assert event == SWITCHED
     if StorageMirrored in told:
         assert isinstance(after, Mirrored)
     if isinstance(after, Mirrored) and not isinstance(state, Mirrored):
-        assert (type(state), event) == (Copying, StorageStands(VM, 2))
-    if LeaveMirror in told:
+        assert (type(state), event) == (Copying, MirrorSynced(VM, 2))
+    if AbortMirror in told:
         assert isinstance(state, Copying | Mirrored), "what was left is not left again"
     if isinstance(event, StorageDecided) and event.move <= 2 and Log not in told:
         assert told[-1:] == [StorageMoveEnded]
@@ -95,25 +95,25 @@ def test_whatever_comes_only_the_decision_ends_what_was_consented_to(
 def test_a_move_goes_from_the_order_to_the_switch() -> None:
     copying, began = step(None, MOVE)
     assert began == (MirrorStorage(VM, E, 2, NEW),)
-    copying, said = step(copying, StorageCopied(VM, 2, 100, 512))
-    assert said == (Said(StorageProgress, (VM, E, 2, 100, 512)),)
-    stands, said = step(copying, StorageStands(VM, 2))
-    assert said == (Said(StorageMirrored, (VM, E, 2)),)
+    copying, said = step(copying, MirrorProgressed(VM, 2, 100, 512))
+    assert said == (PendingReport(StorageProgress, (VM, E, 2, 100, 512)),)
+    stands, said = step(copying, MirrorSynced(VM, 2))
+    assert said == (PendingReport(StorageMirrored, (VM, E, 2)),)
     assert step(stands, SWITCHED) == (
         None,
-        (SwitchStorage(VM, 2, NEW), Said(StorageMoveEnded, (VM, E, 2))),
+        (SwitchStorage(VM, 2, NEW), PendingReport(StorageMoveEnded, (VM, E, 2))),
     )
 
 
 def test_before_its_consent_a_node_leaves_a_place_that_fails_and_afterwards_it_asks() -> None:
     failed, done = step(Copying(MOVE), MirrorFailed(VM, 2, "full"))
     assert failed == Failed(MOVE, "full")
-    assert kinds(done) == [LeaveMirror, StorageMoveFailed]
+    assert kinds(done) == [AbortMirror, StorageMoveFailed]
 
     late, done = step(Mirrored(MOVE), MirrorFailed(VM, 2, "full"))
     assert late == Mirrored(MOVE, "full")
     assert kinds(done) == [StorageMirrored, StorageMoveFailed]
-    assert kinds(step(late, STAYS)[1]) == [LeaveMirror, StorageMoveEnded]
+    assert kinds(step(late, STAYS)[1]) == [AbortMirror, StorageMoveEnded]
     assert kinds(step(late, SWITCHED)[1]) == [SwitchStorage, StorageMoveEnded]
 
 
@@ -125,30 +125,34 @@ def test_a_switch_that_nobody_consented_to_is_not_believed() -> None:
 
 
 def test_only_a_vm_that_runs_here_under_that_epoch_has_its_files_moved() -> None:
-    vms = Vms()
-    assert storage_move_dispatch.told(vms, MOVE) == [
-        Said(StorageMoveFailed, (VM, E, 2, "sql01 is not running on this node at epoch 4."))
+    vms = VmRegistry()
+    assert storage_move_dispatch.on_order(vms, MOVE) == [
+        PendingReport(
+            StorageMoveFailed, (VM, E, 2, "sql01 is not running on this node at epoch 4.")
+        )
     ]
-    assert storage_move_dispatch.told(vms, STAYS) == [Said(StorageMoveEnded, (VM, E, 2))]
-    vms.vms[VM] = here = Vm(VM, Epoch(5), OLD, Phase.HERE)
-    assert kinds(tuple(storage_move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
+    assert storage_move_dispatch.on_order(vms, STAYS) == [
+        PendingReport(StorageMoveEnded, (VM, E, 2))
+    ]
+    vms.vms[VM] = here = VmRecord(VM, Epoch(5), OLD, Phase.HERE)
+    assert kinds(tuple(storage_move_dispatch.on_order(vms, MOVE))) == [StorageMoveFailed]
     here.epoch, here.phase = E, Phase.CREATING
-    assert kinds(tuple(storage_move_dispatch.told(vms, MOVE))) == [StorageMoveFailed]
+    assert kinds(tuple(storage_move_dispatch.on_order(vms, MOVE))) == [StorageMoveFailed]
     here.phase, here.spec = Phase.HERE, NEW
-    assert storage_move_dispatch.told(vms, MOVE) == [
-        Said(StorageMoveFailed, (VM, E, 2, "sql01 already has files on Volume2."))
+    assert storage_move_dispatch.on_order(vms, MOVE) == [
+        PendingReport(StorageMoveFailed, (VM, E, 2, "sql01 already has files on Volume2."))
     ]
     assert here.move is None
 
 
 def test_the_vm_has_its_new_files_from_the_decision_on() -> None:
-    vms = Vms()
-    vms.vms[VM] = here = Vm(VM, E, OLD, Phase.HERE)
-    storage_move_dispatch.told(vms, MOVE)
-    storage_move_dispatch.happened(vms, StorageStands(VM, 2))
+    vms = VmRegistry()
+    vms.vms[VM] = here = VmRecord(VM, E, OLD, Phase.HERE)
+    storage_move_dispatch.on_order(vms, MOVE)
+    storage_move_dispatch.on_event(vms, MirrorSynced(VM, 2))
     assert here.spec == OLD
-    assert kinds(tuple(storage_move_dispatch.again(vms))) == [StorageMirrored]
-    storage_move_dispatch.told(vms, SWITCHED)
+    assert kinds(tuple(storage_move_dispatch.repeat_reports(vms))) == [StorageMirrored]
+    storage_move_dispatch.on_order(vms, SWITCHED)
 
     assert (here.spec, here.move) == (NEW, None)
-    assert storage_move_dispatch.again(vms) == []
+    assert storage_move_dispatch.repeat_reports(vms) == []

@@ -6,15 +6,15 @@ from collections.abc import Callable
 
 import pytest
 
-from agent.witness.db_copy_record import CopyName, CopyPort, DatabaseCopy
+from agent.witness.db_copy_record import CopyStore, CopyVersion, DatabaseCopy
 from protocol.chunks import CONTENT_BYTES_MAX
 from protocol.names import ClusterId, Term
 
-Ways = Callable[[], CopyPort]
+Ways = Callable[[], CopyStore]
 
 
 def copy_of(term: int, revision: int, content: bytes = b"rows") -> DatabaseCopy:
-    return DatabaseCopy(CopyName(ClusterId("c"), Term(term), revision), content)
+    return DatabaseCopy(CopyVersion(ClusterId("c"), Term(term), revision), content)
 
 
 class CopyPortContract:

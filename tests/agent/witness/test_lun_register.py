@@ -11,10 +11,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.storage.errors import DiskError
-from agent.storage.iscsi.exchange import Ask, Outcome, Talk, Told
+from agent.storage.iscsi.exchange import Command, Exchange, Outcome, Response
 from agent.storage.witness_signature import SLOT_BYTES
 from agent.witness import lun_db_copy
-from agent.witness.lun_layout import RECORDS_BYTES, WITNESS_BYTES, newest_of, sealed, slot_at
+from agent.witness.lun_layout import (
+    RECORDS_BYTES,
+    WITNESS_BYTES,
+    encode_slot,
+    newest_version,
+    slot_offset,
+)
 from agent.witness.lun_register import WitnessRegister
 from agent.witness.record import WitnessRecord
 from protocol.errors import ClusterError, NotReady, Refused
@@ -24,11 +30,11 @@ from protocol.scsi.commands import Read, Write
 from protocol.scsi.errors import IllegalRequest
 from protocol.scsi.persistent import Kind
 from protocol.scsi.status import Status
-from san.answers import Answer, Work
-from san.logical_unit import LogicalUnit, UnitFacts
+from san.logical_unit import LogicalUnit, UnitProperties
 from san.medium import AbortTasks, ReadMedium, SaveReservations, WriteMedium
 from san.nexus import Nexus
 from san.reservation_record import ReservationRecord
+from san.results import CommandResult, Work
 from san.units import Units
 from tests.agent.witness.copy_port import copy_of
 from tests.agent.witness.witness_port import record
@@ -42,7 +48,7 @@ class Disk:
     def __init__(self, chance: Random) -> None:
         self.chance = chance
         self.bytes = bytearray(WITNESS_BYTES)
-        self.facts = UnitFacts("3" * 16, WITNESS_BYTES // BLOCK, BLOCK)
+        self.facts = UnitProperties("3" * 16, WITNESS_BYTES // BLOCK, BLOCK)
         self.units = Units({0: LogicalUnit(self.facts)})
         self.kept: ReservationRecord | None = None
         self.under_way: dict[Nexus, WriteMedium] = {}
@@ -51,14 +57,14 @@ class Disk:
     def arrived(self, nexus: Nexus) -> None:
         """A login: what the session before had under way has ended, one way or the other."""
         self._end(nexus)
-        self.units.arrived(nexus)
+        self.units.on_login(nexus)
 
     def restart(self) -> None:
         for nexus in list(self.under_way):
             self._end(nexus)
         self.units = Units({0: LogicalUnit(self.facts, self.kept)})
 
-    def begin(self, nexus: Nexus, ask: Ask) -> Told | None:
+    def begin(self, nexus: Nexus, ask: Command) -> Response | None:
         """The answer; None while a write is under way."""
         command = read_command(ask.cdb)
         try:
@@ -67,7 +73,7 @@ class Disk:
             )
         except IllegalRequest as error:
             raise AssertionError(error.message) from error
-        if isinstance(outcome, Answer):
+        if isinstance(outcome, CommandResult):
             return _told(outcome)
         if isinstance(command, Write):
             (deed,) = outcome.deeds
@@ -76,7 +82,7 @@ class Disk:
             return None
         return self._carried_out(outcome, command)
 
-    def _carried_out(self, work: Work, command: object) -> Told:
+    def _carried_out(self, work: Work, command: object) -> Response:
         data: bytes | bytearray = bytes(work.answer.data)
         for deed in work.deeds:
             match deed:
@@ -91,15 +97,15 @@ class Disk:
                             self._end(nexus)
                             self.aborted.add(nexus)
         fine = work.answer.status is Status.GOOD
-        return Told(Outcome.DONE, bytes(data)) if fine else _told(work.answer)
+        return Response(Outcome.DONE, bytes(data)) if fine else _told(work.answer)
 
-    def end(self, nexus: Nexus) -> Told:
+    def end(self, nexus: Nexus) -> Response:
         """The write of this nexus is answered."""
         if nexus in self.aborted:
             self.aborted.discard(nexus)
-            return Told(Outcome.ABORTED)
+            return Response(Outcome.ABORTED)
         self._write(self.under_way.pop(nexus))
-        return Told(Outcome.DONE)
+        return Response(Outcome.DONE)
 
     def _end(self, nexus: Nexus) -> None:
         """Done, not done, or torn."""
@@ -115,12 +121,12 @@ class Disk:
         self.bytes[deed.lba * BLOCK : deed.lba * BLOCK + len(content)] = content
 
 
-def _told(answer: Answer) -> Told:
+def _told(answer: CommandResult) -> Response:
     if answer.status is Status.RESERVATION_CONFLICT:
-        return Told(Outcome.CONFLICT)
+        return Response(Outcome.CONFLICT)
     if answer.sense is not None:
-        return Told(Outcome.NEWS if answer.sense.key == 6 else Outcome.FAILED)
-    return Told(Outcome.DONE, bytes(answer.data))
+        return Response(Outcome.NEWS if answer.sense.key == 6 else Outcome.FAILED)
+    return Response(Outcome.DONE, bytes(answer.data))
 
 
 @dataclass
@@ -132,8 +138,8 @@ class Node:
     register: WitnessRegister = field(init=False)
     nexus: Nexus = field(init=False)
     life: int = 0
-    talk: Talk[object] | None = None
-    ask: Ask | None = None
+    talk: Exchange[object] | None = None
+    ask: Command | None = None
     writes: tuple[int, WitnessRecord] | None = None
     version: int = 0
     is_in: bool = False
@@ -154,7 +160,7 @@ class Node:
         self.talk = self.ask = self.writes = None
         self.is_in = False
 
-    def begin(self, talk: Talk[object]) -> None:
+    def begin(self, talk: Exchange[object]) -> None:
         if not self.is_in:
             self.disk.arrived(self.nexus)
             self.is_in = True
@@ -231,7 +237,7 @@ class Story:
         self._look()
 
     def _look(self) -> None:
-        version, _ = newest_of(self.disk.bytes[:RECORDS_BYTES])
+        version, _ = newest_version(self.disk.bytes[:RECORDS_BYTES])
         assert version >= max(self.done, default=0), "what was written is lost"
         self.seen = max(self.seen, version)
 
@@ -248,7 +254,7 @@ def test_nobody_writes_a_version_that_another_has_written(seed: int, nodes: int)
     assert all(record not in story.void for record in story.done.values())
 
 
-def drive(disk: Disk, nexus: Nexus, talk: Talk[object]) -> object:
+def drive(disk: Disk, nexus: Nexus, talk: Exchange[object]) -> object:
     try:
         ask = next(talk)
         while True:
@@ -338,13 +344,13 @@ def test_a_copy_that_another_holder_interrupted_is_not_finished(pair: Sequence[N
 def test_a_torn_record_leaves_the_one_before(cut: int) -> None:
     records = bytearray(RECORDS_BYTES)
     for version, body in ((4, b"old" * 300), (5, b"new" * 300)):
-        content = sealed(version, body)[: cut if version == 5 else None]
-        records[slot_at(version) : slot_at(version) + len(content)] = content
+        content = encode_slot(version, body)[: cut if version == 5 else None]
+        records[slot_offset(version) : slot_offset(version) + len(content)] = content
 
-    found, whole = newest_of(records), cut > 932
+    found, whole = newest_version(records), cut > 932
     assert found == ((5, b"new" * 300) if whole else (4, b"old" * 300))
 
 
 def test_a_record_that_is_too_long_is_refused_before_anything_is_written() -> None:
     with pytest.raises(Refused, match="does not fit"):
-        sealed(1, bytes(SLOT_BYTES))
+        encode_slot(1, bytes(SLOT_BYTES))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.witness.record import expires_after_s, usable_s, would_decide
+from agent.witness.record import expires_after_s, is_deciding_vote, usable_s
 from protocol.names import (
     Timing,
     VoteConfig,
@@ -15,12 +15,12 @@ def test_the_witness_decides_only_where_its_vote_makes_the_quorum() -> None:
     four = VoteConfig(1, tuple((node, 1) for node in (A, B, C, D)), witness=SHARE, witness_votes=1)
     alone = VoteConfig(1, ((A, 0), (B, 0)), witness=SHARE, witness_votes=1)
 
-    assert not would_decide(four, {A})
-    assert would_decide(four, {A, B})
-    assert not would_decide(four, {A, B, C}), "they have it already"
-    assert would_decide(alone, {A})
-    assert not would_decide(votes(1, None, 0), {A})
-    assert not would_decide(votes(1, SHARE, 0), {A})
+    assert not is_deciding_vote(four, {A})
+    assert is_deciding_vote(four, {A, B})
+    assert not is_deciding_vote(four, {A, B, C}), "they have it already"
+    assert is_deciding_vote(alone, {A})
+    assert not is_deciding_vote(votes(1, None, 0), {A})
+    assert not is_deciding_vote(votes(1, SHARE, 0), {A})
 
 
 @pytest.mark.parametrize("drift_rate", [0.0, 0.005, 0.2])

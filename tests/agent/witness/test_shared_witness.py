@@ -1,9 +1,16 @@
 """Agents that share a witness: whole cores, heartbeats delivered at once, the witness in memory."""
 
-from agent.actions import Action, ReadWitness, SendBeat, SendToCoordinator, SetLease, WriteWitness
+from agent.actions import (
+    Action,
+    ReadWitness,
+    SendHeartbeat,
+    SendToCoordinator,
+    SetLease,
+    WriteWitness,
+)
 from agent.core import AgentCore
 from agent.events import (
-    BeatReceived,
+    HeartbeatReceived,
     LinkUp,
     MessageReceived,
     Tick,
@@ -83,10 +90,10 @@ class Lab:
                     self.lease[name] = end_s
                 case SendToCoordinator(message):
                     self.said.append((name, message))
-                case SendBeat(network, _, _, message):
+                case SendHeartbeat(network, _, _, message):
                     to = message.to
                     if to in self.cores and any({name, to} <= group for group in self.groups):
-                        heard = BeatReceived(network, message)
+                        heard = HeartbeatReceived(network, message)
                         self.do(to, self.cores[to].handle(heard, self.now))
                 case ReadWitness() | WriteWitness() if name not in self.reaches:
                     failed = WitnessFailed("away", action.begun_at)
@@ -226,7 +233,7 @@ def test_shorter_clocks_do_not_shorten_what_the_holder_made_of_the_witness_befor
         lab.run(until_s)
     first = lab.holder
     lab.cut({"a"}, {"b"})
-    lab.cut_s = 60.0 + slow.support_s  # until then both may live on what they had
+    lab.cut_s = 60.0 + slow.grant_s  # until then both may live on what they had
     (other,) = lab.reaches = {"a", "b"} - {first}
     lab.ask(other)
     while lab.holder == first:
@@ -279,7 +286,7 @@ def test_the_witness_is_promised_only_with_support_and_never_for_longer_than_it_
     lab = Lab("ab")
     lab.run(20.0)
     holder = lab.cores[lab.holder]
-    end = holder.carrier.usable_until_s
+    end = holder.witness_voter.usable_until_s
 
     lab.reaches = set()
     lab.now = end - 1.0
@@ -297,7 +304,7 @@ def hears(lab: Lab, core: AgentCore) -> list[HeartbeatAnswer]:
     return [
         action.message
         for action in heard
-        if isinstance(action, SendBeat) and isinstance(action.message, HeartbeatAnswer)
+        if isinstance(action, SendHeartbeat) and isinstance(action.message, HeartbeatAnswer)
     ]
 
 

@@ -6,10 +6,10 @@ import pytest
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessEvent, WitnessFailed, WitnessRead, WitnessWritten
-from agent.membership.heartbeat import Around
+from agent.membership.heartbeat import LeaseSnapshot
 from agent.membership.lease import NEVER
-from agent.witness.record import NOBODY
-from agent.witness.voter import RESTART_S, UNANSWERED_MAX_S, Carrier
+from agent.witness.record import NO_HOLDER
+from agent.witness.voter import RESTART_INTERVAL_S, RESULT_TIMEOUT_S, WitnessVoter
 from protocol.names import (
     ClusterId,
     Witness,
@@ -48,7 +48,7 @@ def test_a_witness_that_nobody_holds_is_taken_at_once_by_who_needs_its_vote() ->
     assert it.now == 100.0
     assert it.state() is WitnessState.HELD
     assert it.it.usable_until_s == 100.0 + USABLE
-    assert it.it.vouches_for(view())
+    assert it.it.has_acknowledged(view())
 
 
 def test_who_has_a_quorum_without_it_only_looks() -> None:
@@ -89,9 +89,9 @@ def test_every_renewal_that_is_seen_begins_the_wait_anew() -> None:
 
 def test_those_of_a_lower_name_go_first() -> None:
     it = Bench()
-    it.it = Carrier(B, life("b"), CLUSTER, None, TIMING)
-    it.it.live_by(view(), CLUSTER, 100.0)
-    near = Around(0.0, frozenset({B}), False, (A, C), NEVER)
+    it.it = WitnessVoter(B, life("b"), CLUSTER, None, TIMING)
+    it.it.adopt_view(view(), CLUSTER, 100.0)
+    near = LeaseSnapshot(0.0, frozenset({B}), False, (A, C), NEVER)
 
     it.reads(0, None, near)
 
@@ -114,7 +114,7 @@ def test_a_write_without_an_answer_gives_nothing_even_if_it_was_done() -> None:
     it.reads(0, None)
     deed = it.one(100.0)
 
-    it.it.failed(WitnessFailed("it hangs", deed.begun_at), 104.0)
+    it.it.on_failed(WitnessFailed("it hangs", deed.begun_at), 104.0)
     assert it.state() is WitnessState.UNREACHABLE
     assert isinstance(deed, WriteWitness)
     it.reads(1, deed.record)
@@ -129,9 +129,9 @@ def test_an_answer_that_was_given_up_is_nobodys() -> None:
     it = bench()
     it.reads(0, None)
     deed = it.one(100.0)
-    it.it.failed(WitnessFailed("it hangs", deed.begun_at), 104.0)
+    it.it.on_failed(WitnessFailed("it hangs", deed.begun_at), 104.0)
 
-    it.it.written(WitnessWritten(0, True, deed.begun_at), 105.0)
+    it.it.on_written(WitnessWritten(0, True, deed.begun_at), 105.0)
 
     assert it.it.usable_until_s == NEVER
 
@@ -141,8 +141,8 @@ def test_an_edge_that_loses_an_answer_does_not_stop_it_for_ever() -> None:
     it.one(100.0)
 
     assert it.due(101.0) == []
-    assert it.it.next_s == 100.0 + UNANSWERED_MAX_S
-    assert it.due(100.0 + UNANSWERED_MAX_S) != []
+    assert it.it.next_s == 100.0 + RESULT_TIMEOUT_S
+    assert it.due(100.0 + RESULT_TIMEOUT_S) != []
 
 
 def test_after_the_arbitration_time_it_gives_up_and_rests() -> None:
@@ -154,18 +154,18 @@ def test_after_the_arbitration_time_it_gives_up_and_rests() -> None:
     assert it.state() is WitnessState.OTHER
     gave_up_s = it.now
 
-    it.reads(version, record(NOBODY))
+    it.reads(version, record(NO_HOLDER))
     assert it.state() is WitnessState.FREE, "it rests"
-    while it.it.next_s < gave_up_s + RESTART_S:
-        it.reads(version, record(NOBODY))
-    assert it.writes().begun_at == gave_up_s + RESTART_S
+    while it.it.next_s < gave_up_s + RESTART_INTERVAL_S:
+        it.reads(version, record(NO_HOLDER))
+    assert it.writes().begun_at == gave_up_s + RESTART_INTERVAL_S
 
 
 def test_another_clusters_witness_is_not_touched() -> None:
     it = bench()
     deed = it.one(100.0)
 
-    reason = it.it.read(WitnessRead(4, record(cluster=ClusterId("c2")), deed.begun_at), 100.0)
+    reason = it.it.on_read(WitnessRead(4, record(cluster=ClusterId("c2")), deed.begun_at), 100.0)
 
     assert reason == "it belongs to cluster c2"
     assert it.state() is WitnessState.UNREACHABLE
@@ -207,19 +207,19 @@ def test_who_is_asked_takes_it_before_any_view_and_promises_nothing() -> None:
     it = Bench()
     assert it.it.next_s == float("inf")
 
-    it.it.ask(votes(), CLUSTER, 100.0)
+    it.it.request_acquire(votes(), CLUSTER, 100.0)
     it.takes()
 
     assert it.state() is WitnessState.HELD
     assert it.it.usable_until_s == NEVER, "there is no view to promise it in"
-    it.it.live_by(view(), CLUSTER, 100.5)
+    it.it.adopt_view(view(), CLUSTER, 100.5)
     assert it.it.usable_until_s == 100.0 + USABLE
 
 
 def test_who_is_asked_for_an_older_configuration_knows_better() -> None:
     it = Bench(known=votes(3))
 
-    it.it.ask(votes(2), CLUSTER, 100.0)
+    it.it.request_acquire(votes(2), CLUSTER, 100.0)
     it.reads(0, None)
 
     assert it.state() is WitnessState.FREE
@@ -230,9 +230,9 @@ def test_who_is_asked_for_an_older_configuration_knows_better() -> None:
 
 def test_a_witness_of_a_newer_configuration_is_not_taken_for_an_older_one() -> None:
     it = Bench()
-    it.it.ask(votes(2), CLUSTER, 100.0)
+    it.it.request_acquire(votes(2), CLUSTER, 100.0)
 
-    it.reads(9, record(NOBODY, 8, 3))
+    it.reads(9, record(NO_HOLDER, 8, 3))
 
     assert it.state() is WitnessState.FREE
     status = it.it.status(100.0)
@@ -245,12 +245,12 @@ def test_votes_that_were_asked_for_and_never_came_are_forgotten() -> None:
     it = bench()
     it.reads(2, record(), around(B))
 
-    it.it.ask(votes(2, other), CLUSTER, 100.5)
+    it.it.request_acquire(votes(2, other), CLUSTER, 100.5)
     it.reads(0, None, around(B))
     assert it.state() is WitnessState.CONTENDING
     while it.now < 100.5 + TIMING.arbitration_max_s:
         deed = it.one(it.it.next_s, around(B))
-        it.it.failed(WitnessFailed("away", deed.begun_at), it.now)
+        it.it.on_failed(WitnessFailed("away", deed.begun_at), it.now)
 
     deed = it.one(it.it.next_s, around(B))
     assert deed.witness == SHARE, "the witness of the view that it lives by"
@@ -264,7 +264,7 @@ def in_state(state: WitnessState) -> Bench:
     match state:
         case WitnessState.UNREACHABLE:
             deed = it.one(100.0)
-            it.it.failed(WitnessFailed("away", deed.begun_at), 100.0)
+            it.it.on_failed(WitnessFailed("away", deed.begun_at), 100.0)
         case WitnessState.FREE:
             it.reads(2, record(), around(B))
         case WitnessState.OTHER:
@@ -274,8 +274,8 @@ def in_state(state: WitnessState) -> Bench:
         case WitnessState.HELD:
             it.takes()
         case WitnessState.NEWER:
-            it.it.ask(votes(), CLUSTER, 100.0)
-            it.reads(7, record(NOBODY, 4))
+            it.it.request_acquire(votes(), CLUSTER, 100.0)
+            it.reads(7, record(NO_HOLDER, 4))
             it.writes()
         case WitnessState.UNKNOWN:
             pass
@@ -286,7 +286,7 @@ def in_state(state: WitnessState) -> Bench:
 @pytest.mark.parametrize("state", WitnessState)
 @pytest.mark.parametrize("near", [ALONE, around(B, lease_end_s=900.0)], ids=["alone", "two"])
 @pytest.mark.parametrize("kind", ["read", "empty", "written", "refused", "failed", "stray"])
-def test_every_state_meets_every_event(state: WitnessState, near: Around, kind: str) -> None:
+def test_every_state_meets_every_event(state: WitnessState, near: LeaseSnapshot, kind: str) -> None:
     it = in_state(state)
     before = it.it.usable_until_s
     due = it.due(max(it.now, it.it.next_s), near)
@@ -303,13 +303,13 @@ def test_every_state_meets_every_event(state: WitnessState, near: Around, kind: 
 
     match event := events[kind]:
         case WitnessRead():
-            it.it.read(event, now)
+            it.it.on_read(event, now)
         case WitnessWritten():
-            it.it.written(event, now)
+            it.it.on_written(event, now)
         case WitnessFailed():
-            it.it.failed(event, now)
+            it.it.on_failed(event, now)
 
     gained = it.it.usable_until_s > before
     assert not gained or (kind == "written" and isinstance(due[0], WriteWitness))
     assert it.it.status(now) is not None
-    assert it.it.next_s <= now + max(TIMING.delay_s, UNANSWERED_MAX_S)
+    assert it.it.next_s <= now + max(TIMING.delay_s, RESULT_TIMEOUT_S)

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessFailed, WitnessRead, WitnessWritten
-from agent.membership.heartbeat import Around
+from agent.membership.heartbeat import LeaseSnapshot
 from agent.membership.lease import NEVER
-from agent.witness.record import NOBODY, WitnessRecord
-from agent.witness.voter import Carrier, Deed
+from agent.witness.record import NO_HOLDER, WitnessRecord
+from agent.witness.voter import WitnessOperation, WitnessVoter
 from protocol.names import (
     NodeName,
     Timing,
@@ -86,9 +86,9 @@ class Racer:
         self.name = name
         self.rate = race.random.uniform(1 - DRIFT, 1 + DRIFT)
         self.offset_s = race.random.uniform(0.0, 1e6)
-        self.carrier = Carrier(name, life(name), CLUSTER, VOTES, TIMING)
+        self.carrier = WitnessVoter(name, life(name), CLUSTER, VOTES, TIMING)
         self.view = View(ViewNumber(1), MEMBERS, VOTES)
-        self.carrier.live_by(self.view, CLUSTER, self.now)
+        self.carrier.adopt_view(self.view, CLUSTER, self.now)
         self.frozen_until_s = 0.0
         self.spent_s = NEVER
         self.lease_end_s = 0.0
@@ -110,15 +110,15 @@ class Racer:
             self.view = View(
                 ViewNumber(newer + race.random.randint(0, 1)), MEMBERS, self.view.votes
             )
-            self.carrier.live_by(self.view, CLUSTER, self.now)
+            self.carrier.adopt_view(self.view, CLUSTER, self.now)
         if race.random.random() < 0.05:
             self.lease_end_s = self.now + race.random.choice([0.0, 5.0])
         if race.random.random() < 0.01:
-            self.carrier.ask(VOTES, CLUSTER, self.now)
+            self.carrier.request_acquire(VOTES, CLUSTER, self.now)
         helped = race.random.random() < 0.2
         supporters = frozenset(NAMES) if helped else frozenset({self.name})
-        near = Around(self.lease_end_s, supporters, False, (), self.spent_s)
-        for deed in self.carrier.due(self.now, near):
+        near = LeaseSnapshot(self.lease_end_s, supporters, False, (), self.spent_s)
+        for deed in self.carrier.poll(self.now, near):
             race.after(race.latency_s(), lambda deed=deed: self.arrives(deed))  # type: ignore[misc]
             race.after(ANSWER_MAX_S, lambda deed=deed: self.gives_up(deed))  # type: ignore[misc]
         self.use()
@@ -126,16 +126,16 @@ class Racer:
     def use(self) -> None:
         """Promise the vote to a peer, and count it: each for as long as that may be."""
         usable_s = self.carrier.usable_until_s
-        left_s = min(TIMING.support_s, usable_s - self.now)
+        left_s = min(TIMING.grant_s, usable_s - self.now)
         if left_s <= 0.0:
             return
         true_s = self.race.true_s
         slow = true_s + left_s / (1 - DRIFT)  # the clock of whoever was promised
         own = true_s + left_s / self.rate
         self.race.uses.append(Use(self.name, self.view.number, true_s, max(slow, own)))
-        self.spent_s = max(self.spent_s, self.now + TIMING.outlast_s)
+        self.spent_s = max(self.spent_s, self.now + TIMING.grant_expiry_s)
 
-    def arrives(self, deed: Deed) -> None:
+    def arrives(self, deed: WitnessOperation) -> None:
         """At the witness. Whether the answer finds its way back is another matter."""
         race = self.race
         answer: WitnessRead | WitnessWritten
@@ -145,7 +145,7 @@ class Racer:
             case WriteWitness(_, version, record):
                 done = race.version == version
                 if done:
-                    race.takes += record.holder not in (NOBODY, self.holder())
+                    race.takes += record.holder not in (NO_HOLDER, self.holder())
                     race.version, race.record = version + 1, record
                 answer = WitnessWritten(version, done, deed.begun_at)
         if race.random.random() < 0.9:
@@ -159,18 +159,18 @@ class Racer:
         if race.true_s < self.frozen_until_s:
             race.after(self.frozen_until_s - race.true_s, lambda: self.hears(answer))
             return
-        did = self.carrier.vouches_for(self.view)
+        did = self.carrier.has_acknowledged(self.view)
         match answer:
             case WitnessRead():
-                self.carrier.read(answer, self.now)
+                self.carrier.on_read(answer, self.now)
             case WitnessWritten():
-                self.carrier.written(answer, self.now)
-        if not did and self.carrier.vouches_for(self.view):
+                self.carrier.on_written(answer, self.now)
+        if not did and self.carrier.has_acknowledged(self.view):
             race.vouched.append((race.true_s, self.view.number))
         self.use()
 
-    def gives_up(self, deed: Deed) -> None:
-        self.carrier.failed(WitnessFailed("no answer", deed.begun_at), self.now)
+    def gives_up(self, deed: WitnessOperation) -> None:
+        self.carrier.on_failed(WitnessFailed("no answer", deed.begun_at), self.now)
 
 
 def overlapping(uses: list[Use]) -> tuple[Use, Use] | None:

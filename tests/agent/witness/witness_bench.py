@@ -2,10 +2,10 @@
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessRead, WitnessWritten
-from agent.membership.heartbeat import Around
+from agent.membership.heartbeat import LeaseSnapshot
 from agent.membership.lease import NEVER
-from agent.witness.record import NOBODY, WitnessRecord, expires_after_s, usable_s
-from agent.witness.voter import Carrier, Deed
+from agent.witness.record import NO_HOLDER, WitnessRecord, expires_after_s, usable_s
+from agent.witness.voter import WitnessOperation, WitnessVoter
 from protocol.names import (
     ClusterId,
     Incarnation,
@@ -41,15 +41,17 @@ def around(
     spent_until_s: float = NEVER,
     heard: tuple[NodeName, ...] = (),
     witness_supports: bool = False,
-) -> Around:
-    return Around(lease_end_s, frozenset({A, *supporters}), witness_supports, heard, spent_until_s)
+) -> LeaseSnapshot:
+    return LeaseSnapshot(
+        lease_end_s, frozenset({A, *supporters}), witness_supports, heard, spent_until_s
+    )
 
 
 ALONE = around()
 
 
 def record(
-    holder: Incarnation = NOBODY, number: int = 1, index: int = 1, cluster: ClusterId = CLUSTER
+    holder: Incarnation = NO_HOLDER, number: int = 1, index: int = 1, cluster: ClusterId = CLUSTER
 ) -> WitnessRecord:
     return WitnessRecord(cluster, index, ViewNumber(number), holder, NodeName("x"), H)
 
@@ -58,29 +60,29 @@ class Bench:
     """A carrier, and the answers that a test gives it."""
 
     def __init__(self, lives_by: View | None = None, known: VoteConfig | None = None) -> None:
-        self.it = Carrier(A, life("a"), CLUSTER, known, TIMING)
+        self.it = WitnessVoter(A, life("a"), CLUSTER, known, TIMING)
         self.now = 100.0
         if lives_by is not None:
-            self.it.live_by(lives_by, CLUSTER, self.now)
+            self.it.adopt_view(lives_by, CLUSTER, self.now)
 
-    def due(self, now: float, near: Around = ALONE) -> list[Deed]:
+    def due(self, now: float, near: LeaseSnapshot = ALONE) -> list[WitnessOperation]:
         self.now = now
-        return self.it.due(now, near)
+        return self.it.poll(now, near)
 
-    def one(self, now: float, near: Around = ALONE) -> Deed:
+    def one(self, now: float, near: LeaseSnapshot = ALONE) -> WitnessOperation:
         (deed,) = self.due(now, near)
         return deed
 
-    def reads(self, version: int, found: WitnessRecord | None, near: Around = ALONE) -> None:
+    def reads(self, version: int, found: WitnessRecord | None, near: LeaseSnapshot = ALONE) -> None:
         """Waits for the next look, and answers it."""
         deed = self.one(max(self.now, self.it.next_s), near)
         assert isinstance(deed, ReadWitness)
-        self.it.read(WitnessRead(version, found, deed.begun_at), self.now)
+        self.it.on_read(WitnessRead(version, found, deed.begun_at), self.now)
 
-    def writes(self, near: Around = ALONE, ok: bool = True) -> WriteWitness:
+    def writes(self, near: LeaseSnapshot = ALONE, ok: bool = True) -> WriteWitness:
         deed = self.one(max(self.now, self.it.next_s), near)
         assert isinstance(deed, WriteWitness)
-        self.it.written(WitnessWritten(deed.version, ok, deed.begun_at), self.now)
+        self.it.on_written(WitnessWritten(deed.version, ok, deed.begun_at), self.now)
         return deed
 
     def takes(self, number: int = 0) -> WriteWitness:

@@ -5,7 +5,7 @@ which makes one more way to the same witness each time it is called.
 import threading
 from collections.abc import Callable
 
-from agent.witness.record import WitnessPort, WitnessRecord
+from agent.witness.record import WitnessRecord, WitnessStore
 from protocol.names import (
     ClusterId,
     Incarnation,
@@ -16,7 +16,7 @@ from protocol.names import (
     WitnessKind,
 )
 
-Ways = Callable[[], WitnessPort]
+Ways = Callable[[], WitnessStore]
 WRITERS, ROUNDS = 8, 12
 VOTES = VoteConfig(
     3,

@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -33,7 +33,7 @@ def test_show_lists_every_property_with_its_range(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "show")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert all(words in said.out for words in ("Cluster demo", "250-2000 ms", "3-120", "read-only"))
 
 
@@ -52,7 +52,7 @@ def test_get_prints_values_whatever_the_capitals(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "get", "samesubnetdelay", "SameSubnetThreshold")
 
-    assert (said.code, said.out) == (DONE, "SameSubnetDelay=1000\nSameSubnetThreshold=5\n")
+    assert (said.code, said.out) == (EXIT_OK, "SameSubnetDelay=1000\nSameSubnetThreshold=5\n")
 
 
 def test_get_of_an_unknown_name_is_off(api: FakeApi) -> None:
@@ -60,7 +60,7 @@ def test_get_of_an_unknown_name_is_off(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "get", "Delay")
 
-    assert (said.code, "unknown property 'Delay'" in said.err) == (OFF, True)
+    assert (said.code, "unknown property 'Delay'" in said.err) == (EXIT_USAGE, True)
 
 
 def test_set_asks_for_all_at_once(api: FakeApi) -> None:
@@ -69,7 +69,7 @@ def test_set_asks_for_all_at_once(api: FakeApi) -> None:
 
     said = call(api.url, "cluster", "set", "SameSubnetDelay=500", "samesubnetthreshold=10")
 
-    assert (said.code, said.out) == (DONE, "SameSubnetDelay=500\nSameSubnetThreshold=10\n")
+    assert (said.code, said.out) == (EXIT_OK, "SameSubnetDelay=500\nSameSubnetThreshold=10\n")
     assert api.bodies("PATCH /cluster/properties") == [
         {"SameSubnetDelay": 500, "samesubnetthreshold": 10}
     ]
@@ -87,13 +87,17 @@ def test_set_asks_for_all_at_once(api: FakeApi) -> None:
 def test_words_that_set_nothing_are_off(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "cluster", "set", *words)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 @pytest.mark.parametrize(
     ("status", "code", "exit_code"),
-    [(422, "out-of-range", OFF), (404, "unknown-property", FAILED), (409, "read-only", FAILED)],
+    [
+        (422, "out-of-range", EXIT_USAGE),
+        (404, "unknown-property", EXIT_FAILED),
+        (409, "read-only", EXIT_FAILED),
+    ],
 )
 def test_what_is_refused_is_one_sentence(
     api: FakeApi, status: int, code: str, exit_code: int

@@ -3,7 +3,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi
 
@@ -40,7 +40,7 @@ def test_followed_events_go_on_after_a_gap_and_a_broken_stream(api: FakeApi) -> 
 
     said = call(api.url, "events", "--follow", "--json")
 
-    assert said.code == FAILED  # the streams are used up: there are no events here any more
+    assert said.code == EXIT_FAILED  # the streams are used up: there are no events here any more
     lines = [json.loads(line) for line in said.out.splitlines() if "error" not in line]
     assert [line["index"] for line in lines] == [1, 2, 3]
     asked = [query["after"] for question, query in api.asked if question == "GET /events"]
@@ -65,7 +65,7 @@ def test_the_log_is_asked_for_by_time_level_node_id_and_group(api: FakeApi) -> N
         "sql01",
     )
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     asked = api.bodies("GET /log")[0]
     assert float(asked.pop("since")) == 1699920000.0
     assert float(asked.pop("until")) > 1699920000.0
@@ -118,5 +118,5 @@ def test_what_is_followed_is_filtered_alike(api: FakeApi) -> None:
 def test_a_filter_that_is_off_is_one_sentence(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "events", *words)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []

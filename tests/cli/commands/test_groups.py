@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -32,7 +32,7 @@ def test_list_tells_state_owner_and_why_something_waits(api: FakeApi) -> None:
 
     said = call(api.url, "group", "list")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert all(word in said.out for word in ("sql01", "node1", "web01", "no node has memory"))
 
 
@@ -52,7 +52,7 @@ def test_set_sends_numbers_and_lists(api: FakeApi) -> None:
         api.url, "group", "set", "sql01", "FailoverThreshold=2", "PreferredOwners=node1,node2"
     ).code
 
-    assert code == DONE
+    assert code == EXIT_OK
     assert api.bodies("PATCH /groups/sql01") == [
         {"settings": {"FailoverThreshold": 2, "PreferredOwners": ["node1", "node2"]}}
     ]
@@ -65,7 +65,7 @@ def test_move_waits_until_it_is_there_in_the_state_that_it_had(api: FakeApi) -> 
 
     said = call(api.url, "group", "move", "sql01", "--to", "node2")
 
-    assert (said.code, said.out) == (DONE, "sql01 was moved: Online on node2.\n")
+    assert (said.code, said.out) == (EXIT_OK, "sql01 was moved: Online on node2.\n")
     assert api.bodies("POST /groups/sql01/move") == [{"to": "node2"}]
 
 
@@ -76,7 +76,7 @@ def test_a_move_that_ends_failed_is_exit_code_1(api: FakeApi) -> None:
     said = call(api.url, "group", "move", "sql01")
 
     assert (said.code, "sql01 is Failed instead of Online (No memory)" in said.err) == (
-        FAILED,
+        EXIT_FAILED,
         True,
     )
 
@@ -95,8 +95,8 @@ def test_fail_means_the_vm_unless_another_resource_is_named(api: FakeApi) -> Non
     api.say("POST /resources/Virtual Machine sql01/fail", (202, resource(VM)))
     api.say(f"POST /resources/{CONFIGURATION}/fail", (202, resource(CONFIGURATION)))
 
-    assert call(api.url, "group", "fail", "sql01").code == DONE
-    assert call(api.url, "group", "fail", "sql01", "--resource", CONFIGURATION).code == DONE
+    assert call(api.url, "group", "fail", "sql01").code == EXIT_OK
+    assert call(api.url, "group", "fail", "sql01", "--resource", CONFIGURATION).code == EXIT_OK
     assert len(api.asked) == 2
 
 
@@ -108,7 +108,7 @@ def test_resources_are_listed_shown_and_set(api: FakeApi, words: list[str]) -> N
 
     said = call(api.url, "resource", *words)
 
-    assert (said.code, VM in said.out) == (DONE, True)
+    assert (said.code, VM in said.out) == (EXIT_OK, True)
 
 
 def test_possible_owners_are_a_list(api: FakeApi) -> None:
@@ -124,16 +124,16 @@ def test_possible_owners_are_a_list(api: FakeApi) -> None:
 @pytest.mark.parametrize(
     ("words", "question", "status", "exit_code"),
     [
-        (["group", "show", "no"], "GET /groups/no", 404, FAILED),
-        (["group", "set", "no", "A=1"], "PATCH /groups/no", 404, FAILED),
-        (["group", "set", "no", "FailoverPeriod=9999"], "PATCH /groups/no", 422, OFF),
-        (["group", "start", "no"], "POST /groups/no/start", 404, FAILED),
-        (["group", "stop", "no"], "POST /groups/no/stop", 404, FAILED),
-        (["group", "move", "no", "--to", "x"], "GET /groups/no", 404, FAILED),
-        (["group", "fail", "no"], "POST /resources/Virtual Machine no/fail", 404, FAILED),
-        (["resource", "show", "no"], "GET /resources/no", 404, FAILED),
-        (["resource", "set", "no", "RestartAction=3"], "PATCH /resources/no", 422, OFF),
-        (["resource", "fail", "no"], "POST /resources/no/fail", 404, FAILED),
+        (["group", "show", "no"], "GET /groups/no", 404, EXIT_FAILED),
+        (["group", "set", "no", "A=1"], "PATCH /groups/no", 404, EXIT_FAILED),
+        (["group", "set", "no", "FailoverPeriod=9999"], "PATCH /groups/no", 422, EXIT_USAGE),
+        (["group", "start", "no"], "POST /groups/no/start", 404, EXIT_FAILED),
+        (["group", "stop", "no"], "POST /groups/no/stop", 404, EXIT_FAILED),
+        (["group", "move", "no", "--to", "x"], "GET /groups/no", 404, EXIT_FAILED),
+        (["group", "fail", "no"], "POST /resources/Virtual Machine no/fail", 404, EXIT_FAILED),
+        (["resource", "show", "no"], "GET /resources/no", 404, EXIT_FAILED),
+        (["resource", "set", "no", "RestartAction=3"], "PATCH /resources/no", 422, EXIT_USAGE),
+        (["resource", "fail", "no"], "POST /resources/no/fail", 404, EXIT_FAILED),
     ],
 )
 def test_what_is_unknown_or_out_of_range_is_one_sentence(
@@ -160,5 +160,5 @@ def test_what_is_unknown_or_out_of_range_is_one_sentence(
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str]) -> None:
     said = call(api.url, *words)
 
-    assert (said.code, said.err.count("\n")) == (OFF, 1)
+    assert (said.code, said.err.count("\n")) == (EXIT_USAGE, 1)
     assert api.asked == []

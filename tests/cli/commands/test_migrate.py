@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
-from cli.render.progress import sentence
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from cli.render.progress import status_line
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -30,7 +30,7 @@ def test_only_what_is_said_is_asked_for(
 ) -> None:
     api.say(ASKED, (409, error("node-busy", "Node node2 is busy.")))
 
-    assert call(api.url, "migrate", "sql01", *words).code == FAILED
+    assert call(api.url, "migrate", "sql01", *words).code == EXIT_FAILED
 
     assert api.bodies(ASKED) == [{"policy": "2008r2", "verify": "off", **body}]
 
@@ -49,14 +49,14 @@ def test_only_what_is_said_is_asked_for(
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "migrate", "sql01", *words)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 def test_one_that_waits_says_for_what() -> None:
     waits = {"state": "Queued", "live": None, "outcome": None, "reason": "Node b is busy: wait."}
 
-    assert sentence(waits) == "queued: Node b is busy: wait"
+    assert status_line(waits) == "queued: Node b is busy: wait"
 
 
 @pytest.mark.parametrize(("word", "rate"), [("118MB/s", 118_000_000), ("0", 0)])
@@ -66,10 +66,10 @@ def test_a_node_is_limited_or_freed(api: FakeApi, word: str, rate: int) -> None:
 
     said = call(api.url, "node", "rate", "node1", word)
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert api.bodies("PUT /nodes/node1/migration-rate") == [{"rate": rate}]
     assert ("at most 118MB/s" if rate else "no limit") in said.out
-    assert call(api.url, "node", "rate", "node1", "fast").code == OFF
+    assert call(api.url, "node", "rate", "node1", "fast").code == EXIT_USAGE
 
 
 def test_a_network_is_limited(api: FakeApi) -> None:
@@ -81,7 +81,7 @@ def test_a_network_is_limited(api: FakeApi) -> None:
 
     said = call(api.url, "network", "set", "csv", "--rate", "10MB/s")
 
-    assert (said.code, "at most 10MB/s" in said.out) == (DONE, True)
+    assert (said.code, "at most 10MB/s" in said.out) == (EXIT_OK, True)
     assert api.bodies("PATCH /networks/csv") == [{"migration_rate": 10**7}]
 
 

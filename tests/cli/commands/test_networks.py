@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -40,7 +40,7 @@ def test_set_changes_what_is_said_and_nothing_else(
 ) -> None:
     api.say("PATCH /networks/csv", (200, CSV))
 
-    assert call(api.url, "network", "set", "csv", *words).code == DONE
+    assert call(api.url, "network", "set", "csv", *words).code == EXIT_OK
     assert api.bodies("PATCH /networks/csv") == [body]
 
 
@@ -56,7 +56,7 @@ def test_set_changes_what_is_said_and_nothing_else(
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, "network", "set", *words)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
@@ -82,22 +82,22 @@ def test_order_without_names_shows_it_with_its_warning(api: FakeApi) -> None:
 def test_order_sets_what_is_named(api: FakeApi, words: list[str], body: dict[str, Any]) -> None:
     api.say("PUT /migration-networks", (200, ORDER))
 
-    assert call(api.url, "network", "order", *words).code == DONE
+    assert call(api.url, "network", "order", *words).code == EXIT_OK
     assert api.bodies("PUT /migration-networks") == [body]
 
 
 def test_the_default_order_has_no_names(api: FakeApi) -> None:
-    assert call(api.url, "network", "order", "csv", "--default").code == OFF
+    assert call(api.url, "network", "order", "csv", "--default").code == EXIT_USAGE
 
 
 @pytest.mark.parametrize(
     ("words", "question", "status", "exit_code"),
     [
-        (["show", "ghost"], "GET /networks/ghost", 404, FAILED),
-        (["set", "ghost", "--metric", "1"], "PATCH /networks/ghost", 404, FAILED),
-        (["set", "csv", "--metric", "0"], "PATCH /networks/csv", 422, OFF),
-        (["set", "csv", "--role", "0"], "PATCH /networks/csv", 409, FAILED),
-        (["order", "ghost"], "PUT /migration-networks", 404, FAILED),
+        (["show", "ghost"], "GET /networks/ghost", 404, EXIT_FAILED),
+        (["set", "ghost", "--metric", "1"], "PATCH /networks/ghost", 404, EXIT_FAILED),
+        (["set", "csv", "--metric", "0"], "PATCH /networks/csv", 422, EXIT_USAGE),
+        (["set", "csv", "--role", "0"], "PATCH /networks/csv", 409, EXIT_FAILED),
+        (["order", "ghost"], "PUT /migration-networks", 404, EXIT_FAILED),
     ],
 )
 def test_what_the_cluster_refuses_is_its_sentence(

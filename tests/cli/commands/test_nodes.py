@@ -2,7 +2,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.render.test_quorum import quorum
@@ -25,7 +25,7 @@ def test_list_tells_state_weight_and_votes(api: FakeApi) -> None:
     said = call(api.url, "node", "list")
 
     assert (said.code, "Down, stopped" in said.out, "2,048 MiB of 4,096 MiB" in said.out) == (
-        *(DONE, True, True),
+        *(EXIT_OK, True, True),
     )
 
 
@@ -54,7 +54,7 @@ def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) 
 
     said = call(api.url, "node", word, "node1")
 
-    assert (said.code, said.out) == (DONE, f"node1: {state}.\n")
+    assert (said.code, said.out) == (EXIT_OK, f"node1: {state}.\n")
 
 
 @pytest.mark.parametrize(
@@ -67,15 +67,15 @@ def test_a_node_that_is_as_was_wished_is_fine(
     api.say(f"POST /nodes/node1/{word}", (409, error(code, "It is already.")))
     api.say("GET /nodes/node1", (200, node(state=state)))
 
-    assert call(api.url, "node", word, "node1").code == DONE
+    assert call(api.url, "node", word, "node1").code == EXIT_OK
 
 
 def test_pause_and_resume_ask_for_it(api: FakeApi) -> None:
     api.say("POST /nodes/node1/pause", (202, {"node": "node1"}))
     api.say("POST /nodes/node1/resume", (202, {"node": "node1"}))
 
-    assert call(api.url, "node", "pause", "node1").code == DONE
-    assert call(api.url, "node", "resume", "node1").code == DONE
+    assert call(api.url, "node", "pause", "node1").code == EXIT_OK
+    assert call(api.url, "node", "resume", "node1").code == EXIT_OK
     assert api.bodies("POST /nodes/node1/pause") == [{"drain": False}]
 
 
@@ -90,7 +90,7 @@ def test_a_node_joins(api: FakeApi) -> None:
 def test_weight_takes_the_vote_or_gives_it_back(api: FakeApi, votes: int) -> None:
     api.say("PATCH /nodes/node1", (200, quorum()))
 
-    assert call(api.url, "node", "weight", "node1", str(votes)).code == DONE
+    assert call(api.url, "node", "weight", "node1", str(votes)).code == EXIT_OK
     assert api.bodies("PATCH /nodes/node1") == [{"weight": votes}]
 
 
@@ -102,7 +102,7 @@ def test_evict_is_done_for_whoever_confirms(
 ) -> None:
     api.say("DELETE /nodes/node3", (200, {"node": "node3"}))
 
-    assert call(api.url, "node", "evict", "node3", *words, types=types).code == DONE
+    assert call(api.url, "node", "evict", "node3", *words, types=types).code == EXIT_OK
 
 
 @pytest.mark.parametrize(
@@ -119,7 +119,7 @@ def test_without_confirmation_nobody_is_evicted(
 ) -> None:
     said = call(api.url, "node", "evict", "node3", *words, types=types)
 
-    assert (said.code, says in said.out + said.err) == (OFF, True)
+    assert (said.code, says in said.out + said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
@@ -144,7 +144,7 @@ def test_what_the_cluster_refuses_is_its_sentence(
 
     said = call(api.url, "node", *words)
 
-    assert (said.code, said.err) == (FAILED, "hvlab: It may not be.\n")
+    assert (said.code, said.err) == (EXIT_FAILED, "hvlab: It may not be.\n")
 
 
 @pytest.mark.parametrize(
@@ -154,5 +154,5 @@ def test_what_the_cluster_refuses_is_its_sentence(
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str]) -> None:
     said = call(api.url, "node", *words, types="..")
 
-    assert (said.code, said.err.count("\n")) == (OFF, 1)
+    assert (said.code, said.err.count("\n")) == (EXIT_USAGE, 1)
     assert api.asked == []

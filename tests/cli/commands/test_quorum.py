@@ -2,8 +2,8 @@ from typing import Any
 
 import pytest
 
-from cli.confirmation import OATH
-from cli.errors import DONE, FAILED, OFF
+from cli.confirmation import QUORUM_PHRASE
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.render.test_quorum import quorum
@@ -16,7 +16,7 @@ def test_show_draws_every_voter_and_says_what_may_fail(api: FakeApi) -> None:
 
     said = call(api.url, "quorum", "show")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert "node2" in said.out
     assert "It can lose 1 more vote." in said.out
 
@@ -51,7 +51,7 @@ def test_set_names_the_mode_and_the_kind_of_witness_that_it_needs(
 ) -> None:
     api.say("PUT /quorum", (200, quorum()))
 
-    assert call(api.url, "quorum", "set", *words).code == DONE
+    assert call(api.url, "quorum", "set", *words).code == EXIT_OK
     assert api.bodies("PUT /quorum") == [body]
 
 
@@ -76,7 +76,7 @@ def test_a_mode_without_its_witness_is_not_even_asked_for(
 ) -> None:
     said = call(api.url, "quorum", "set", *words)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert said.err.count("\n") == 1
     assert api.asked == []
 
@@ -84,10 +84,25 @@ def test_a_mode_without_its_witness_is_not_even_asked_for(
 @pytest.mark.parametrize(
     ("status", "code", "sentence", "exit_code"),
     [
-        (422, "bad-witness", "The witness lies on node node1: choose a folder outside.", OFF),
-        (422, "bad-witness", "The witness lies on a cluster shared volume: choose a disk.", OFF),
-        (409, "quorum-would-be-lost", "This would lose quorum (5954): start nodes first.", FAILED),
-        (409, "view-pending", "Another change does not hold yet: wait.", FAILED),
+        (
+            422,
+            "bad-witness",
+            "The witness lies on node node1: choose a folder outside.",
+            EXIT_USAGE,
+        ),
+        (
+            422,
+            "bad-witness",
+            "The witness lies on a cluster shared volume: choose a disk.",
+            EXIT_USAGE,
+        ),
+        (
+            409,
+            "quorum-would-be-lost",
+            "This would lose quorum (5954): start nodes first.",
+            EXIT_FAILED,
+        ),
+        (409, "view-pending", "Another change does not hold yet: wait.", EXIT_FAILED),
     ],
 )
 def test_what_the_cluster_refuses_is_its_sentence(
@@ -103,35 +118,35 @@ def test_what_the_cluster_refuses_is_its_sentence(
 @pytest.mark.parametrize(
     "words",
     [
-        ["--confirm", OATH],
-        ["--oath", OATH],
+        ["--confirm", QUORUM_PHRASE],
+        ["--oath", QUORUM_PHRASE],
         ["--oath", " No other  node runs. "],
-        ["--oath", OATH, "--json"],
+        ["--oath", QUORUM_PHRASE, "--json"],
     ],
 )
 def test_force_is_done_for_whoever_swears(api: FakeApi, words: list[str]) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
 
-    assert call(api.url, "quorum", "force", "node1", "node2", *words).code == DONE
+    assert call(api.url, "quorum", "force", "node1", "node2", *words).code == EXIT_OK
     assert api.bodies("POST /quorum/force") == [{"nodes": ["node1", "node2"], "oath": True}]
 
 
 def test_force_asks_a_person_for_the_oath(api: FakeApi) -> None:
     api.say("POST /quorum/force", (200, quorum(forced=True)))
 
-    said = call(api.url, "quorum", "force", "node1", types=OATH)
+    said = call(api.url, "quorum", "force", "node1", types=QUORUM_PHRASE)
 
-    assert (said.code, "FORCED" in said.out) == (DONE, True)
+    assert (said.code, "FORCED" in said.out) == (EXIT_OK, True)
 
 
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, f'pass --confirm "{OATH}" if that is true'),
+        ([], None, f'pass --confirm "{QUORUM_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
-        (["--oath", "I think so"], OATH, "nothing was done: expected the confirmation"),
-        (["--confirm", "yes"], OATH, "nothing was done: expected the confirmation"),
-        (["--oath", ""], OATH, "nothing was done: expected the confirmation"),
+        (["--oath", "I think so"], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
+        (["--confirm", "yes"], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
+        (["--oath", ""], QUORUM_PHRASE, "nothing was done: expected the confirmation"),
     ],
 )
 def test_without_the_oath_nothing_is_forced(
@@ -139,12 +154,12 @@ def test_without_the_oath_nothing_is_forced(
 ) -> None:
     said = call(api.url, "quorum", "force", "node1", *words, types=types)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 def test_a_script_is_never_asked_for_the_oath(api: FakeApi) -> None:
-    said = call(api.url, "quorum", "force", "node1", "--json", types=OATH)
+    said = call(api.url, "quorum", "force", "node1", "--json", types=QUORUM_PHRASE)
 
-    assert (said.code, said.data["error"]["code"]) == (OFF, "bad-words")
+    assert (said.code, said.data["error"]["code"]) == (EXIT_USAGE, "bad-words")
     assert api.asked == []

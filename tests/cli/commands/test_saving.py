@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -31,7 +31,7 @@ def test_a_save_ends_once_the_vm_is_in_its_file(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "save", "sql01")
 
-    assert (said.code, said.out) == (DONE, "sql01 was saved: Offline on node1.\n")
+    assert (said.code, said.out) == (EXIT_OK, "sql01 was saved: Offline on node1.\n")
 
 
 def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> None:
@@ -40,7 +40,7 @@ def test_a_vm_that_was_not_saved_runs_on_and_the_command_fails(api: FakeApi) -> 
 
     said = call(api.url, "vm", "save", "sql01")
 
-    assert (said.code, "still running" in said.err) == (FAILED, True)
+    assert (said.code, "still running" in said.err) == (EXIT_FAILED, True)
 
 
 def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
@@ -49,7 +49,7 @@ def test_an_export_tells_how_far_it_is_and_how_it_ended(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "export", "sql01", "/srv")
 
-    assert (said.code, said.out) == (DONE, "sql01 was exported to /srv in 1.5 s.\n")
+    assert (said.code, said.out) == (EXIT_OK, "sql01 was exported to /srv in 1.5 s.\n")
     assert "25 %" in said.err
     assert api.bodies("POST /vms/sql01/export") == [{"folder": "/srv"}]
 
@@ -67,7 +67,7 @@ def test_an_import_says_what_the_folder_says(api: FakeApi, tmp_path: Path) -> No
     ((body),) = api.bodies("POST /imports")
     assert (body["folder"], body["volume"], body["memory"]) == (str(folder), "Volume2", 1 << 20)
     assert (body["saved"], body["disks"], "processor" in body) == (3, [512], False)
-    assert (said.code, "a disk is damaged" in said.out) == (FAILED, True)
+    assert (said.code, "a disk is damaged" in said.out) == (EXIT_FAILED, True)
 
 
 @pytest.mark.parametrize(
@@ -83,4 +83,4 @@ def test_a_folder_that_cannot_be_meant_is_refused(
 ) -> None:
     said = call(api.url, "vm", *words)
 
-    assert (said.code, says in said.err, api.asked) == (OFF, True, [])
+    assert (said.code, says in said.err, api.asked) == (EXIT_USAGE, True, [])

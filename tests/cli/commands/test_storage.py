@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from cli.confirmation import DISK_OATH
-from cli.errors import DONE, FAILED, OFF, Inconclusive
-from cli.waiting import until_row
+from cli.confirmation import DISK_PHRASE
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE, Inconclusive
+from cli.waiting import wait_for_row
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error, serving
 
@@ -46,7 +46,7 @@ def test_all_disks_are_added_that_are_not_in_the_cluster(api: FakeApi) -> None:
     api.say("GET /disks/6002", (200, {**FREE, "state": "Online", "name": "Cluster Disk 2"}))
 
     said = call(api.url, "disk", "add", "--json")
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert api.bodies("POST /disks") == [{"disk": "6002"}]
 
 
@@ -56,7 +56,7 @@ def test_the_owner_of_a_disk_is_told_or_changed(api: FakeApi) -> None:
     api.say(f"POST {where}/owner", (202, DISK))
 
     assert "owned by node1" in call(api.url, "disk", "owner", "Cluster Disk 1").out
-    assert call(api.url, "disk", "owner", "Cluster Disk 1", "node1").code == DONE
+    assert call(api.url, "disk", "owner", "Cluster Disk 1", "node1").code == EXIT_OK
     assert api.bodies(f"POST {where}/owner") == [{"to": "node1"}]
 
 
@@ -97,7 +97,7 @@ def test_what_is_said_is_what_is_asked(
     api.say(f"POST {route}", (200, VOLUME))
     api.say(f"GET {AT}", (200, VOLUME))
 
-    assert call(api.url, "csv", *words).code == DONE
+    assert call(api.url, "csv", *words).code == EXIT_OK
     assert api.bodies(f"POST {route}") == [body]
 
 
@@ -106,16 +106,16 @@ def test_a_check_that_finds_something_ends_with_one(api: FakeApi) -> None:
     hurt = {**sound, "sound": False, "findings": ["block 7 belongs to two files"]}
     api.say(f"POST {AT}/check", (200, sound), (200, hurt))
 
-    assert call(api.url, "csv", "check", "Volume1").code == DONE
+    assert call(api.url, "csv", "check", "Volume1").code == EXIT_OK
     said = call(api.url, "csv", "check", "Volume1")
-    assert (said.code, "two files" in said.out) == (FAILED, True)
+    assert (said.code, "two files" in said.out) == (EXIT_FAILED, True)
 
 
 def test_what_the_cluster_refuses_is_said_in_its_words(api: FakeApi) -> None:
     api.say(f"DELETE {AT}", (409, error("volume-in-use", "Volume1 has files of sql01 (5947).")))
 
     said = call(api.url, "csv", "remove", "Volume1")
-    assert (said.code, "5947" in said.err) == (FAILED, True)
+    assert (said.code, "5947" in said.err) == (EXIT_FAILED, True)
 
 
 @pytest.mark.parametrize(
@@ -136,25 +136,25 @@ def test_what_the_cluster_refuses_is_said_in_its_words(api: FakeApi) -> None:
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str], says: str) -> None:
     said = call(api.url, *words)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
 @pytest.mark.parametrize(
     "words",
-    [["--confirm", DISK_OATH], ["--oath", DISK_OATH], ["--oath", " Those nodes  are OFF. "]],
+    [["--confirm", DISK_PHRASE], ["--oath", DISK_PHRASE], ["--oath", " Those nodes  are OFF. "]],
 )
 def test_a_disk_is_forced_for_whoever_swears(api: FakeApi, words: list[str]) -> None:
     api.say("POST /disks/Cluster Disk 1/force", (200, DISK))
 
-    assert call(api.url, "disk", "force", "Cluster Disk 1", *words).code == DONE
+    assert call(api.url, "disk", "force", "Cluster Disk 1", *words).code == EXIT_OK
     assert api.bodies("POST /disks/Cluster Disk 1/force") == [{"oath": True}]
 
 
 @pytest.mark.parametrize(
     ("words", "types", "says"),
     [
-        ([], None, f'pass --confirm "{DISK_OATH}" if that is true'),
+        ([], None, f'pass --confirm "{DISK_PHRASE}" if that is true'),
         ([], "yes", "nothing was done: expected the confirmation"),
         (["--oath", "no other node runs"], None, "nothing was done: expected the confirmation"),
     ],
@@ -164,7 +164,7 @@ def test_without_its_own_oath_no_disk_is_forced(
 ) -> None:
     said = call(api.url, "disk", "force", "Cluster Disk 1", *words, types=types)
 
-    assert (said.code, says in said.err) == (OFF, True)
+    assert (said.code, says in said.err) == (EXIT_USAGE, True)
     assert api.asked == []
 
 
@@ -196,7 +196,7 @@ def test_a_move_of_storage_goes_on_while_a_coordinator_is_away(api: FakeApi) -> 
 
     said = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
-    assert (said.code, "10 % of" in said.err) == (DONE, True)
+    assert (said.code, "10 % of" in said.err) == (EXIT_OK, True)
 
 
 class Impatient(FakeApi):
@@ -219,7 +219,7 @@ def test_ctrl_c_that_is_too_late_for_a_move_of_storage_shows_how_it_ended() -> N
 
         said = call(api.url, "vm", "move-storage", "sql01", "--to", "Volume2")
 
-    assert (said.code, "It is decided." in said.err) == (DONE, True)
+    assert (said.code, "It is decided." in said.err) == (EXIT_OK, True)
     assert "Moved the files of sql01 to Volume2" in said.out
 
 
@@ -244,7 +244,7 @@ async def test_whoever_waits_too_long_hears_how_it_is_still_and_why() -> None:
     session: Any = Waiting({"state": "OnlinePending", "reason": "Nobody reaches it."})
 
     with pytest.raises(Inconclusive, match=r"^It is still OnlinePending after 120 s \(Nobody"):
-        await until_row(
+        await wait_for_row(
             session, "/disks/1", lambda row: False, lambda r: f"It is still {r['state']}"
         )
     assert session.at == 150.0

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -39,7 +39,7 @@ def test_it_tells_what_it_does_and_what_wants_a_look(validated: FakeApi, tmp_pat
 
     said = call(validated.url, "validate", "node1", "node2", "--report", str(file))
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert said.err.splitlines() == ["Nodes try every way."]
     for words in (
         "node1, node2, 1 test in 2.5 s",
@@ -59,7 +59,7 @@ def test_what_is_not_approved_is_a_failure(validated: FakeApi) -> None:
 
     said = call(validated.url, "validate", "--include", "Network", "--ignore", "Storage", "--json")
 
-    assert (said.code, said.data, said.err) == (FAILED, bad, "")
+    assert (said.code, said.data, said.err) == (EXIT_FAILED, bad, "")
     assert validated.bodies("POST /validations") == [
         {"nodes": [], "include": ["Network"], "ignore": ["Storage"]}
     ]
@@ -81,5 +81,8 @@ def test_a_refusal_and_a_file_that_cannot_be_written_are_one_sentence(validated:
     validated.say("POST /validations", (422, error("unknown-test", "There is no test 'x'.")))
     unknown = call(validated.url, "validate", "--include", "x")
 
-    assert (nowhere.code, "cannot write /no/such/folder/x.html" in nowhere.err) == (OFF, True)
-    assert (unknown.code, unknown.err) == (OFF, "hvlab: There is no test 'x'.\n")
+    assert (nowhere.code, "cannot write /no/such/folder/x.html" in nowhere.err) == (
+        EXIT_USAGE,
+        True,
+    )
+    assert (unknown.code, unknown.err) == (EXIT_USAGE, "hvlab: There is no test 'x'.\n")

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -52,7 +52,7 @@ def test_a_number_is_an_attempt_and_everything_else_a_vm(
 
     said = call(api.url, "why", name, "--json")
 
-    assert (said.code, said.data, said.err) == (DONE, WHY, "")
+    assert (said.code, said.data, said.err) == (EXIT_OK, WHY, "")
 
 
 def test_people_see_shares_times_and_evidence_and_small_causes_together(api: FakeApi) -> None:
@@ -78,4 +78,4 @@ def test_what_is_not_there_is_one_sentence(api: FakeApi) -> None:
 
     said = call(api.url, "why", "ghost")
 
-    assert (said.code, said.err) == (FAILED, f"hvlab: {sentence}\n")
+    assert (said.code, said.err) == (EXIT_FAILED, f"hvlab: {sentence}\n")

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.commands.test_groups import group, resource
 from tests.cli.commands.test_nodes import node
 from tests.cli.commands.test_storage import VOLUME
@@ -43,7 +43,7 @@ def test_a_change_is_asked_for_and_shown_once_it_is_so(
 
     said = ps(cluster, command)
 
-    assert (said.code, said.err) == (DONE, "")
+    assert (said.code, said.err) == (EXIT_OK, "")
     assert asked(cluster) == [(f"POST {question}", body)]
     assert said.out.split()
 
@@ -61,7 +61,7 @@ def test_what_fails_instead_is_an_error_with_its_reason(cluster: FakeApi) -> Non
 
     said = ps(cluster, "Start-ClusterGroup sql01")
 
-    assert (said.code, "sql01 is Failed: no node has memory" in said.err) == (FAILED, True)
+    assert (said.code, "sql01 is Failed: no node has memory" in said.err) == (EXIT_FAILED, True)
 
 
 def test_a_property_is_set_by_assignment_in_its_own_type(cluster: FakeApi) -> None:
@@ -74,7 +74,7 @@ def test_a_property_is_set_by_assignment_in_its_own_type(cluster: FakeApi) -> No
         "(Get-ClusterGroup sql01).PreferredOwners = 'node1'; (Get-ClusterNetwork).metric = 900",
     )
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert asked(cluster) == [
         ("PATCH /cluster/properties", {"SameSubnetDelay": 500}),
         ("PATCH /nodes/node1", {"weight": 0}),
@@ -89,7 +89,7 @@ def test_a_value_that_the_cluster_refuses_is_an_error_record(cluster: FakeApi) -
 
     said = ps(cluster, "(Get-Cluster).SameSubnetDelay = 9; $Error.Count; (Get-Cluster).Bad = 1")
 
-    assert (said.code, said.out) == (OFF, "1\n")
+    assert (said.code, said.out) == (EXIT_USAGE, "1\n")
     assert "250 to 2000 ms (5913)" in said.err
 
 
@@ -106,4 +106,4 @@ def test_without_a_thing_to_change_nothing_is_asked(
 ) -> None:
     said = ps(cluster, command)
 
-    assert (said.code, says in said.err, asked(cluster)) == (FAILED, True, [])
+    assert (said.code, says in said.err, asked(cluster)) == (EXIT_FAILED, True, [])

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.commands.test_groups import resource
 from tests.cli.commands.test_validate import PAGE, ROW, TEST
 from tests.cli.fake_api import FakeApi, error
@@ -33,7 +33,7 @@ def lab(cluster: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Fa
 def test_the_line_of_the_guide_validates_and_answers_with_the_report(lab: FakeApi) -> None:
     said = ps(lab, "Test-Cluster -Node server1,server2")
 
-    assert said.code == DONE, said.err
+    assert said.code == EXIT_OK, said.err
     (body,) = lab.bodies("POST /validations")
     assert body["nodes"] == ["server1", "server2"]
     file = Path(f"{ROW['report']}.htm")
@@ -64,13 +64,13 @@ def test_a_validation_that_is_refused_is_an_error_record(lab: FakeApi) -> None:
 
     said = ps(lab, "Test-Cluster")
 
-    assert (said.code, "Validation 2 is running." in said.err) == (FAILED, True)
+    assert (said.code, "Validation 2 is running." in said.err) == (EXIT_FAILED, True)
 
 
 def test_each_node_has_a_log_in_the_shape_of_the_field(lab: FakeApi, tmp_path: Path) -> None:
     said = ps(lab, f"Get-ClusterLog -Destination {tmp_path}")
 
-    assert said.code == DONE, said.err
+    assert said.code == EXIT_OK, said.err
     assert (tmp_path / "node1_cluster.log").read_text() == (
         "00000002.00000011::2026/01/01-00:00:00.250 ERR   [RCM] 1069: It failed.\n"
     )
@@ -83,7 +83,7 @@ def test_only_the_last_minutes_and_only_nodes_that_there_are(lab: FakeApi, tmp_p
 
     assert (tmp_path / "node1_cluster.log").read_text() == ""
     assert not (tmp_path / "node2_cluster.log").exists()
-    assert (unknown.code, "no node 'node9'" in unknown.err) == (FAILED, True)
+    assert (unknown.code, "no node 'node9'" in unknown.err) == (EXIT_FAILED, True)
 
 
 def test_the_dependency_report_has_each_resource_above_what_it_needs(lab: FakeApi) -> None:
@@ -93,7 +93,7 @@ def test_the_dependency_report_has_each_resource_above_what_it_needs(lab: FakeAp
 
     said = ps(lab, "Get-ClusterResourceDependencyReport -Group sql01")
 
-    assert said.code == DONE, said.err
+    assert said.code == EXIT_OK, said.err
     words = re.sub(r"<[^>]+>|\s+", " ", Path("Dependency Report.htm").read_text()).split()
     assert words[words.index("sql01") :] == [
         *("sql01", "&lt;VM&gt;", "Virtual", "Machine,", "Online"),

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE
+from cli.errors import EXIT_OK
 from cli.powershell.catalogue import CLUSTER
 from tests.cli.commands.test_groups import resource
 from tests.cli.commands.test_nodes import node
@@ -230,7 +230,7 @@ def test_it_takes_what_the_pipeline_has_and_shows_its_columns(willing: FakeApi, 
 
     said = ps(willing, pipeline)
 
-    assert said.code == DONE, said.err
+    assert said.code == EXIT_OK, said.err
     heads = [line.split() for line in said.out.splitlines() if line.strip()][:1]
     assert heads == ([columns.split()] if columns else [])
 
@@ -241,4 +241,4 @@ def test_a_mistake_is_told_in_a_sentence(willing: FakeApi, name: str) -> None:
 
     said = ps(willing, mistake)
 
-    assert (said.code != DONE, says in said.err) == (True, True), said.err
+    assert (said.code != EXIT_OK, says in said.err) == (True, True), said.err

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.commands.test_nodes import node
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.powershell.scripting import asked, ps
@@ -52,7 +52,7 @@ def test_each_is_one_request(cluster: FakeApi, command: str, question: str, body
 
     said = ps(cluster, command)
 
-    assert (said.code, said.err, asked(cluster)) == (DONE, "", [(question, body)])
+    assert (said.code, said.err, asked(cluster)) == (EXIT_OK, "", [(question, body)])
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_each_is_one_request(cluster: FakeApi, command: str, question: str, body
 def test_what_is_not_said_in_full_is_not_done(cluster: FakeApi, command: str, says: str) -> None:
     said = ps(cluster, command)
 
-    assert (said.code, says in said.err, asked(cluster)) == (FAILED, True, [])
+    assert (said.code, says in said.err, asked(cluster)) == (EXIT_FAILED, True, [])
 
 
 def test_nodes_that_nobody_has_validated_are_taken_with_a_warning(cluster: FakeApi) -> None:
@@ -81,7 +81,10 @@ def test_nodes_that_nobody_has_validated_are_taken_with_a_warning(cluster: FakeA
 
     said = ps(cluster, "New-Cluster C1")
 
-    assert (said.code, "WARNING: Joined without validation" in said.out + said.err) == (DONE, True)
+    assert (said.code, "WARNING: Joined without validation" in said.out + said.err) == (
+        EXIT_OK,
+        True,
+    )
 
 
 def test_nodes_whose_validation_has_failed_are_taken_by_force_alone(cluster: FakeApi) -> None:
@@ -90,12 +93,12 @@ def test_nodes_whose_validation_has_failed_are_taken_by_force_alone(cluster: Fak
 
     refused = ps(cluster, "New-Cluster C1")
     assert (refused.code, "has failed: say -Force if that is meant" in refused.err) == (
-        FAILED,
+        EXIT_FAILED,
         True,
     )
 
     cluster.say("POST /clusters", (201, {}))
-    assert ps(cluster, "New-Cluster C1 -Force").code == DONE
+    assert ps(cluster, "New-Cluster C1 -Force").code == EXIT_OK
     assert cluster.bodies("POST /clusters")[-1]["force"] is True
 
 
@@ -109,7 +112,7 @@ def test_a_cluster_is_removed_after_its_volumes_and_disks(cluster: FakeApi) -> N
 
     said = ps(cluster, "Remove-Cluster -Force")
 
-    assert (said.code, said.err) == (DONE, "")
+    assert (said.code, said.err) == (EXIT_OK, "")
     assert [question for question, _ in asked(cluster)] == [
         *("DELETE /cluster", "DELETE /volumes/Volume1", "DELETE /cluster"),
     ]
@@ -120,7 +123,7 @@ def test_a_cluster_that_has_groups_is_left_as_it_is(cluster: FakeApi) -> None:
 
     said = ps(cluster, "Get-Cluster C1 | Remove-Cluster -Force -CleanupAD")
 
-    assert (said.code, "It has sql01 (5937)" in said.err) == (FAILED, True)
+    assert (said.code, "It has sql01 (5937)" in said.err) == (EXIT_FAILED, True)
     assert [question for question, _ in asked(cluster)] == ["DELETE /cluster"]
 
 
@@ -131,12 +134,12 @@ def test_a_node_may_run_without_a_quorum_and_without_its_pause(cluster: FakeApi)
     cluster.say("GET /nodes", (200, [node(paused=True)]))
     cluster.say("GET /nodes/node1", (200, node(state="Down")), (200, node(state="Paused")))
     refused = ps(cluster, "Start-ClusterNode node1 -FixQuorum")
-    assert (refused.code, asked(cluster)) == (FAILED, [])
+    assert (refused.code, asked(cluster)) == (EXIT_FAILED, [])
     assert "run its VMs a second time: say -Force" in refused.err
 
     said = ps(cluster, "Start-ClusterNode node1 -fq -IgnorePersistentState -Force")
 
-    assert (said.code, said.err) == (DONE, "")
+    assert (said.code, said.err) == (EXIT_OK, "")
     assert asked(cluster) == [
         ("POST /quorum/force", {"nodes": ["node1"], "oath": True}),
         ("POST /nodes/node1/resume", {}),
@@ -148,7 +151,7 @@ def test_where_there_is_a_quorum_a_node_is_started_as_always(cluster: FakeApi) -
     cluster.say("POST /nodes/node1/start", (202, {}))
     cluster.say("GET /nodes/node1", (200, node()))
 
-    assert ps(cluster, "Start-ClusterNode node1 -FixQuorum").code == DONE
+    assert ps(cluster, "Start-ClusterNode node1 -FixQuorum").code == EXIT_OK
     assert asked(cluster) == [("POST /nodes/node1/start", {})]
 
 
@@ -157,5 +160,5 @@ def test_a_cluster_has_no_address_of_its_own_and_says_so(cluster: FakeApi) -> No
 
     said = ps(cluster, "New-Cluster C1 -Node node3 -StaticAddress 10.0.1.9")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert "C1 has no address of its own: it is reached at its API" in said.out + said.err

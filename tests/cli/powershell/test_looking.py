@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.powershell.scripting import asked, ps
 
@@ -48,7 +48,7 @@ def test_what_is_asked_for_has_the_columns_of_the_field(
     said = ps(cluster, command)
 
     names, _, row = (line.split() for line in said.out.splitlines() if line)
-    assert (said.code, names, row) == (DONE, columns.split(), values.split())
+    assert (said.code, names, row) == (EXIT_OK, columns.split(), values.split())
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_what_comes_from_another_cluster_is_changed_there(cluster: FakeApi) -> N
 
     said = ps(cluster, "Get-ClusterNode -Cluster C2 | Suspend-ClusterNode")
 
-    assert (said.code, said.err) == (DONE, "")
+    assert (said.code, said.err) == (EXIT_OK, "")
     assert [question for question, _ in asked(cluster)] == ["POST /clusters/C2/nodes/node7/pause"]
 
 
@@ -102,7 +102,7 @@ def test_one_name_that_is_unknown_keeps_nobody_from_the_others(cluster: FakeApi)
 
     said = ps(cluster, "Get-ClusterNode node9, node1", "--json")
 
-    assert said.code == FAILED
+    assert said.code == EXIT_FAILED
     assert [row["Name"] for row in said.data["output"]] == ["node1"]
     (mistake,) = said.data["errors"]
     assert mistake == {
@@ -128,7 +128,7 @@ def test_one_name_that_is_unknown_keeps_nobody_from_the_others(cluster: FakeApi)
 def test_what_there_is_not_is_told_in_a_sentence(cluster: FakeApi, command: str, says: str) -> None:
     said = ps(cluster, command)
 
-    assert (said.code, says in said.err, asked(cluster)) == (FAILED, True, [])
+    assert (said.code, says in said.err, asked(cluster)) == (EXIT_FAILED, True, [])
 
 
 def test_a_dependency_may_be_told_by_ids(cluster: FakeApi) -> None:

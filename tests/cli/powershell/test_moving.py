@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.fake_api import FakeApi
 from tests.cli.powershell.scripting import asked, ps
 
@@ -23,7 +23,7 @@ def test_both_lines_of_the_guide_run_as_printed(cluster: FakeApi) -> None:
         cluster, "Get-Cluster “C1” | Move-ClusterVirtualMachineRole -Name “sql01” -Node “node2”"
     )
 
-    assert (enabled.code, moved.code, "sql01" in moved.out) == (DONE, DONE, True)
+    assert (enabled.code, moved.code, "sql01" in moved.out) == (EXIT_OK, EXIT_OK, True)
     assert asked(cluster) == [
         ("PATCH /cluster/properties", {"EnableSharedVolumes": "Enabled"}),
         ("POST /vms/sql01/migrate", {"to": "node2"}),
@@ -52,7 +52,7 @@ def test_a_migration_that_fails_is_an_error_with_its_reason(cluster: FakeApi) ->
 
     said = ps(cluster, "Move-ClusterVirtualMachineRole sql01 node2")
 
-    assert said.code == FAILED
+    assert said.code == EXIT_FAILED
     assert "sql01 stays on node1: node2 was lost" in said.err
 
 
@@ -60,5 +60,5 @@ def test_a_migration_is_cancelled_if_there_is_one(cluster: FakeApi) -> None:
     cluster.say("GET /attempts", (200, [ATTEMPT]), (200, [COMPLETED]))
     cluster.say("POST /attempts/7/cancel", (202, ATTEMPT))
 
-    assert ps(cluster, "Move-ClusterVirtualMachineRole sql01 -Cancel").code == DONE
+    assert ps(cluster, "Move-ClusterVirtualMachineRole sql01 -Cancel").code == EXIT_OK
     assert "sql01 is in no mig" in ps(cluster, "Move-ClusterVirtualMachineRole sql01 -Cancel").err

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.commands.test_groups import resource
 from tests.cli.fake_api import FakeApi
 from tests.cli.powershell.scripting import asked, ps
@@ -35,7 +35,7 @@ def test_a_saved_vm_and_the_networks_of_all_vms_are_told(private: FakeApi) -> No
 def test_the_offline_action_of_a_vm_is_set(private: FakeApi) -> None:
     said = ps(private, f"{OF_VM} | Set-ClusterParameter OfflineAction 0")
 
-    assert (said.code, said.err) == (DONE, "")
+    assert (said.code, said.err) == (EXIT_OK, "")
     ((_, body),) = asked(private)
     assert body == {"settings": {"OfflineAction": 0}}
 
@@ -74,13 +74,13 @@ def test_an_order_that_shares_the_network_of_csv_is_set_with_a_warning(private: 
 def test_what_cannot_be_set_is_said(private: FakeApi, command: str, says: str) -> None:
     said = ps(private, command)
 
-    assert (said.code, says in said.err, asked(private)) == (FAILED, True, [])
+    assert (said.code, says in said.err, asked(private)) == (EXIT_FAILED, True, [])
 
 
 def test_what_if_tells_and_does_nothing(cluster: FakeApi) -> None:
     said = ps(cluster, "Remove-ClusterNode node1 -WhatIf")
 
-    assert (said.code, asked(cluster)) == (DONE, [])
+    assert (said.code, asked(cluster)) == (EXIT_OK, [])
     assert "What if: node1 would leave the cluster for good." in said.err
     cluster.say("DELETE /nodes/node1", (200, {}))
     ps(cluster, "Remove-ClusterNode node1 -Confirm:$false")

@@ -13,13 +13,13 @@ from prompt_toolkit.history import InMemoryHistory
 from prompt_toolkit.input import create_pipe_input
 from prompt_toolkit.output import DummyOutput
 
-from cli.errors import FAILED, NO_API, OFF, Interrupted
+from cli.errors import EXIT_FAILED, EXIT_NO_API, EXIT_USAGE, Interrupted
 from cli.io import runner
 from cli.io.client import Client
-from cli.io.prompt import Choices, Prompt
+from cli.io.prompt import ChoiceCompleter, Prompt
 from cli.io.session import LiveSession
 from cli.powershell.conversing import converse
-from cli.session import Call, Choice, Complete
+from cli.session import Choice, CommonOptions, Complete
 from tests.cli.calling import call
 from tests.cli.commands.test_nodes import node
 from tests.cli.fake_api import FakeApi
@@ -38,7 +38,7 @@ class Typist(LiveSession):
     offered: list[list[str]]
     code: int
 
-    async def typed(self, prompt: str, complete: Complete) -> str | None:
+    async def read_line(self, prompt: str, complete: Complete) -> str | None:
         self.prompts.append(prompt)
         self.offered.append([one.text for one in complete("Get-ClusterNode ")])
         if not self.lines:
@@ -48,10 +48,10 @@ class Typist(LiveSession):
             raise Interrupted("dropped")
         return line
 
-    async def rest(self, seconds: float | None = None) -> None:
+    async def sleep(self, seconds: float | None = None) -> None:
         if seconds != 0:
             os.kill(os.getpid(), signal.SIGINT)
-        await super().rest(seconds)
+        await super().sleep(seconds)
 
 
 def conversation(api: FakeApi, *lines: str | None) -> Typist:
@@ -62,8 +62,8 @@ def conversation(api: FakeApi, *lines: str | None) -> Typist:
     out, err = (rich.console.Console(file=io.StringIO(), width=160) for _ in range(2))
 
     async def live() -> Typist:
-        client = Client(api.url, patience_s=0)
-        typist = Typist(client, Call(), out, err, look_every_s=0.001)
+        client = Client(api.url, timeout_s=0)
+        typist = Typist(client, CommonOptions(), out, err, look_every_s=0.001)
         typist.lines, typist.prompts, typist.offered = list(lines), [], []
         typist.code = await converse(typist)
         return typist
@@ -98,8 +98,8 @@ def test_mistakes_and_ctrl_c_end_a_line_and_not_the_shell(api: FakeApi) -> None:
     typist = conversation(api, "class X { }", "if ($a) {", None, "(1", "", "'on'")
 
     assert (typist.code, said(typist.out)) == (0, "on\n")
-    assert "line 1, column 1: class is outside" in said(typist.aloud)
-    assert "line 1, column 1: the ( is never closed" in said(typist.aloud)
+    assert "line 1, column 1: class is outside" in said(typist.stderr)
+    assert "line 1, column 1: the ( is never closed" in said(typist.stderr)
 
 
 def test_ctrl_c_ends_a_pipeline_and_not_the_shell(api: FakeApi) -> None:
@@ -114,27 +114,27 @@ def test_ctrl_c_leaves_a_migration_alone_and_says_so(cluster: FakeApi) -> None:
 
     typist = conversation(cluster, "Move-ClusterVirtualMachineRole sql01")
 
-    assert "The migration goes on" in said(typist.aloud)
+    assert "The migration goes on" in said(typist.stderr)
 
 
 def test_the_end_of_the_input_ends_the_shell_with_its_last_error(api: FakeApi) -> None:
-    assert conversation(api, "1", "if (").code == OFF
+    assert conversation(api, "1", "if (").code == EXIT_USAGE
 
 
 async def test_a_person_edits_a_line_and_ends_with_ctrl_d() -> None:
     with create_pipe_input() as keys:
         prompt = Prompt(InMemoryHistory(), input=keys, output=DummyOutput())
         keys.send_text("Get-X\x7fY\r")
-        assert await prompt.line("PS> ", lambda typed: []) == "Get-Y"
+        assert await prompt.read_line("PS> ", lambda typed: []) == "Get-Y"
         keys.send_text("\x04")
-        assert await prompt.line("PS> ", lambda typed: []) is None
+        assert await prompt.read_line("PS> ", lambda typed: []) is None
         keys.send_text("Get\x03")
         with pytest.raises(Interrupted):
-            await prompt.line("PS> ", lambda typed: [])
+            await prompt.read_line("PS> ", lambda typed: [])
 
 
 def test_a_choice_takes_the_place_of_what_was_begun() -> None:
-    choices = Choices(lambda typed: [Choice("node1", len(typed), "node")])
+    choices = ChoiceCompleter(lambda typed: [Choice("node1", len(typed), "node")])
 
     (offered,) = choices.get_completions(Document("no"), CompleteEvent())
 
@@ -149,11 +149,11 @@ def test_exit_codes_are_those_of_every_command(cluster: FakeApi, tmp_path: Path)
     script = tmp_path / "x.ps1"
     script.write_text("Get-ClusterNode > $null\nexit 7")
 
-    assert ps(cluster, "Get-ClusterNode {").code == OFF
+    assert ps(cluster, "Get-ClusterNode {").code == EXIT_USAGE
     assert call(cluster.url, "shell", "-File", str(script)).code == 7
-    assert call(cluster.url, "shell", "-File", str(tmp_path / "no.ps1")).code == OFF
-    assert call(cluster.url, "shell", "-File", "a", "-Command", "b").code == OFF
-    assert call("http://127.0.0.1:1", "shell", "-Command", "Get-ClusterNode").code == NO_API
+    assert call(cluster.url, "shell", "-File", str(tmp_path / "no.ps1")).code == EXIT_USAGE
+    assert call(cluster.url, "shell", "-File", "a", "-Command", "b").code == EXIT_USAGE
+    assert call("http://127.0.0.1:1", "shell", "-Command", "Get-ClusterNode").code == EXIT_NO_API
 
 
 def test_a_script_has_parameters(cluster: FakeApi, tmp_path: Path) -> None:
@@ -164,8 +164,8 @@ def test_a_script_has_parameters(cluster: FakeApi, tmp_path: Path) -> None:
         return call(cluster.url, "shell", "-File", str(script), "--", *words).out
 
     assert (out("-Node", "node1"), out("node2", "5"), out()) == ("node1 3\n", "node2 6\n", " 3\n")
-    assert call(cluster.url, "shell", "-File", str(script), "--", "-Nodes", "a").code == FAILED
-    assert call(cluster.url, "shell", "Get-ClusterNode").code == OFF
+    assert call(cluster.url, "shell", "-File", str(script), "--", "-Nodes", "a").code == EXIT_FAILED
+    assert call(cluster.url, "shell", "Get-ClusterNode").code == EXIT_USAGE
 
 
 def test_output_goes_into_a_file(cluster: FakeApi, tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED
+from cli.errors import EXIT_FAILED, EXIT_OK
 from tests.cli.commands.test_storage import DISK, FREE, VOLUME
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.powershell.scripting import asked, ps
@@ -37,7 +37,7 @@ def test_what_is_done_to_a_disk_is_asked_and_shown(
 
     said = ps(cluster, command)
 
-    assert (said.code, said.err, asked(cluster)) == (DONE, "", [(question, body)])
+    assert (said.code, said.err, asked(cluster)) == (EXIT_OK, "", [(question, body)])
     assert said.out.split()
 
 
@@ -49,14 +49,14 @@ def test_a_disk_that_becomes_no_volume_says_why(cluster: FakeApi) -> None:
     said = ps(cluster, 'Add-ClusterSharedVolume "Cluster Disk 1"')
 
     assert (said.code, "did not become a shared volume: it is not blank" in said.err) == (
-        *(FAILED, True),
+        *(EXIT_FAILED, True),
     )
 
 
 def test_maintenance_that_turns_vms_off_wants_to_be_meant(cluster: FakeApi) -> None:
     said = ps(cluster, 'Suspend-ClusterResource "Cluster Disk 1"')
 
-    assert (said.code, "say -Force" in said.err, asked(cluster)) == (FAILED, True, [])
+    assert (said.code, "say -Force" in said.err, asked(cluster)) == (EXIT_FAILED, True, [])
 
 
 @pytest.mark.parametrize(
@@ -66,4 +66,4 @@ def test_maintenance_that_turns_vms_off_wants_to_be_meant(cluster: FakeApi) -> N
 def test_a_check_only_reads(cluster: FakeApi, asked_for: str, says: str) -> None:
     said = ps(cluster, f"Repair-ClusterSharedVolume Volume1 {asked_for}")
 
-    assert (said.code, says in said.err, asked(cluster)) == (FAILED, True, [])
+    assert (said.code, says in said.err, asked(cluster)) == (EXIT_FAILED, True, [])

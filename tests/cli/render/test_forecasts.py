@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import DONE, FAILED, OFF
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 from tests.cli.render.test_tables import RECORD
@@ -51,7 +51,7 @@ def test_an_estimate_shows_the_curve_and_each_policy_with_its_bounds(api: FakeAp
 
     said = call(api.url, "estimate", "sql01", "--to", "node2")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     for words in (
         "sql01 from node1 to node2",
         "115 MB/s (105 MB/s to 126 MB/s), based on the last 2 migrations",
@@ -90,7 +90,7 @@ def test_what_is_chosen_is_asked_for_in_bytes_and_seconds(api: FakeApi) -> None:
         "--json",
     )
 
-    assert (said.code, said.data, said.err) == (DONE, ESTIMATE, "")
+    assert (said.code, said.data, said.err) == (EXIT_OK, ESTIMATE, "")
     assert api.bodies(WHERE) == [
         {
             "policy": "clark",
@@ -115,7 +115,7 @@ def test_a_refusal_is_one_sentence(api: FakeApi, status: int, code: str, sentenc
 
     said = call(api.url, "estimate", "sql01")
 
-    assert said.code == FAILED
+    assert said.code == EXIT_FAILED
     assert said.err.endswith(f"hvlab: {sentence}\n")
 
 
@@ -125,7 +125,7 @@ def test_a_refusal_is_one_sentence(api: FakeApi, status: int, code: str, sentenc
 def test_words_that_are_off_ask_nothing(api: FakeApi, words: list[str]) -> None:
     said = call(api.url, "estimate", "sql01", *words)
 
-    assert (said.code, api.asked) == (OFF, [])
+    assert (said.code, api.asked) == (EXIT_USAGE, [])
 
 
 def test_the_estimate_of_a_drain_moves_nothing(api: FakeApi) -> None:
@@ -133,7 +133,7 @@ def test_the_estimate_of_a_drain_moves_nothing(api: FakeApi) -> None:
 
     said = call(api.url, "drain", "node1", "--estimate")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     for words in ("Draining node1, 1 VM at a time", "web01 stays: It is local.", "Total: 2.5 s"):
         assert words in said.out
     assert [asked for asked, _ in api.asked] == ["POST /nodes/node1/estimate"]
@@ -153,7 +153,7 @@ def test_a_drain_is_foretold_and_scored(api: FakeApi) -> None:
 
     said = call(api.url, "drain", "node1")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert "Total: 2.5 s" in said.err
     assert "Predicted 2.5 s, took " in said.out
     assert "outside the range of 2.2 s to 3.0 s" in said.out
@@ -165,7 +165,7 @@ def test_a_drain_that_cannot_be_foretold_is_done_all_the_same(api: FakeApi) -> N
 
     said = call(api.url, "drain", "node1", "--json")
 
-    assert said.code == DONE
+    assert said.code == EXIT_OK
     assert (said.data["moved"], said.data["predicted"]) == (["sql01"], None)
     assert said.data["took_s"] >= 0
 

@@ -3,7 +3,13 @@ from typing import Any
 
 import rich.console
 
-from cli.render.progress import Bars, ended, fraction, rate_bytes_per_s, sentence
+from cli.render.progress import (
+    MigrationProgress,
+    fraction,
+    has_ended,
+    rate_bytes_per_s,
+    status_line,
+)
 
 
 def attempt(**fields: Any) -> dict[str, Any]:
@@ -30,16 +36,16 @@ def live(step: str, sent: int = 0, round_no: int = 0) -> dict[str, Any]:
 
 
 def test_an_attempt_has_ended_when_it_is_decided_and_both_sides_have_cleaned_up() -> None:
-    assert not ended(attempt())
-    assert not ended(attempt(outcome="completed"))
-    assert ended(attempt(outcome="completed", ended_at=12.5))
+    assert not has_ended(attempt())
+    assert not has_ended(attempt(outcome="completed"))
+    assert has_ended(attempt(outcome="completed", ended_at=12.5))
 
 
 def test_an_api_that_does_not_tell_ends_is_believed_by_the_outcome() -> None:
     row = attempt(outcome="failed")
     del row["ended_at"]
 
-    assert ended(row)
+    assert has_ended(row)
 
 
 def test_progress_only_grows_and_is_whole_only_at_the_end() -> None:
@@ -72,16 +78,16 @@ def test_the_rate_is_that_of_the_rounds_once_there_are_any() -> None:
 
 def test_a_sentence_names_step_round_bytes_and_rate() -> None:
     assert (
-        sentence(attempt(live=live("S6", 512, 3)))
+        status_line(attempt(live=live("S6", 512, 3)))
         == "copying dirty pages, round 3, 2 MiB, 4.19 MB/s"
     )
-    assert sentence(attempt(live=live("S3"))) == "reserving memory on the target"
-    assert sentence(attempt()) == "waiting"
+    assert status_line(attempt(live=live("S3"))) == "reserving memory on the target"
+    assert status_line(attempt()) == "waiting"
 
 
 def test_on_a_pipe_each_move_is_one_line() -> None:
     out = io.StringIO()
-    with Bars(rich.console.Console(file=out, width=200)) as bars:
+    with MigrationProgress(rich.console.Console(file=out, width=200)) as bars:
         for _ in range(3):
             bars.update([attempt(live=live("S4"))])
         bars.update([attempt(outcome="completed", ended_at=1.0)])
@@ -96,7 +102,7 @@ def test_on_a_terminal_the_bar_is_there_and_for_a_script_nothing() -> None:
     shown, silent = io.StringIO(), io.StringIO()
     for out, is_silent in ((shown, False), (silent, True)):
         console = rich.console.Console(file=out, width=120, force_terminal=True)
-        with Bars(console, silent=is_silent) as bars:
+        with MigrationProgress(console, silent=is_silent) as bars:
             bars.update([attempt(live=live("S5", 500))])
 
     assert "sql01 node1 -> node2" in shown.getvalue()

@@ -63,7 +63,7 @@ def test_a_node_without_weight_is_shown_to_have_none() -> None:
 
 
 def test_every_state_of_a_witness_is_said_in_words() -> None:
-    assert {state.name.capitalize() for state in WitnessState} == set(ballot.FOUND)
+    assert {state.name.capitalize() for state in WitnessState} == set(ballot.WITNESS_STATES)
 
 
 def test_before_there_is_a_cluster_nobody_votes() -> None:

@@ -4,7 +4,14 @@ from collections.abc import Iterable, Set
 
 import pytest
 
-from coordinator.connectivity.regroup import Pattern, Peer, Phase, Regroup, largest, maximal_cliques
+from coordinator.connectivity.regroup import (
+    LinkGraph,
+    Peer,
+    Phase,
+    Regroup,
+    best_clique,
+    maximal_cliques,
+)
 from protocol.names import NodeName
 
 Pairs = Iterable[tuple[int, int]]
@@ -17,7 +24,7 @@ def pattern(
     reported_at: float | None = 0.0,
     silent: Set[int] = frozenset(),
     holder: int | None = None,
-) -> Pattern:
+) -> LinkGraph:
     """Nodes n1, n2 ... with ids 1, 2 ... and these links, each in both directions."""
     masks = [0] * count
     for a, b in links:
@@ -33,7 +40,7 @@ def pattern(
         )
         for number in range(1, count + 1)
     )
-    return Pattern(peers, tuple(masks))
+    return LinkGraph(peers, tuple(masks))
 
 
 def all_pairs(count: int) -> list[tuple[int, int]]:
@@ -56,7 +63,7 @@ def names(*numbers: int) -> frozenset[NodeName]:
     return frozenset(NodeName(f"n{number}") for number in numbers)
 
 
-def slowly(given: Pattern) -> frozenset[NodeName]:
+def slowly(given: LinkGraph) -> frozenset[NodeName]:
     """The obvious way: every subset, the best of those in which all see all."""
 
     def connected(subset: tuple[int, ...]) -> bool:
@@ -86,7 +93,7 @@ def test_the_largest_subset_is_that_of_the_obvious_way_for_every_graph(count: in
     for chosen in range(1 << len(pairs)):
         links = [pair for at, pair in enumerate(pairs) if chosen >> at & 1]
         given = pattern(count, links)
-        assert largest(given, anybody) == slowly(given), links
+        assert best_clique(given, anybody) == slowly(given), links
 
 
 def test_the_largest_subset_is_that_of_the_obvious_way_with_votes_and_a_witness() -> None:
@@ -96,7 +103,7 @@ def test_the_largest_subset_is_that_of_the_obvious_way_with_votes_and_a_witness(
         links = [pair for pair in all_pairs(count) if chance.random() < 0.6]
         votes = {number: chance.choice([0, 1, 1]) for number in range(1, count + 1)}
         given = pattern(count, links, votes, holder=chance.randint(1, count))
-        assert largest(given, anybody) == slowly(given), (links, votes)
+        assert best_clique(given, anybody) == slowly(given), (links, votes)
 
 
 def test_every_maximal_clique_is_found_once() -> None:
@@ -127,7 +134,7 @@ SHAPES = {
 @pytest.mark.parametrize("shape", sorted(SHAPES))
 def test_a_shape_of_broken_links_becomes_one_view_or_none(shape: str) -> None:
     count, links, stays = SHAPES[shape]
-    found = largest(pattern(count, links), majority(count))  # type: ignore[arg-type]
+    found = best_clique(pattern(count, links), majority(count))  # type: ignore[arg-type]
 
     assert found == (None if stays is None else names(*stays))
 
@@ -138,13 +145,13 @@ def test_halves_go_to_the_side_that_carries_the_witness() -> None:
     def quorate(nodes: Set[NodeName]) -> bool:
         return len(nodes) + (NodeName("n3") in nodes) >= 3
 
-    assert largest(given, quorate) == names(3, 4)
+    assert best_clique(given, quorate) == names(3, 4)
 
 
 def test_a_node_without_a_vote_is_kept_where_it_costs_nothing() -> None:
     given = pattern(4, without(4, (1, 4)), {3: 0})
 
-    assert largest(given, anybody) == names(1, 2, 3)
+    assert best_clique(given, anybody) == names(1, 2, 3)
 
 
 def test_with_many_members_the_answer_is_fully_connected_and_soon_there() -> None:
@@ -152,7 +159,7 @@ def test_with_many_members_the_answer_is_fully_connected_and_soon_there() -> Non
     for count in (17, 24, 32):
         links = [pair for pair in all_pairs(count) if chance.random() < 0.8]
         given = pattern(count, links)
-        stays = largest(given, anybody)
+        stays = best_clique(given, anybody)
 
         assert stays is not None
         numbers = sorted(int(node[1:]) for node in stays)
@@ -163,7 +170,7 @@ def test_with_many_members_the_answer_is_fully_connected_and_soon_there() -> Non
 # ---- the machine
 
 
-def advanced(machine: Regroup, given: Pattern, now: float, count: int = 5) -> frozenset[NodeName]:
+def advanced(machine: Regroup, given: LinkGraph, now: float, count: int = 5) -> frozenset[NodeName]:
     return machine.advance(given, majority(count), 5.0, 5.0, now)
 
 

@@ -1,4 +1,4 @@
-from coordinator.connectivity.rejoin_backoff import Returns
+from coordinator.connectivity.rejoin_backoff import RejoinBackoff
 from protocol.names import Incarnation, NodeName
 
 A, B = NodeName("a"), NodeName("b")
@@ -9,20 +9,20 @@ def life(number: int) -> Incarnation:
 
 
 def test_who_was_never_sent_away_may_come() -> None:
-    returns = Returns()
-    returns.sent_away(A, life(1), 5.0, 100.0)
+    returns = RejoinBackoff()
+    returns.record_removal(A, life(1), 5.0, 100.0)
 
-    assert returns.may_return(B, 100.0)
-    assert not returns.may_return(A, 104.9)
-    assert returns.may_return(A, 105.0)
+    assert returns.may_rejoin(B, 100.0)
+    assert not returns.may_rejoin(A, 104.9)
+    assert returns.may_rejoin(A, 105.0)
 
 
 def test_the_wait_doubles_up_to_eight_leases_while_it_is_sent_away_again_and_again() -> None:
-    returns, now, waits = Returns(), 0.0, []
+    returns, now, waits = RejoinBackoff(), 0.0, []
     for number in range(6):
-        returns.sent_away(A, life(number), 1.0, now)
+        returns.record_removal(A, life(number), 1.0, now)
         begun = now
-        while not returns.may_return(A, now):
+        while not returns.may_rejoin(A, now):
             now += 1.0
         waits.append(now - begun)
         now += 3.0
@@ -30,10 +30,10 @@ def test_the_wait_doubles_up_to_eight_leases_while_it_is_sent_away_again_and_aga
 
 
 def test_the_same_life_is_counted_once_and_a_long_stay_is_forgiven() -> None:
-    returns = Returns()
+    returns = RejoinBackoff()
     for now in (0.0, 0.5, 1.0):
-        returns.sent_away(A, life(1), 1.0, now)
-    assert returns.may_return(A, 1.0)
+        returns.record_removal(A, life(1), 1.0, now)
+    assert returns.may_rejoin(A, 1.0)
 
-    returns.sent_away(A, life(2), 1.0, 30.0)
-    assert returns.may_return(A, 31.0)
+    returns.record_removal(A, life(2), 1.0, 30.0)
+    assert returns.may_rejoin(A, 31.0)

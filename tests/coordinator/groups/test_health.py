@@ -4,21 +4,21 @@ import pytest
 
 from coordinator.groups.health import (
     Finding,
+    History,
     Limits,
     Phase,
-    Sick,
-    Sight,
+    Sample,
     Stuck,
-    Watched,
-    excuses,
-    look,
+    Unhealthy,
+    evaluate,
+    is_stall_expected,
     makes_steps,
 )
 from coordinator.store.group_rows import ResourceRow
 from protocol.messages import VmReport
 from protocol.names import Epoch, Hold, Incarnation, VmName, Workload
 
-LIMITS = Limits.of(ResourceRow())
+LIMITS = Limits.from_resource(ResourceRow())
 LIFE, EPOCH = Incarnation("a-1"), Epoch(1)
 
 
@@ -26,24 +26,24 @@ def report(steps: int = 0, holds: Hold = Hold.NONE) -> VmReport:
     return VmReport(VmName("sql01"), EPOCH, True, holds, steps)
 
 
-def sight(phase: Phase, told: VmReport | None = None, excused: bool = False) -> Sight:
-    return Sight(LIFE, EPOCH, phase, 0.0, told, excused)
+def sight(phase: Phase, told: VmReport | None = None, excused: bool = False) -> Sample:
+    return Sample(LIFE, EPOCH, phase, 0.0, told, excused)
 
 
 class Looks:
     """One look a second, each with a report that is as new as the look."""
 
     def __init__(self) -> None:
-        self.watched: Watched | None = None
+        self.watched: History | None = None
         self.now = 0.0
 
-    def at(self, seconds: float, seen: Sight, late: bool = False) -> list[tuple[float, Finding]]:
+    def at(self, seconds: float, seen: Sample, late: bool = False) -> list[tuple[float, Finding]]:
         """What is found until `seconds` have gone by."""
         found = []
         for _ in range(round(seconds)):
             self.now += 1.0
             here = replace(seen, reported_at=None if late else self.now)
-            self.watched, finding = look(self.watched, here, LIMITS, self.now)
+            self.watched, finding = evaluate(self.watched, here, LIMITS, self.now)
             if finding is not None:
                 found.append((self.now, finding))
         return found
@@ -52,7 +52,7 @@ class Looks:
 def test_the_intervals_are_those_of_the_type_unless_the_resource_has_its_own() -> None:
     assert Limits(5.0, 60.0, 180.0, 300.0) == LIMITS
     own = ResourceRow((("IsAlivePollInterval", 1000), ("PendingTimeout", 20_000)))
-    assert Limits(5.0, 1.0, 20.0, 300.0) == Limits.of(own)
+    assert Limits(5.0, 1.0, 20.0, 300.0) == Limits.from_resource(own)
 
 
 def test_a_guest_that_gets_on_is_well() -> None:
@@ -66,7 +66,7 @@ def test_a_guest_that_makes_no_step_in_a_minute_fails_is_alive_once() -> None:
     found = looks.at(200, sight(Phase.ONLINE, report(7)))
 
     assert [at for at, _ in found] == [61.0]
-    assert isinstance(found[0][1], Sick)
+    assert isinstance(found[0][1], Unhealthy)
     assert "IsAlive" in found[0][1].reason
 
 
@@ -91,10 +91,12 @@ def test_reports_that_are_late_raise_no_alarm() -> None:
 def test_a_report_that_is_old_news_is_no_proof_that_a_vm_is_gone() -> None:
     """With pings far apart the newest report may be from before the start."""
     first = replace(sight(Phase.ONLINE), reported_at=0.0)
-    watched, _ = look(None, first, LIMITS, 1.0)
+    watched, _ = evaluate(None, first, LIMITS, 1.0)
 
-    assert look(watched, replace(first, reported_at=0.0), LIMITS, 20.0)[1] is None
-    assert isinstance(look(watched, replace(first, reported_at=20.0), LIMITS, 20.0)[1], Sick)
+    assert evaluate(watched, replace(first, reported_at=0.0), LIMITS, 20.0)[1] is None
+    assert isinstance(
+        evaluate(watched, replace(first, reported_at=20.0), LIMITS, 20.0)[1], Unhealthy
+    )
 
 
 def test_a_vm_that_its_node_has_no_more_fails_looks_alive_after_five_seconds() -> None:
@@ -103,7 +105,7 @@ def test_a_vm_that_its_node_has_no_more_fails_looks_alive_after_five_seconds() -
 
     found = looks.at(30, sight(Phase.ONLINE, None))
     assert [at for at, _ in found] == [6.0]
-    assert isinstance(found[0][1], Sick)
+    assert isinstance(found[0][1], Unhealthy)
     assert "LooksAlive" in found[0][1].reason
 
 
@@ -126,7 +128,7 @@ def test_another_life_epoch_or_phase_is_looked_at_anew(change: str) -> None:
     looks = Looks()
     looks.at(60, sight(Phase.ONLINE, report(7)))
     other = {
-        "life": replace(sight(Phase.ONLINE, report(7)), life=Incarnation("a-2")),
+        "life": replace(sight(Phase.ONLINE, report(7)), incarnation=Incarnation("a-2")),
         "epoch": replace(sight(Phase.ONLINE, report(7)), epoch=Epoch(2)),
         "phase": sight(Phase.STARTING, report(7)),
     }[change]
@@ -138,7 +140,7 @@ def test_who_need_not_make_steps() -> None:
     wave, idle, slow = Workload("wave"), Workload("idle"), Workload("wave", 10)
     assert [makes_steps(work) for work in (wave, idle, slow)] == [True, False, False]
     assert not makes_steps(Workload("service"))  # it waits to be asked
-    assert not excuses(report(), wave, has_lease=True)
-    assert excuses(report(), wave, has_lease=False)
-    assert excuses(report(0, Hold.ATTEMPT), wave, has_lease=True)
-    assert excuses(report(), idle, has_lease=True)
+    assert not is_stall_expected(report(), wave, has_lease=True)
+    assert is_stall_expected(report(), wave, has_lease=False)
+    assert is_stall_expected(report(0, Hold.ATTEMPT), wave, has_lease=True)
+    assert is_stall_expected(report(), idle, has_lease=True)

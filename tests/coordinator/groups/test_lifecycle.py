@@ -6,7 +6,7 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
-from coordinator.groups.stops import TakeStopped
+from coordinator.groups.stops import RecordStopped
 from coordinator.requests import CreateVm
 from coordinator.store.rows import CLUSTER
 from protocol.names import NodeName, VmName, VmSpec, Workload
@@ -104,7 +104,7 @@ def test_a_name_that_is_used_again_goes_on_above_the_epochs_that_nodes_have_seen
     assert stage.state.cache.deleted == {}
 
     stage.write(TurnOff(ASKER, SQL))
-    stage.write(TakeStopped(SQL, life("a"), stage.row().epoch, ""))
+    stage.write(RecordStopped(SQL, life("a"), stage.row().epoch, ""))
     stage.write(Remove(ASKER, SQL))
     stage.write(create(start=False))
     assert stage.row().epoch == 5, "no start, no new epoch"

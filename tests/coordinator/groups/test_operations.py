@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.operations import ConfigureGroup, ConfigureResource, FailOnPurpose, Relocate
+from coordinator.groups.operations import ConfigureGroup, ConfigureResource, InjectFailure, Relocate
 from coordinator.requests import (
     Accepted,
     Declined,
@@ -102,7 +102,7 @@ def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:
             404,
             "PossibleOwners must list nodes of this cluster",
         ),
-        (FailOnPurpose(ASKER, "Virtal Machine sql01"), 404, f"did you mean '{MACHINE}'?"),
+        (InjectFailure(ASKER, "Virtal Machine sql01"), 404, f"did you mean '{MACHINE}'?"),
         (Relocate(ASKER, VmName("sq01"), None), 404, "did you mean 'sql01'?"),
     ],
 )

@@ -4,7 +4,7 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create, TurnOn
-from coordinator.groups.ownership import FailOver, Give, RaiseEpoch, place_for
+from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch, choose_node
 from coordinator.migration.attempts import Commit, Open
 from coordinator.requests import CreateVm, Declined
 from coordinator.txn.writer import Plan
@@ -23,11 +23,11 @@ def test_a_vm_is_given_to_a_life_of_the_held_view_under_the_next_epoch() -> None
     stage = Stage()
     stage.vm(live=False, owner_incarnation=None, epoch=4, waiting="no room")
 
-    given = rows_of(stage.draft(Give(SQL)))["vm/sql01"]
+    given = rows_of(stage.draft(PlaceVm(SQL)))["vm/sql01"]
 
     assert (given["owner"], given["owner_incarnation"]) == ("a", "a-1")
     assert (given["epoch"], given["live"], given["waiting"]) == (5, True, "")
-    assert {"view", "vm/sql01"} <= stage.compared(Give(SQL))
+    assert {"view", "vm/sql01"} <= stage.compared(PlaceVm(SQL))
 
 
 def no_life_may_own() -> list[Stage]:
@@ -64,7 +64,7 @@ def test_no_plan_gives_a_vm_to_a_life_that_is_not_in_the_held_view_and_staying(i
 
     waits = stage()
     waits.vm(live=False, owner_incarnation=None)
-    row = rows_of(waits.draft(Give(SQL)))["vm/sql01"]
+    row = rows_of(waits.draft(PlaceVm(SQL)))["vm/sql01"]
     assert (row["live"], row["owner_incarnation"], row["epoch"]) == (False, None, 1)
     assert "memory free" in row["waiting"]
 
@@ -85,12 +85,12 @@ def test_why_a_vm_has_no_place_is_written_once() -> None:
     stage = Stage(memory_bytes=32 * MIB)
     stage.vm(live=False)
 
-    assert ids_of(stage.write(Give(SQL))) == [1205]
+    assert ids_of(stage.write(PlaceVm(SQL))) == [1205]
     assert stage.row().waiting == "no node that is Up has 64 MiB of memory free for it"
-    assert Give(SQL).prepare(stage.state) is None
+    assert PlaceVm(SQL).prepare(stage.state) is None
 
     stage.connect("c", memory_bytes=NODE_BYTES)
-    stage.write(Give(SQL))
+    stage.write(PlaceVm(SQL))
     assert (stage.row().owner, stage.row().waiting) == (C, "")
 
 
@@ -99,8 +99,8 @@ def test_nothing_is_given_that_is_off_or_live_or_failed(fields: dict[str, Any]) 
     stage = Stage()
     stage.vm(**{"live": False, **fields})
 
-    assert Give(SQL).prepare(stage.state) is None
-    assert Give(VmName("nope")).prepare(stage.state) is None
+    assert PlaceVm(SQL).prepare(stage.state) is None
+    assert PlaceVm(VmName("nope")).prepare(stage.state) is None
 
 
 def test_a_vm_starts_where_nothing_of_its_last_attempt_is_being_cleaned_up() -> None:
@@ -108,9 +108,9 @@ def test_a_vm_starts_where_nothing_of_its_last_attempt_is_being_cleaned_up() -> 
     stage.vm(live=False)
     stage.aborted()
 
-    assert place_for(stage.state, stage.row()) == C
+    assert choose_node(stage.state, stage.row()) == C
     stage.cut("c")
-    stage.write(Give(SQL))
+    stage.write(PlaceVm(SQL))
     assert "still being cleaned up" in stage.row().waiting
 
 
@@ -206,7 +206,7 @@ def test_the_epoch_of_an_open_attempt_is_not_raised_under_it() -> None:
 @pytest.mark.parametrize(
     "plan",
     [
-        Give(WEB),
+        PlaceVm(WEB),
         Create(ASKER, CreateVm(VmName("new"), spec(), None, True)),
         Open(ASKER, SQL, B, "2008r2", Verify.OFF),
         Commit(1),  # type: ignore[arg-type]

@@ -7,7 +7,7 @@ from hypothesis import given
 from coordinator.groups.placement import (
     accepts_groups,
     best_node,
-    fitting,
+    eligible_nodes,
     free_bytes,
     groups_owned,
     next_node,
@@ -208,7 +208,7 @@ def test_placement_is_what_the_obvious_slow_way_finds(
     row = group("new", possible, PreferredOwners=preferred, AntiAffinityClassNames=classes)
 
     assert best_node(stage.state, size * MIB, group=row) == slow_best(stage, row, size * MIB)
-    assert set(fitting(stage.state, size * MIB, row)) <= set(stage.state.cache.nodes)
+    assert set(eligible_nodes(stage.state, size * MIB, row)) <= set(stage.state.cache.nodes)
 
 
 @given(st.lists(st.tuples(st.integers(0, 5), st.sampled_from("abcd"), st.booleans()), max_size=30))
@@ -223,6 +223,6 @@ def test_the_tally_is_what_counting_all_rows_finds(changes: list[tuple[int, str,
 
     rows = stage.state.cache.vms.values()
     for node in stage.state.cache.nodes:
-        owned = stage.state.cache.tally.of(node)
+        owned = stage.state.cache.ownership.owned_by(node)
         assert owned.groups == {vm.name for vm in rows if vm.owner == node}
         assert owned.memory_bytes == sum(v.spec.memory_bytes for v in rows if v.owner == node)

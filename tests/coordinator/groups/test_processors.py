@@ -7,12 +7,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import LimitProcessor, TurnOn
+from coordinator.groups.lifecycle import SetProcessorCompatibility, TurnOn
 from coordinator.groups.ownership import FailOver
-from coordinator.groups.processors import Likeness, can_go_on, fitted, likeness
+from coordinator.groups.processors import (
+    Similarity,
+    compare_processors,
+    is_compatible,
+    with_host_processor,
+)
 from coordinator.migration import admission
 from coordinator.migration.drain_forecast import DrainForecast
-from coordinator.migration.estimates import check_target, placed
+from coordinator.migration.estimates import check_target, default_target
 from coordinator.requests import Declined
 from protocol.names import NodeName, VmName
 from protocol.processors import PROCESSORS, Processor
@@ -31,7 +36,7 @@ def stage_of(*processors: Processor, compatible: bool = False) -> Stage:
         agent = stage.agent(node)
         agent.hello = replace(agent.hello, processor=processor)
     stage.vm(on=False, live=False)
-    stage.write(LimitProcessor(ASKER, SQL, compatible))
+    stage.write(SetProcessorCompatibility(ASKER, SQL, compatible))
     stage.write(TurnOn(ASKER, SQL))
     assert stage.row().owner == A
     stage.report("a", SQL, int(stage.row().epoch))
@@ -55,12 +60,12 @@ def target_of(stage: Stage, target: NodeName | None = None) -> NodeName:
 def test_a_guest_goes_on_wherever_all_that_it_was_given_is(
     here: Processor, there: Processor
 ) -> None:
-    with_all = fitted(spec(), here).processor
-    with_common = fitted(replace(spec(), compatible=True), here).processor
+    with_all = with_host_processor(spec(), here).processor
+    with_common = with_host_processor(replace(spec(), compatible=True), here).processor
 
     same_maker = here.maker is there.maker
-    assert can_go_on(with_all, there) is (same_maker and {*here.features} <= {*there.features})
-    assert can_go_on(with_common, there) is same_maker
+    assert is_compatible(with_all, there) is (same_maker and {*here.features} <= {*there.features})
+    assert is_compatible(with_common, there) is same_maker
 
 
 def test_a_migration_is_refused_by_the_flags_and_the_node_that_lacks_them() -> None:
@@ -87,7 +92,7 @@ def test_placement_passes_by_what_a_running_vm_cannot_go_on_on() -> None:
     stage = stage_of(NEW, OLD, OTHER, NEW)
     stage.vm(WEB, owner="d")
 
-    assert target_of(stage) == placed(stage.state, stage.row()) == NodeName("d")
+    assert target_of(stage) == default_target(stage.state, stage.row()) == NodeName("d")
     assert DrainForecast(A, 1).place(stage.state, stage.row()) == NodeName("d")
 
 
@@ -118,24 +123,26 @@ def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None
 def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
     stage = stage_of(NEW, OLD)
 
-    refusal = stage.declined(LimitProcessor(ASKER, SQL, True))
+    refusal = stage.declined(SetProcessorCompatibility(ASKER, SQL, True))
     assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
-    assert stage.declined(LimitProcessor(ASKER, VmName("x"), True)).code == "unknown-vm"
+    assert stage.declined(SetProcessorCompatibility(ASKER, VmName("x"), True)).code == "unknown-vm"
     stage.vm(on=False)
-    assert stage.declined(LimitProcessor(ASKER, SQL, True)).code == "vm-on", "it still stops"
+    assert stage.declined(SetProcessorCompatibility(ASKER, SQL, True)).code == "vm-on", (
+        "it still stops"
+    )
 
 
 @pytest.mark.parametrize(
     ("processors", "expected"),
     [
-        ((NEW, NEW), Likeness.ALIKE),
-        ((PROCESSORS["Opteron 2300"], PROCESSORS["Opteron 6100"]), Likeness.ALIKE),
-        ((NEW, OLD, NEW), Likeness.GENERATIONS),
-        ((NEW, OLD, OTHER), Likeness.MAKERS),
-        ((), Likeness.ALIKE),
+        ((NEW, NEW), Similarity.ALIKE),
+        ((PROCESSORS["Opteron 2300"], PROCESSORS["Opteron 6100"]), Similarity.ALIKE),
+        ((NEW, OLD, NEW), Similarity.GENERATIONS),
+        ((NEW, OLD, OTHER), Similarity.MAKERS),
+        ((), Similarity.ALIKE),
     ],
 )
 def test_nodes_are_as_alike_as_running_vms_can_go_from_each_to_each(
-    processors: tuple[Processor, ...], expected: Likeness
+    processors: tuple[Processor, ...], expected: Similarity
 ) -> None:
-    assert likeness(processors) is expected
+    assert compare_processors(processors) is expected

@@ -4,9 +4,9 @@ from typing import Any
 import pytest
 
 from coordinator.actions import Send
-from coordinator.groups.ownership import FailOver, Give, RaiseEpoch
-from coordinator.groups.reconciler import ASK_AGAIN_S, Tending
-from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
+from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
+from coordinator.groups.reconciler import START_RETRY_S, VmReconciler
+from coordinator.groups.stops import Deadlocked, RecordStopped, Retry
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import vm_key
 from coordinator.txn.context import CoreContext
@@ -31,23 +31,23 @@ class Tended:
     def __init__(self, stage: Stage | None = None) -> None:
         self.stage = stage or Stage()
         self.desk = CoreContext(self.stage.state)
-        self.tending = Tending(self.desk)
+        self.tending = VmReconciler(self.desk)
 
     def plans(self) -> list[Plan]:
         return [plan for plan, _ in self.desk.writer.clear()]
 
     def orders(self) -> list[ToAgent]:
-        messages = [action.message for action in self.desk.out if isinstance(action, Send)]
-        self.desk.out.clear()
+        messages = [action.message for action in self.desk.actions if isinstance(action, Send)]
+        self.desk.actions.clear()
         return messages
 
     def tended(self) -> tuple[list[Plan], list[ToAgent]]:
-        self.tending.all()
+        self.tending.reconcile_all()
         return self.plans(), self.orders()
 
     def reported(self, node: str, vm: VmName, epoch: int) -> tuple[list[Plan], list[ToAgent]]:
         report = VmReport(vm, Epoch(epoch), True, Hold.NONE)
-        self.tending.reported(self.stage.agent(node), report)
+        self.tending.on_report(self.stage.agent(node), report)
         return self.plans(), self.orders()
 
 
@@ -75,7 +75,7 @@ def test_a_vm_that_is_wanted_and_nowhere_live_is_given_to_a_node_unless_it_faile
     tended.stage.vm(live=False)
     tended.stage.vm(WEB, live=False, failed="crash")
 
-    assert tended.tended() == ([Give(SQL)], [])
+    assert tended.tended() == ([PlaceVm(SQL)], [])
 
 
 def test_a_vm_whose_owner_is_in_no_held_view_fails_over() -> None:
@@ -93,9 +93,9 @@ def test_a_vm_that_its_owner_does_not_have_is_started_again_but_not_all_the_time
     stage.agent("a").vms.clear()
 
     assert tended.tended() == ([], [start(stage, 1)])
-    stage.state.now += ASK_AGAIN_S / 2
+    stage.state.now += START_RETRY_S / 2
     assert tended.tended() == ([], [])
-    stage.state.now += ASK_AGAIN_S / 2
+    stage.state.now += START_RETRY_S / 2
     assert tended.tended() == ([], [start(stage, 1)])
 
 
@@ -144,11 +144,11 @@ def test_after_an_attempt_its_owner_has_some_time_to_report_the_vm() -> None:
     tended = Tended()
     tended.stage.vm(epoch=2)
     tended.stage.agent("a").vms.clear()
-    tended.tending.settled(SQL)
-    tended.tending.settled(VmName("nope"))
+    tended.tending.on_attempt_closed(SQL)
+    tended.tending.on_attempt_closed(VmName("nope"))
 
     assert tended.tended() == ([], [])
-    tended.stage.state.now += ASK_AGAIN_S
+    tended.stage.state.now += START_RETRY_S
     assert tended.tended() == ([], [start(tended.stage, 2)])
 
 
@@ -191,7 +191,7 @@ def test_a_start_is_news_once_and_only_from_the_owner_under_its_epoch() -> None:
 
     def said(node: str, epoch: int) -> bool:
         word = VmStarted(LAB, Term(3), life(node), SQL, Epoch(epoch))
-        return tended.tending.started(tended.stage.agent(node), word)
+        return tended.tending.on_started(tended.stage.agent(node), word)
 
     assert [said("b", 1), said("a", 2), said("a", 1), said("a", 1)] == [False, False, True, False]
 
@@ -203,12 +203,12 @@ def test_a_stop_is_written_and_the_report_is_forgotten() -> None:
 
     def stopped(epoch: int) -> list[Plan]:
         word = VmStopped(LAB, Term(3), life("a"), SQL, Epoch(epoch), "crash")
-        tended.tending.stopped(agent, word)
+        tended.tending.on_stopped(agent, word)
         return tended.plans()
 
-    assert stopped(0) == [TakeStopped(SQL, life("a"), Epoch(0), "crash")]
+    assert stopped(0) == [RecordStopped(SQL, life("a"), Epoch(0), "crash")]
     assert SQL in agent.vms, "what it has is newer than what it stopped"
-    assert stopped(1) == [TakeStopped(SQL, life("a"), Epoch(1), "crash")]
+    assert stopped(1) == [RecordStopped(SQL, life("a"), Epoch(1), "crash")]
     assert SQL not in agent.vms
 
 
@@ -278,8 +278,8 @@ def test_whatever_the_row_says_and_the_node_reports_is_repaired_by_rule(
     epoch = REPORTS[report]
     if epoch:
         tended.stage.report("a", epoch=epoch)
-        tended.tending.reported(tended.stage.agent("a"), tended.stage.agent("a").vms[SQL])
-    tended.tending.all()
+        tended.tending.on_report(tended.stage.agent("a"), tended.stage.agent("a").vms[SQL])
+    tended.tending.reconcile_all()
 
     done: set[str] = set()
     for plan in tended.plans():
@@ -289,7 +289,7 @@ def test_whatever_the_row_says_and_the_node_reports_is_repaired_by_rule(
                 done.add(RAISE)
             case FailOver():
                 done.add(LATER)
-            case Give():
+            case PlaceVm():
                 done.add(GIVE)
             case _:
                 raise AssertionError(plan)
@@ -325,9 +325,9 @@ def test_a_guest_that_stands_still_is_made_to_fail_and_told_of_by_its_own_cause(
     failed = FailVm(LAB, Term(3), life("a"), SQL, Epoch(1))
     assert set(orders) == {failed}, "told until it answers"
 
-    tended.tending.stopped(agent, VmStopped(LAB, Term(3), life("a"), SQL, Epoch(1), "told to"))
+    tended.tending.on_stopped(agent, VmStopped(LAB, Term(3), life("a"), SQL, Epoch(1), "told to"))
     (plan,) = tended.plans()
-    assert isinstance(plan, TakeStopped)
+    assert isinstance(plan, RecordStopped)
     assert "IsAlive" in plan.reason
 
 
@@ -360,7 +360,7 @@ def test_a_leader_that_begins_anew_judges_by_nothing_that_it_saw_before() -> Non
     for second in range(500):
         tended.stage.state.now += 1.0
         if second == 250:
-            tended.tending.begin_anew()
+            tended.tending.reset()
         plans += tended.tended()[0]
 
     assert plans == [], "neither part is as long as DeadlockTimeout"

@@ -2,7 +2,13 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups.restarting import Remedy, failover_limit, forgiven, fresh, judge
+from coordinator.groups.restarting import (
+    Remedy,
+    decide_remedy,
+    failover_limit,
+    reset_failures,
+    reset_restarts,
+)
 from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, ResourceRow, Settings
 from protocol.names import VmName
@@ -16,7 +22,7 @@ def group(settings: Settings = (), machine: Settings = (), **fields: int) -> Gro
 
 
 def remedy(of: GroupRow, has_other: bool = True, wall: float = 10.0) -> Remedy:
-    return judge(of, "machine", has_other, nodes=3, wall=wall).remedy
+    return decide_remedy(of, "machine", has_other, nodes=3, wall=wall).remedy
 
 
 @pytest.mark.parametrize("action", [0, 1, 2])
@@ -50,7 +56,7 @@ def test_counts_are_of_the_present_period_only() -> None:
 
 
 def test_a_failover_gives_the_next_node_its_own_restarts() -> None:
-    moved = judge(group(restarts=1), "machine", True, 3, 10.0).group
+    moved = decide_remedy(group(restarts=1), "machine", True, 3, 10.0).group
 
     assert (moved.failovers, moved.failovers_since, moved.machine.restarts) == (1, 10.0, 0)
 
@@ -66,12 +72,12 @@ def test_a_failed_group_is_tried_again_after_its_retry_period(
 ) -> None:
     row = group((), (("RestartAction", 1), ("RetryPeriodOnFailure", period)), restarts=1)
 
-    assert judge(row, "machine", True, 3, 10.0).group.retry_at == at
+    assert decide_remedy(row, "machine", True, 3, 10.0).group.retry_at == at
 
 
 def test_a_retry_forgives_restarts_and_an_operator_everything() -> None:
     row = replace(group(restarts=1, failovers=2), retry_at=5.0)
 
-    assert (forgiven(row).machine.restarts, forgiven(row).failovers) == (0, 2)
-    assert forgiven(row).retry_at is None
-    assert fresh(row).failovers == 0
+    assert (reset_restarts(row).machine.restarts, reset_restarts(row).failovers) == (0, 2)
+    assert reset_restarts(row).retry_at is None
+    assert reset_failures(row).failovers == 0

@@ -5,12 +5,19 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import LimitProcessor, Remove, TurnOff, TurnOn
+from coordinator.groups.lifecycle import Remove, SetProcessorCompatibility, TurnOff, TurnOn
 from coordinator.groups.operations import ConfigureResource, Relocate
-from coordinator.groups.ownership import FailOver, Give
-from coordinator.groups.processors import fitted
-from coordinator.groups.saving import Discard, GoOn, NotSaved, Save, TakeOffline, goes_by_file
-from coordinator.groups.stops import TakeStopped
+from coordinator.groups.ownership import FailOver, PlaceVm
+from coordinator.groups.processors import with_host_processor
+from coordinator.groups.saving import (
+    ConsumeSavedState,
+    Discard,
+    RecordSaveFailure,
+    Save,
+    TakeOffline,
+    saves_on_stop,
+)
+from coordinator.groups.stops import RecordStopped
 from coordinator.store.rows import VmRow, node_key
 from protocol.names import Epoch, SavedState, VolumeName
 from protocol.processors import PROCESSORS
@@ -25,7 +32,7 @@ def saved(stage: Stage) -> VmRow:
     """Its owner has written it and said so."""
     stage.write(Save(ASKER, SQL))
     assert (stage.row().on, stage.row().saves) == (False, True)
-    stage.write(TakeStopped(SQL, life("a"), E1, "", saved=True))
+    stage.write(RecordStopped(SQL, life("a"), E1, "", saved=True))
     return stage.row()
 
 
@@ -47,10 +54,10 @@ def test_a_start_uses_the_file_only_once_its_memory_is_there() -> None:
 
     row = stage.row()
     assert (row.owner, row.epoch, row.spec.saved) == (A, E2, SavedState(E1, A))
-    assert "view" in stage.compared(GoOn(SQL, life("a"), E2))
-    stage.write(GoOn(SQL, life("a"), E2))
+    assert "view" in stage.compared(ConsumeSavedState(SQL, life("a"), E2))
+    stage.write(ConsumeSavedState(SQL, life("a"), E2))
     assert stage.row().spec.saved is None
-    assert GoOn(SQL, life("a"), E2).prepare(stage.state) is None, "once"
+    assert ConsumeSavedState(SQL, life("a"), E2).prepare(stage.state) is None, "once"
 
 
 def on_a_volume(stage: Stage) -> Stage:
@@ -69,22 +76,24 @@ def test_a_start_that_is_cut_leaves_the_file_for_the_next() -> None:
 
     row = stage.row()
     assert (row.owner, row.live, row.spec.saved) == (B, True, SavedState(E1))
-    assert GoOn(SQL, life("a"), E1).prepare(stage.state) is None, "the first one is too late"
+    assert ConsumeSavedState(SQL, life("a"), E1).prepare(stage.state) is None, (
+        "the first one is too late"
+    )
 
 
 def test_a_restored_guest_that_is_turned_off_before_it_went_on_keeps_the_file() -> None:
     stage = on_a_volume(Stage())
     stage.write(TurnOff(ASKER, SQL))
 
-    assert GoOn(SQL, life("a"), E1).prepare(stage.state) is None
-    stage.write(TakeStopped(SQL, life("a"), E1, ""))
+    assert ConsumeSavedState(SQL, life("a"), E1).prepare(stage.state) is None
+    stage.write(RecordStopped(SQL, life("a"), E1, ""))
     assert stage.row().spec.saved == SavedState(E1)
 
 
 def test_a_file_that_cannot_be_read_fails_the_group_and_stays() -> None:
     stage = on_a_volume(Stage())
     stage.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("RestartAction", 0),)))
-    stage.write(TakeStopped(SQL, life("a"), E1, "the saved state is damaged"))
+    stage.write(RecordStopped(SQL, life("a"), E1, "the saved state is damaged"))
     assert stage.row().failed == "the saved state is damaged"
 
     stage.write(Discard(ASKER, SQL))
@@ -98,7 +107,7 @@ def test_what_could_not_be_saved_is_on_again() -> None:
     stage.vm()
     stage.write(Save(ASKER, SQL))
 
-    write_set = stage.write(NotSaved(SQL, life("a"), E1, "no room"))
+    write_set = stage.write(RecordSaveFailure(SQL, life("a"), E1, "no room"))
 
     assert (stage.row().on, stage.row().live, stage.row().saves) == (True, True, None)
     assert ids_of(write_set) == [9035]
@@ -110,10 +119,10 @@ def test_what_could_not_be_saved_and_has_to_leave_is_turned_off() -> None:
     stage.node("a", stopped=True)
     assert node_key(A) in stage.state.cache.revisions
 
-    stage.write(NotSaved(SQL, life("a"), E1, "no room"))
+    stage.write(RecordSaveFailure(SQL, life("a"), E1, "no room"))
 
     assert (stage.row().on, stage.row().saves) == (True, False)
-    stage.write(TakeStopped(SQL, life("a"), E1, "", saved=True))
+    stage.write(RecordStopped(SQL, life("a"), E1, "", saved=True))
     assert stage.row().spec.saved is None, "it was told to be turned off"
 
 
@@ -122,7 +131,7 @@ def test_a_node_that_ends_before_it_has_saved_says_that_the_memory_is_lost() -> 
     stage.vm()
     stage.write(Save(ASKER, SQL))
 
-    write_set = stage.write(TakeStopped(SQL, life("a"), E1, "its worker died"))
+    write_set = stage.write(RecordStopped(SQL, life("a"), E1, "its worker died"))
 
     assert ids_of(write_set) == [1204, 9035]
     assert stage.row().spec.saved is None
@@ -151,11 +160,11 @@ def test_the_offline_action_counts_where_other_nodes_can_read_the_file() -> None
     shared = replace(row, spec=replace(row.spec, home=VolumeName("Volume1")))
     group = stage.state.cache.group(SQL)
 
-    assert not goes_by_file(row, group)
-    assert goes_by_file(shared, group)
-    assert not goes_by_file(replace(shared, on=False), group), "somebody has turned it off"
+    assert not saves_on_stop(row, group)
+    assert saves_on_stop(shared, group)
+    assert not saves_on_stop(replace(shared, on=False), group), "somebody has turned it off"
     stage.write(ConfigureResource(ASKER, "Virtual Machine sql01", (("OfflineAction", 0),)))
-    assert not goes_by_file(shared, stage.state.cache.group(SQL))
+    assert not saves_on_stop(shared, stage.state.cache.group(SQL))
 
 
 def test_a_group_is_taken_offline_by_its_offline_action() -> None:
@@ -199,7 +208,7 @@ def test_that_of_a_compatible_vm_goes_on_with_an_older_one() -> None:
     stage = Stage("ab")
     with_processors(stage, a=OLD, b=OLD)
     row = stage.vm(on=False, live=False)
-    given = fitted(replace(row.spec, compatible=True, saved=SavedState(E1)), NEW)
+    given = with_host_processor(replace(row.spec, compatible=True, saved=SavedState(E1)), NEW)
     stage.put("vm/sql01", replace(row, spec=given).data())
 
     stage.write(TurnOn(ASKER, SQL))
@@ -214,11 +223,11 @@ def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
 
     assert stage.declined(Relocate(ASKER, SQL, C)).code == "not-highly-available"
     assert stage.declined(Remove(ASKER, SQL)).code == "vm-saved"
-    assert stage.declined(LimitProcessor(ASKER, SQL, True)).code == "vm-saved"
+    assert stage.declined(SetProcessorCompatibility(ASKER, SQL, True)).code == "vm-saved"
     stage.die("a")
     stage.view("bc", number=2)
     assert "node a can run it" in stage.declined(TurnOn(ASKER, SQL)).message
-    assert Give(SQL).prepare(stage.state) is None, "it is wanted by nobody"
+    assert PlaceVm(SQL).prepare(stage.state) is None, "it is wanted by nobody"
 
 
 def test_a_vm_that_is_being_saved_can_be_turned_off_instead() -> None:

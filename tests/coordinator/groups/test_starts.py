@@ -1,6 +1,6 @@
 import pytest
 
-from coordinator.groups.starts import IN_FLIGHT_MAX, Starts, is_starting
+from coordinator.groups.starts import IN_FLIGHT_MAX, StartLimiter, is_starting
 from protocol.messages import VmReport
 from protocol.names import Epoch, Hold, VmName
 from tests.coordinator.stage import SQL, A, Stage
@@ -11,24 +11,26 @@ def names(count: int) -> list[VmName]:
 
 
 def test_32_start_at_once_and_the_rest_follow_in_their_order() -> None:
-    starts = Starts()
-    begun = [vm for vm in names(40) if starts.may_begin(A, vm)]
+    starts = StartLimiter()
+    begun = [vm for vm in names(40) if starts.try_acquire(A, vm)]
 
     assert begun == names(40)[:IN_FLIGHT_MAX]
     assert starts.is_queued(A, VmName("vm032"))
-    assert starts.ended(A, VmName("vm007")) == "vm032"
-    assert starts.may_begin(A, VmName("vm032"))
-    assert not starts.may_begin(A, VmName("vm039"))
-    assert starts.ended(A, VmName("vm036")) is None, "it was waiting, and is gone: nothing is free"
-    assert starts.ended(A, VmName("vm001")) == "vm033"
+    assert starts.release(A, VmName("vm007")) == "vm032"
+    assert starts.try_acquire(A, VmName("vm032"))
+    assert not starts.try_acquire(A, VmName("vm039"))
+    assert starts.release(A, VmName("vm036")) is None, (
+        "it was waiting, and is gone: nothing is free"
+    )
+    assert starts.release(A, VmName("vm001")) == "vm033"
 
 
 def test_what_is_starting_may_be_told_again() -> None:
-    starts = Starts()
+    starts = StartLimiter()
     for vm in names(32):
-        starts.may_begin(A, vm)
+        starts.try_acquire(A, vm)
 
-    assert starts.may_begin(A, VmName("vm005"))
+    assert starts.try_acquire(A, VmName("vm005"))
 
 
 @pytest.mark.parametrize(
@@ -54,7 +56,7 @@ def test_what_is_in_flight_is_seen_from_orders_and_reports(
     if report is not None:
         agent.vms[SQL] = report
     if asked:
-        agent.asked[SQL] = (Epoch(asked), 0.0)
+        agent.start_requests[SQL] = (Epoch(asked), 0.0)
     if online:
         agent.online[SQL] = Epoch(online)
 
@@ -62,10 +64,10 @@ def test_what_is_in_flight_is_seen_from_orders_and_reports(
 
 
 def test_a_pass_counts_anew_what_is_in_flight() -> None:
-    stage, starts = Stage(), Starts()
+    stage, starts = Stage(), StartLimiter()
     for vm in names(40):
-        starts.may_begin(A, vm)
+        starts.try_acquire(A, vm)
         stage.vm(vm)
     starts.recount(stage.state)
 
-    assert starts.may_begin(A, VmName("vm039")), "all are online"
+    assert starts.try_acquire(A, VmName("vm039")), "all are online"

@@ -2,8 +2,8 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.groups.ownership import Give
-from coordinator.groups.stops import Deadlocked, Retry, TakeStopped
+from coordinator.groups.ownership import PlaceVm
+from coordinator.groups.stops import Deadlocked, RecordStopped, Retry
 from coordinator.store.group_rows import CONFIGURATION, GroupRow, ResourceRow, Settings, group_key
 from protocol.names import Decision, Epoch, VmName
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, B, C, Stage, ids_of, life
@@ -15,7 +15,7 @@ def test_a_stop_that_was_asked_for_takes_the_vm_offline() -> None:
     stage = Stage()
     stage.vm(on=False, epoch=3)
 
-    write_set = stage.write(TakeStopped(SQL, life("a"), Epoch(3), ""))
+    write_set = stage.write(RecordStopped(SQL, life("a"), Epoch(3), ""))
     assert ids_of(write_set) == [1204]
     assert (stage.row().live, stage.row().failed, stage.row().epoch) == (False, "", 3)
 
@@ -26,7 +26,7 @@ def test_a_stop_under_an_earlier_epoch_releases_nothing(reason: str) -> None:
     stage = Stage()
     stage.vm(epoch=3)
 
-    assert TakeStopped(SQL, life("a"), Epoch(2), reason).prepare(stage.state) is None
+    assert RecordStopped(SQL, life("a"), Epoch(2), reason).prepare(stage.state) is None
     assert stage.row().live
 
 
@@ -35,15 +35,15 @@ def test_a_stop_by_another_life_than_the_owners_releases_nothing() -> None:
     stage.vm(epoch=3)
 
     for other in (life("a", 2), life("b")):
-        assert TakeStopped(SQL, other, Epoch(3), "").prepare(stage.state) is None
-    assert TakeStopped(VmName("nope"), life("a"), Epoch(3), "").prepare(stage.state) is None
+        assert RecordStopped(SQL, other, Epoch(3), "").prepare(stage.state) is None
+    assert RecordStopped(VmName("nope"), life("a"), Epoch(3), "").prepare(stage.state) is None
 
 
 def test_a_vm_that_fails_in_mid_attempt_takes_the_attempt_with_it() -> None:
     stage = Stage()
     stage.vm()
     stage.attempt()
-    crash = TakeStopped(SQL, life("a"), Epoch(1), "its worker ended")
+    crash = RecordStopped(SQL, life("a"), Epoch(1), "its worker ended")
 
     assert {"vm/sql01", "attempt/000000001"} <= stage.compared(crash)
     stage.write(crash)
@@ -63,9 +63,9 @@ def configured(stage: Stage, group: Settings = (), machine: Settings = ()) -> No
 def crash(stage: Stage, reason: str = "crash") -> list[int]:
     row = stage.row()
     assert row.owner_incarnation is not None
-    ids = ids_of(stage.write(TakeStopped(SQL, row.owner_incarnation, row.epoch, reason)))
-    if not stage.row().live and Give(SQL).prepare(stage.state) is not None:
-        stage.write(Give(SQL))
+    ids = ids_of(stage.write(RecordStopped(SQL, row.owner_incarnation, row.epoch, reason)))
+    if not stage.row().live and PlaceVm(SQL).prepare(stage.state) is not None:
+        stage.write(PlaceVm(SQL))
     return ids
 
 
@@ -81,7 +81,7 @@ def test_a_failing_vm_is_restarted_in_place_then_fails_over_and_at_last_stays_fa
 
     assert crash(stage) == [1069, 1254], "two failovers in six hours is what two other nodes allow"
     assert (stage.row().failed, stage.row().live) == ("crash", False)
-    assert Give(SQL).prepare(stage.state) is None
+    assert PlaceVm(SQL).prepare(stage.state) is None
 
 
 def test_after_its_period_a_failure_is_forgotten() -> None:
@@ -129,7 +129,7 @@ def test_with_no_other_node_to_go_to_it_stays_failed_and_is_tried_again_in_an_ho
     assert Retry(SQL).prepare(stage.state) is None, "not yet"
     stage.state.now += 3601
     stage.write(Retry(SQL))
-    stage.write(Give(SQL))
+    stage.write(PlaceVm(SQL))
     assert (stage.row().owner, stage.row().failed) == (A, "")
     assert stage.state.cache.group(SQL).machine.restarts == 0
 
@@ -160,7 +160,7 @@ def test_a_vm_without_room_elsewhere_does_not_fail_over() -> None:
 def test_the_configuration_has_a_policy_of_its_own() -> None:
     stage = Stage()
     stage.vm()
-    stage.write(TakeStopped(SQL, life("a"), Epoch(1), "test", CONFIGURATION))
+    stage.write(RecordStopped(SQL, life("a"), Epoch(1), "test", CONFIGURATION))
 
     group = stage.state.cache.group(SQL)
     assert (group.configuration.restarts, group.machine.restarts) == (1, 0)
@@ -171,9 +171,9 @@ def test_a_group_that_moves_starts_where_it_was_to_go() -> None:
     stage.vm()
     stage.put(group_key(SQL), replace(GroupRow(SQL), move_to=C).data())
 
-    write_set = stage.write(TakeStopped(SQL, life("a"), Epoch(1), ""))
+    write_set = stage.write(RecordStopped(SQL, life("a"), Epoch(1), ""))
     assert ids_of(write_set) == [1204]
-    stage.write(Give(SQL))
+    stage.write(PlaceVm(SQL))
     assert (stage.row().owner, stage.row().epoch) == (C, 2)
     assert stage.state.cache.group(SQL).move_to is None
 
@@ -187,5 +187,5 @@ def test_a_stop_that_is_never_answered_is_told_once_and_frees_nothing() -> None:
     assert stage.row().live, "nobody else may start it"
     assert "removed from the membership" in stage.row().waiting
     assert stuck.prepare(stage.state) is None
-    stage.write(TakeStopped(SQL, life("a"), Epoch(1), ""))
+    stage.write(RecordStopped(SQL, life("a"), Epoch(1), ""))
     assert stage.row().waiting == ""

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import LimitProcessor, Remove, TurnOn
+from coordinator.groups.lifecycle import Remove, SetProcessorCompatibility, TurnOn
 from coordinator.groups.saving import Discard
 from coordinator.groups.transfers import EndTransfer, Export, Import
 from coordinator.requests import CreateVm
@@ -39,7 +39,7 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
     stage.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(Epoch(1)))).data())
 
     plans: list[Plan] = [
-        *(TurnOn(ASKER, SQL), Remove(ASKER, SQL), LimitProcessor(ASKER, SQL, True)),
+        *(TurnOn(ASKER, SQL), Remove(ASKER, SQL), SetProcessorCompatibility(ASKER, SQL, True)),
         *(Discard(ASKER, SQL), EXPORT),
     ]
     refused = [stage.declined(plan).code for plan in plans]

@@ -11,8 +11,8 @@ import aiohttp
 
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
-from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.registry import Operations, routes
+from coordinator.io.api.event_stream import EventStream
+from coordinator.io.api.handlers.registry import Handlers, routes
 from coordinator.io.api.server import application
 from coordinator.io.driver import Driver
 from coordinator.io.program import serve_http
@@ -20,20 +20,20 @@ from coordinator.store.interface import Store
 from lab import polling
 from lab.simulation.store import InstantStore
 from protocol.errors import PeerUnreachable
-from protocol.installation import READY, Installation
+from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.io.clock import boottime
 from protocol.io.link import Link, open_link, serve_links
 from protocol.messages import (
+    AttemptAbandoned,
+    BlackoutPart,
     ChangeInstallation,
-    Consented,
+    CommitRequest,
     Decided,
     Ended,
     FromAgent,
-    GaveUp,
     Hello,
     InstallationChanged,
     Migrate,
-    Part,
     Ping,
     Pong,
     Progress,
@@ -84,7 +84,7 @@ class ScriptedAgent:
     heard: list[Any] = field(default_factory=list)
     link: Link | None = None
     closed: asyncio.Event = field(default_factory=asyncio.Event)
-    installation: Installation = READY
+    installation: Installation = DEFAULT_INSTALLATION
     storage: Callable[[Any], list[FromAgent]] | None = None
     """What it answers to orders about disks, in tests that are about them."""
 
@@ -144,7 +144,7 @@ class ScriptedAgent:
                 self.vms.pop(vm, None)
                 return [VmStopped(cluster, term, me, vm, epoch)]
             case ChangeInstallation(cluster, term, _, request, clustering, ways):
-                self.installation = self.installation.changed(clustering, dict(ways))
+                self.installation = self.installation.with_changes(clustering, dict(ways))
                 return [InstallationChanged(cluster, term, me, request, self.installation)]
             case Reserve(cluster, term, _, attempt, vm, epoch):
                 return [Reserved(cluster, term, me, attempt, vm, epoch)]
@@ -160,7 +160,7 @@ class ScriptedAgent:
         going = Progress(*said, Step.FIRST_ROUND, MANAGEMENT, 100, 100, FIRST)
         if not self.consents:
             return [going]
-        return [going, Consented(*said, order.vm, order.epoch)]
+        return [going, CommitRequest(*said, order.vm, order.epoch)]
 
     def _ends(self, decided: Decided) -> list[FromAgent]:
         is_source = any(isinstance(m, Migrate) and m.attempt == decided.attempt for m in self.heard)
@@ -171,8 +171,12 @@ class ScriptedAgent:
             self.vms[decided.vm] = decided.epoch
         said = (decided.cluster, decided.term, self.incarnation, decided.attempt)
         if not is_source:
-            return [Ended(*said, False, decided.decision, (Part("resume", 0.004),))]
-        parts = (Part("pause", 0.001), Part("last pages", 0.002), Part("commit", 0.003))
+            return [Ended(*said, False, decided.decision, (BlackoutPart("resume", 0.004),))]
+        parts = (
+            BlackoutPart("pause", 0.001),
+            BlackoutPart("last pages", 0.002),
+            BlackoutPart("commit", 0.003),
+        )
         return [Ended(*said, True, decided.decision, parts, True, (FIRST,), "little is left")]
 
     async def report(self, order: Migrate, pages_sent: int) -> None:
@@ -183,7 +187,7 @@ class ScriptedAgent:
     async def give_up(self, order: Migrate, reason: str) -> None:
         assert self.link is not None
         said = (order.cluster, order.term, self.incarnation, order.attempt, order.vm, order.epoch)
-        await self.link.send(GaveUp(*said, True, Step.ROUND, reason))
+        await self.link.send(AttemptAbandoned(*said, True, Step.ROUND, reason))
 
 
 @dataclass
@@ -252,7 +256,7 @@ class Bench(Operator):
     """The same, in one process with the coordinator."""
 
     driver: Driver
-    feed: Feed
+    feed: EventStream
 
 
 class Stream:
@@ -293,9 +297,9 @@ async def coordinator(
     )
     core = CoordinatorCore(config, boottime())
     driver = Driver(core, store, "here")
-    feed = Feed(store, driver.picture)
-    driver.watched_by(feed)
-    operations = Operations(driver, feed, Timing(), ask_s)
+    feed = EventStream(store, driver.snapshot)
+    driver.set_observer(feed)
+    operations = Handlers(driver, feed, Timing(), ask_s)
     close, api = await serve_http(application(routes(operations), feed), "127.0.0.1", 0)
     try:
         async with (

@@ -5,39 +5,39 @@ import random
 import pytest
 
 from coordinator.leadership.candidacy import (
-    ASIDE_S,
-    LOOK_S,
+    COOLDOWN_S,
     MARGIN,
-    PATIENCE_FIRST_S,
+    POLL_INTERVAL_S,
+    QUORUM_TIMEOUT_MIN_S,
     Action,
     Campaign,
     Candidacy,
-    Decides,
+    Candidate,
     Deposed,
+    ElectionRole,
     Event,
-    GiveBack,
-    Keep,
-    Kept,
+    HolderObserved,
     Lead,
     LeaseEnded,
-    LetGo,
-    Look,
-    Looked,
+    LeaseRenewed,
     NotWon,
-    Rival,
-    Standing,
+    QuorumChanged,
+    ReadHolder,
+    RenewLease,
+    RevokeLease,
+    StepDown,
     Tick,
     Won,
 )
 
 LEASE_S = 3.0
-OTHER = Rival("c2", "http://c2")
+OTHER = Candidate("c2", "http://c2")
 
 
 def elected(now: float = 100.0) -> Candidacy:
     one = Candidacy(LEASE_S, now)
-    assert one.handle(Tick(), now) == (Look(),)
-    assert one.handle(Looked(None), now) == (Campaign(),)
+    assert one.handle(Tick(), now) == (ReadHolder(),)
+    assert one.handle(HolderObserved(None), now) == (Campaign(),)
     assert one.handle(Won(now), now) == (Lead(),)
     return one
 
@@ -45,60 +45,60 @@ def elected(now: float = 100.0) -> Candidacy:
 def test_a_follower_looks_again_and_again_and_leaves_a_held_election_alone() -> None:
     one = Candidacy(LEASE_S, 100.0)
     assert one.wake_at() == 100.0
-    assert one.handle(Tick(), 100.0) == (Look(),)
-    assert one.handle(Looked(OTHER), 100.1) == ()
+    assert one.handle(Tick(), 100.0) == (ReadHolder(),)
+    assert one.handle(HolderObserved(OTHER), 100.1) == ()
     assert one.holder == OTHER
     assert one.handle(Tick(), 100.1) == ()
-    assert one.wake_at() == 100.0 + LOOK_S
-    assert one.handle(Tick(), one.wake_at()) == (Look(),)
+    assert one.wake_at() == 100.0 + POLL_INTERVAL_S
+    assert one.handle(Tick(), one.wake_at()) == (ReadHolder(),)
 
 
 def test_an_election_that_another_won_is_looked_at_again() -> None:
     one = Candidacy(LEASE_S, 100.0)
-    one.handle(Looked(None), 100.0)
-    assert one.standing is Standing.CAMPAIGNING
+    one.handle(HolderObserved(None), 100.0)
+    assert one.role is ElectionRole.CAMPAIGNING
     assert one.handle(Tick(), 101.0) == ()
     assert one.handle(NotWon(), 101.0) == ()
-    assert one.handle(Tick(), one.wake_at()) == (Look(),)
+    assert one.handle(Tick(), one.wake_at()) == (ReadHolder(),)
 
 
 def test_a_leader_keeps_its_lease_and_counts_it_from_when_it_asked() -> None:
     one = elected()
-    assert one.handle(Tick(), one.wake_at()) == (Keep(),)
-    one.handle(Kept(101.0), 101.4)
-    assert one.handle(Tick(), 101.0 + LEASE_S * MARGIN - 0.01) == (Keep(),)
-    assert one.standing is Standing.ELECTED
+    assert one.handle(Tick(), one.wake_at()) == (RenewLease(),)
+    one.handle(LeaseRenewed(101.0), 101.4)
+    assert one.handle(Tick(), 101.0 + LEASE_S * MARGIN - 0.01) == (RenewLease(),)
+    assert one.role is ElectionRole.ELECTED
     let_go, give_back = one.handle(Tick(), 101.0 + LEASE_S * MARGIN)
-    assert isinstance(let_go, LetGo)
-    assert give_back == GiveBack()
+    assert isinstance(let_go, StepDown)
+    assert give_back == RevokeLease()
 
 
 @pytest.mark.parametrize("event", [LeaseEnded(), Deposed()])
 def test_a_leader_that_lost_its_right_lets_go_at_once(event: Event) -> None:
     one = elected()
     let_go, give_back = one.handle(event, 100.5)
-    assert isinstance(let_go, LetGo)
-    assert give_back == GiveBack()
-    assert one.standing is Standing.FOLLOWER
+    assert isinstance(let_go, StepDown)
+    assert give_back == RevokeLease()
+    assert one.role is ElectionRole.FOLLOWER
 
 
-@pytest.mark.parametrize("event", [Tick(), Decides(True), Kept(100.5)])
+@pytest.mark.parametrize("event", [Tick(), QuorumChanged(True), LeaseRenewed(100.5)])
 def test_a_leader_that_was_frozen_lets_go_with_the_first_event_of_any_kind(event: Event) -> None:
     one = elected()
     first = one.handle(event, 160.0)
-    assert isinstance(first[0], LetGo)
+    assert isinstance(first[0], StepDown)
 
 
 def test_a_victory_that_is_told_too_late_is_none() -> None:
     one = Candidacy(LEASE_S, 100.0)
-    one.handle(Looked(None), 100.0)
-    assert one.handle(Won(100.0), 103.0) == (GiveBack(),)
-    assert one.standing is Standing.FOLLOWER
+    one.handle(HolderObserved(None), 100.0)
+    assert one.handle(Won(100.0), 103.0) == (RevokeLease(),)
+    assert one.role is ElectionRole.FOLLOWER
 
 
 def test_one_that_no_quorum_comes_to_makes_room_and_waits_longer_the_next_time() -> None:
     one, now = elected(), 100.0
-    one.handle(Decides(False), now)
+    one.handle(QuorumChanged(False), now)
 
     def led_in_vain() -> tuple[float, float]:
         """When it began, and when it made room."""
@@ -106,31 +106,33 @@ def test_one_that_no_quorum_comes_to_makes_room_and_waits_longer_the_next_time()
         begun = now
         while True:
             now += 0.1
-            if one.standing is not Standing.ELECTED:
+            if one.role is not ElectionRole.ELECTED:
                 return begun, now
             for action in one.handle(Tick(), now):
-                if isinstance(action, Keep):
-                    one.handle(Kept(now), now)
+                if isinstance(action, RenewLease):
+                    one.handle(LeaseRenewed(now), now)
 
     begun, ended = led_in_vain()
-    assert ended - begun == pytest.approx(PATIENCE_FIRST_S, abs=0.3)
-    assert one.handle(Looked(None), now) == (), "it leaves the election to others for a while"
-    now += ASIDE_S + 0.1
-    assert one.handle(Looked(None), now) == (Campaign(),)
+    assert ended - begun == pytest.approx(QUORUM_TIMEOUT_MIN_S, abs=0.3)
+    assert one.handle(HolderObserved(None), now) == (), (
+        "it leaves the election to others for a while"
+    )
+    now += COOLDOWN_S + 0.1
+    assert one.handle(HolderObserved(None), now) == (Campaign(),)
     one.handle(Won(now), now)
     begun, ended = led_in_vain()
-    assert ended - begun == pytest.approx(2 * PATIENCE_FIRST_S, abs=0.3)
+    assert ended - begun == pytest.approx(2 * QUORUM_TIMEOUT_MIN_S, abs=0.3)
 
 
 def test_one_that_decides_stays_however_long() -> None:
     one = elected()
-    one.handle(Decides(True), 100.0)
+    one.handle(QuorumChanged(True), 100.0)
     for step in range(1, 1000):
         now = 100.0 + step * 0.25
         for action in one.handle(Tick(), now):
-            assert action == Keep()
-            one.handle(Kept(now), now)
-    assert one.standing is Standing.ELECTED
+            assert action == RenewLease()
+            one.handle(LeaseRenewed(now), now)
+    assert one.role is ElectionRole.ELECTED
 
 
 class Etcd:
@@ -148,20 +150,20 @@ class Etcd:
 
 def answered(etcd: Etcd, me: str, action: Action, now: float) -> Event | None:
     match action:
-        case Look():
+        case ReadHolder():
             holder = etcd.at(now)
-            return Looked(None if holder is None else Rival(holder, ""))
+            return HolderObserved(None if holder is None else Candidate(holder, ""))
         case Campaign():
             if etcd.at(now) is not None:
                 return NotWon()
             etcd.holder, etcd.until = me, now + LEASE_S
             return Won(now)
-        case Keep():
+        case RenewLease():
             if etcd.at(now) != me:
                 return LeaseEnded()
             etcd.until = now + LEASE_S
-            return Kept(now)
-        case GiveBack() if etcd.holder == me:
+            return LeaseRenewed(now)
+        case RevokeLease() if etcd.holder == me:
             etcd.holder = None
     return None
 
@@ -181,7 +183,7 @@ def test_never_do_two_lead_and_soon_somebody_does(seed: int) -> None:
                 frozen[name] = now + chance.choice((1.0, 5.0))
             if now < frozen[name] or now < one.wake_at():
                 continue
-            todo = list(one.handle(Decides(one.standing is Standing.ELECTED), now))
+            todo = list(one.handle(QuorumChanged(one.role is ElectionRole.ELECTED), now))
             todo += one.handle(Tick(), now)
             while todo:
                 event = answered(etcd, name, todo.pop(0), now)
@@ -192,7 +194,7 @@ def test_never_do_two_lead_and_soon_somebody_does(seed: int) -> None:
         awake = [
             name
             for name, one in all_of_them.items()
-            if one.standing is Standing.ELECTED and now >= frozen[name] and now < one.wake_at() + 1
+            if one.role is ElectionRole.ELECTED and now >= frozen[name] and now < one.wake_at() + 1
         ]
         assert len(awake) <= 1, (seed, now, awake)
         open_since = None if awake or any(now < f for f in frozen.values()) else open_since or now

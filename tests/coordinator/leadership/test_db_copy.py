@@ -1,18 +1,18 @@
 """Who holds the disk witness is given the cluster database: when it changed, and not too often."""
 
 from coordinator.eventlog import entries
-from coordinator.leadership.db_copy import AGAIN_S, PAUSE_S
+from coordinator.leadership.db_copy import MIN_INTERVAL_S, RETRY_INTERVAL_S
 from coordinator.requests import CreateVm, SetWeight
-from coordinator.store.database import unpacked
+from coordinator.store.database import deserialize
 from protocol.chunks import PART_BYTES
-from protocol.messages import CopyKept, KeepCopy
+from protocol.messages import WitnessCopyWritten, WriteWitnessCopy
 from protocol.names import NodeName, Term, VmName
 from tests.coordinator.agent import Register
 from tests.coordinator.driver import World, with_vm
 from tests.coordinator.ground import MIB, MOVE, SQL, C, spec
 from tests.coordinator.quorum.test_assignment import DISK, NODES_DISK, NODES_SHARE, SHARE, lab
 
-NOT_KEPT = entries.copy_not_kept(NodeName("a"), "").id
+NOT_KEPT = entries.database_copy_failed(NodeName("a"), "").id
 
 
 def disk(names: str = "ab") -> World:
@@ -25,23 +25,23 @@ def register(world: World) -> Register:
     return found
 
 
-def given(world: World) -> list[KeepCopy]:
+def given(world: World) -> list[WriteWitnessCopy]:
     """The copies that were given out, by their first parts."""
-    orders = [send.message for send in world.sent(KeepCopy)]
-    return [order for order in orders if isinstance(order, KeepCopy) and order.part == 0]
+    orders = [send.message for send in world.sent(WriteWitnessCopy)]
+    return [order for order in orders if isinstance(order, WriteWitnessCopy) and order.part == 0]
 
 
 def kept(world: World) -> set[str]:
     """The VMs that the copy on the disk knows."""
     parts = register(world).copy
     content = b"".join(part.content for part in parts)
-    found = unpacked(content, parts[0].term, parts[0].revision)
+    found = deserialize(content, parts[0].term, parts[0].revision)
     return set(found.cache.vms)
 
 
 def test_the_holder_is_given_the_database_and_it_says_what_the_store_says() -> None:
     world = with_vm(disk())
-    world.after(PAUSE_S + 2)
+    world.after(MIN_INTERVAL_S + 2)
 
     assert kept(world) == {SQL}
     newest = given(world)[-1]
@@ -67,7 +67,7 @@ def test_many_changes_make_few_copies() -> None:
     for number in range(40):
         world.ask(CreateVm(VmName(f"vm{number}"), spec(MIB), None, False))
         world.after(0.25)
-    world.after(PAUSE_S + 2)
+    world.after(MIN_INTERVAL_S + 2)
 
     assert len(given(world)) - before <= 6
     assert len(kept(world)) == 40
@@ -101,7 +101,7 @@ def test_a_thousand_vms_fit_and_travel_in_parts() -> None:
     for number in range(1000):
         world.ask_later(CreateVm(VmName(f"vm{number:04}"), spec(4096), None, False))
     world.drain()
-    world.after(PAUSE_S + 2)
+    world.after(MIN_INTERVAL_S + 2)
 
     assert len(kept(world)) == 1000
     assert all(len(part.content) <= PART_BYTES for part in register(world).copy)
@@ -131,12 +131,12 @@ def test_a_disk_that_takes_no_copy_is_told_of_once_and_tried_again() -> None:
     world = disk()
     register(world).full = "it is full"
     with_vm(world)
-    world.after(3 * AGAIN_S)
+    world.after(3 * RETRY_INTERVAL_S)
     assert world.events().count(NOT_KEPT) == 1
     assert world.core.leads
 
     register(world).full = ""
-    world.after(AGAIN_S + 2)
+    world.after(RETRY_INTERVAL_S + 2)
     assert kept(world) == {SQL}
     register(world).full = "it is full again"
     world.ask(CreateVm(VmName("more"), spec(), None, False))
@@ -147,8 +147,8 @@ def test_a_disk_that_takes_no_copy_is_told_of_once_and_tried_again() -> None:
 def test_an_answer_for_another_term_counts_for_nothing() -> None:
     world = disk()
 
-    def lie(order: KeepCopy) -> None:
-        liar.say(CopyKept(order.cluster, Term(99), order.incarnation, order.revision))
+    def lie(order: WriteWitnessCopy) -> None:
+        liar.say(WitnessCopyWritten(order.cluster, Term(99), order.incarnation, order.revision))
 
     liar = next(agent for agent in world.agents.values() if agent.name == "a")
     liar.keep = lie  # type: ignore[method-assign]
@@ -156,6 +156,6 @@ def test_an_answer_for_another_term_counts_for_nothing() -> None:
     world.after(10)
     before = len(given(world))
 
-    world.after(AGAIN_S + 2)
+    world.after(RETRY_INTERVAL_S + 2)
 
     assert len(given(world)) > before, "it was never kept"

@@ -5,10 +5,10 @@ from collections.abc import Callable
 import pytest
 
 from coordinator.actions import Transact
-from coordinator.leadership.db_import import imports
+from coordinator.leadership.db_import import import_plans
 from coordinator.requests import Declined, FormCluster
 from coordinator.store import database
-from coordinator.store.database import Snapshot, rows_of
+from coordinator.store.database import Snapshot, export_rows
 from coordinator.store.import_row import IMPORT
 from coordinator.store.interface import Applied, Indefinite, Result
 from protocol.names import Term
@@ -109,7 +109,7 @@ def test_answers_that_are_lost_change_nothing() -> None:
 
 def snapshot(world: World) -> Snapshot:
     cache = world.core._context.state.cache
-    return database.unpacked(database.packed(cache), Term(3), 7)
+    return database.deserialize(database.serialize(cache), Term(3), 7)
 
 
 def test_what_the_copy_has_not_goes() -> None:
@@ -118,7 +118,9 @@ def test_what_the_copy_has_not_goes() -> None:
     with_vm(old, "later")
     store = old.core._context.state.cache
 
-    gone = {key for plan in imports(store, found) for key, value in plan.writes if value is None}
+    gone = {
+        key for plan in import_plans(store, found) for key, value in plan.writes if value is None
+    }
 
     assert gone == {"vm/later"}
 
@@ -126,11 +128,11 @@ def test_what_the_copy_has_not_goes() -> None:
 def test_the_rows_that_make_a_cluster_come_last() -> None:
     found = snapshot(many())
     store = lost(World("")).core._context.state.cache
-    plans = list(imports(store, found))
+    plans = list(import_plans(store, found))
 
     assert plans[0].is_first
     assert [key for key, _ in plans[-1].writes] == ["cluster", "view"]
     assert all(len(plan.writes) <= 100 for plan in plans)
     assert {key for plan in plans for key, _ in plan.writes} | {"counter"} == set(
-        rows_of(found.cache)
+        export_rows(found.cache)
     )

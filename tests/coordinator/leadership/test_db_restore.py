@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.leadership.db_restore import ANSWER_MAX_S
+from coordinator.leadership.db_restore import READ_TIMEOUT_S
 from coordinator.requests import CreateVm, Declined, ForceQuorum, FormCluster, StartVm
-from protocol.messages import CopyOffered, TurnedAway, WantCopy
+from protocol.messages import HelloRejected, ReadWitnessCopy, WitnessCopyPart
 from protocol.names import Epoch, NodeName, Term, ViewNumber, VmName
 from tests.coordinator.agent import Scripted
 from tests.coordinator.driver import with_vm
@@ -82,8 +82,8 @@ def test_a_share_keeps_no_database_and_its_nodes_are_turned_away() -> None:
     second.after(30)
 
     assert rows(second) == {}
-    assert not second.sent(WantCopy)
-    assert len(second.sent(TurnedAway)) == 2
+    assert not second.sent(ReadWitnessCopy)
+    assert len(second.sent(HelloRejected)) == 2
 
 
 def test_a_disk_without_a_copy_turns_its_nodes_away() -> None:
@@ -96,7 +96,7 @@ def test_a_disk_without_a_copy_turns_its_nodes_away() -> None:
 
     assert rows(second) == {}
     assert second.links == {}
-    assert second.sent(TurnedAway)
+    assert second.sent(HelloRejected)
 
 
 def test_a_node_of_another_cluster_does_not_keep_anybody_from_forming_one() -> None:
@@ -180,7 +180,7 @@ def test_bytes_that_are_no_database_are_refused(content: bytes) -> None:
     (part,) = register.copy
     register.copy = (replace(part, content=content),)
     second = lost(world, "a", "b")
-    second.after(2 * ANSWER_MAX_S + 5)
+    second.after(2 * READ_TIMEOUT_S + 5)
 
     assert rows(second) == {}
     assert second.core.leads, "and it can form another cluster"
@@ -191,7 +191,7 @@ def test_parts_that_nobody_asked_for_are_not_looked_at() -> None:
     assert world["a"].witness is not None
     (part,) = world["a"].witness.copy
     head = (world["b"].known, Term(1), world["b"].incarnation)
-    offer = CopyOffered(*head, part.term, part.revision, 0, 1, part.content)
+    offer = WitnessCopyPart(*head, part.term, part.revision, 0, 1, part.content)
     before = rows(world)
 
     world["b"].say(offer)
@@ -207,11 +207,11 @@ def test_a_node_that_does_not_answer_is_passed_over() -> None:
     other = next(agent for agent in second.agents.values() if not agent.holds)
     holder.offer = lambda order: None  # type: ignore[method-assign]
     second.connect("a", "b")
-    second.after(2 * ANSWER_MAX_S)
+    second.after(2 * READ_TIMEOUT_S)
     second.connect(holder.name)
     second.after(2)
 
-    assert {int(send.link) for send in second.sent(WantCopy)} >= {1, 2}
+    assert {int(send.link) for send in second.sent(ReadWitnessCopy)} >= {1, 2}
     assert "vm/sql01" in rows(second), other.name
 
 
@@ -248,7 +248,7 @@ def test_who_forces_the_quorum_need_not_wait_for_the_copy() -> None:
     second = on(world, backup, "a", "b")
     second.after(5)
     second.ask(ForceQuorum((A, B), oath=True))
-    second.after(TIMING.outlast_s + 5)
+    second.after(TIMING.grant_expiry_s + 5)
 
     assert second.core.leads
 

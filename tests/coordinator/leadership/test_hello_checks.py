@@ -5,14 +5,14 @@ from dataclasses import replace
 import pytest
 
 from coordinator.actions import CloseLink, Send
-from coordinator.events import LinkId, Said
+from coordinator.events import AgentMessage, LinkId
 from coordinator.txn.state import LEAP_MAX
 from protocol.codec import encode
 from protocol.messages import (
     AttemptReport,
     Hello,
+    HelloRejected,
     Pong,
-    TurnedAway,
     VmReport,
     WitnessChanged,
     WitnessStatus,
@@ -54,10 +54,10 @@ def stranger(
 def answer(world: World, hello: Hello) -> str:
     """Why it was turned away; empty if it was not."""
     world.actions.clear()
-    world.inbox.append(Said(STRANGER, hello))
+    world.inbox.append(AgentMessage(STRANGER, hello))
     world.drain()
     for action in world.actions:
-        if isinstance(action, Send) and isinstance(action.message, TurnedAway):
+        if isinstance(action, Send) and isinstance(action.message, HelloRejected):
             assert action.link == STRANGER
             assert CloseLink(STRANGER, action.message.reason) in world.actions
             return action.message.reason
@@ -118,7 +118,7 @@ def test_before_it_leads_strangers_count_for_nothing_either() -> None:
     second.now = first.now
     second.begin()
     said = replace(stranger("x", cluster=ClusterId("another")), view=ViewNumber(1000))
-    second.inbox.append(Said(STRANGER, said))
+    second.inbox.append(AgentMessage(STRANGER, said))
     second.connect()
 
     assert second.core.leads
@@ -157,7 +157,7 @@ def test_a_number_that_no_leader_can_have_reached_is_turned_away(
         reason = next(
             a.message.reason
             for a in world.actions
-            if isinstance(a, Send) and isinstance(a.message, TurnedAway)
+            if isinstance(a, Send) and isinstance(a.message, HelloRejected)
         )
     assert f"{word} {FAR}" in reason
     assert reason.endswith(".")
@@ -174,7 +174,7 @@ def test_an_epoch_that_no_leader_can_have_reached_raises_nothing() -> None:
     reports = (VmReport(SQL, Epoch(FAR), True, Hold.NONE, steps=1),)
     pong = Pong(agent.known, agent.term, agent.incarnation, 1, ViewNumber(1), 5.0, (), reports)
 
-    world.inbox.append(Said(world.links[NodeName("b")], pong))
+    world.inbox.append(AgentMessage(world.links[NodeName("b")], pong))
     world.drain()
 
     assert world.row("vm/sql01")["epoch"] == row["epoch"]

@@ -1,5 +1,13 @@
 from coordinator.actions import CloseLink, ReadRows, Send, TakeTerm, Transact
-from coordinator.events import Answered, LinkId, RowsRead, Said, StoreFailed, TermTaken, Tick
+from coordinator.events import (
+    AgentMessage,
+    LinkId,
+    RowsRead,
+    StoreFailed,
+    TermTaken,
+    Tick,
+    TxnCompleted,
+)
 from coordinator.requests import Declined, FormCluster, StartVm, Unknown
 from coordinator.requests import StopVm as TurnOff
 from coordinator.store.interface import Indefinite, StaleTerm
@@ -22,7 +30,7 @@ def test_without_a_cluster_it_leads_an_empty_lab_at_once() -> None:
 
     assert world.core.leads
     world.connect()
-    assert [node["name"] for node in world.core.picture().available] == ["a", "b"]
+    assert [node["name"] for node in world.core.snapshot().available] == ["a", "b"]
 
 
 def test_it_decides_nothing_before_a_quorum_said_hello() -> None:
@@ -51,7 +59,7 @@ def test_it_starts_above_every_term_and_view_that_was_heard() -> None:
     assert second.core.leads
     assert second.core.term == 41
     second.after(2)
-    view = second.core.picture().view
+    view = second.core.snapshot().view
     assert view is not None
     assert view["number"] > 17
     assert view["holds"]
@@ -227,7 +235,7 @@ def test_a_deposed_coordinator_hangs_up_on_everybody() -> None:
     world.after(7)
     assert world.core.deposed
 
-    actions = world.core.handle(Said(LinkId(99), world["a"].hello()), world.now)
+    actions = world.core.handle(AgentMessage(LinkId(99), world["a"].hello()), world.now)
 
     assert [type(action) for action in actions] == [CloseLink]
 
@@ -248,13 +256,13 @@ def test_an_answer_that_comes_while_not_leading_is_not_looked_at() -> None:
     (take,) = world.core.begin(0.0)
     assert isinstance(take, TakeTerm)
 
-    assert world.core.handle(Answered(take.work, Indefinite("?")), 1.0) == ()
+    assert world.core.handle(TxnCompleted(take.work, Indefinite("?")), 1.0) == ()
 
 
 def test_a_leader_with_nothing_to_write_still_learns_that_another_has_a_newer_term() -> None:
     world = formed("abc")
     world.store.take_term(1, "c2")
-    world.after(TIMING.support_s + 1)
+    world.after(TIMING.grant_s + 1)
 
     assert world.core.deposed
     assert world.links == {}, "its agents are free to call the other"
@@ -264,7 +272,7 @@ def test_one_that_gathers_in_vain_learns_it_too() -> None:
     second = restarted(formed("abc"))
     second.connect("a")
     second.store.take_term(1, "c3")
-    second.after(TIMING.support_s + 1)
+    second.after(TIMING.grant_s + 1)
 
     assert second.core.deposed
     assert second.links == {}

@@ -79,7 +79,7 @@ def test_once_all_were_heard_it_leads_above_all_that_they_know() -> None:
     world, backup = aged()
     newest = world.row("view")
     second = put_back(world, backup, "a", "b", "c")
-    second.after(TIMING.outlast_s + 5)
+    second.after(TIMING.grant_expiry_s + 5)
 
     now = second.row("view")
     assert now["held"] is True
@@ -126,7 +126,7 @@ def test_the_witness_tells_of_what_the_store_has_lost() -> None:
 def test_what_the_oath_covers_need_not_be_heard() -> None:
     second = put_back(*aged(), "a", "b")
     second.ask(ForceQuorum((A, B), oath=True))
-    second.after(TIMING.outlast_s + 3)
+    second.after(TIMING.grant_expiry_s + 3)
 
     assert second.core.leads
     assert second.row("view")["held"] is True
@@ -136,6 +136,6 @@ def test_a_skeleton_of_a_forgotten_attempt_is_destroyed() -> None:
     world = restored_in_mid_migration()
 
     assert world["b"].targets == {}
-    agent = world.core._context.state.agents.at(B)
+    agent = world.core._context.state.agents.by_node(B)
     assert agent is not None
     assert agent.orphans == {}, "it has said that it cleaned up"

@@ -54,7 +54,7 @@ def test_an_attempt_whose_source_is_silent_is_aborted_after_two_leases() -> None
     second = another(world)
     second.begin()
     second.connect("b", "c", "d", "e")
-    second.after(2 * TIMING.support_s - 1)
+    second.after(2 * TIMING.grant_s - 1)
     assert second.attempt(1)["decision"] == "open"
     second.after(3)
     assert second.attempt(1)["decision"] == "aborted"
@@ -103,6 +103,6 @@ def test_a_coordinator_that_dies_at_any_event_leaves_a_story_that_its_heir_can_e
     assert running[row["owner"]] == ["sql01"]
     assert row["attempt"] is None
     assert second[row["owner"]].vms[SQL] == row["epoch"]
-    for attempt in second.core.picture().attempts:
+    for attempt in second.core.snapshot().attempts:
         assert attempt["decision"] != "open"
         assert attempt["ended_at"] is not None

@@ -1,4 +1,4 @@
-from coordinator.membership.evicting import check_delay
+from coordinator.membership.evicting import check_evict_delay
 from coordinator.requests import Accepted, Declined, EvictNode, JoinNode, SetProperty
 from coordinator.store.tombstones import EvictedRow
 from protocol.messages import Evicted
@@ -81,11 +81,11 @@ def test_an_evicted_node_is_added_again_only_after_the_delay() -> None:
 def test_a_wall_clock_that_was_set_back_keeps_no_node_out_for_longer() -> None:
     state = Stage().state
     state.cache.evicted[C] = EvictedRow(C, state.wall + 288.0, Term(state.term - 1))
-    state.led_at = state.now
+    state.leading_since = state.now
 
-    early = check_delay(state, C)
+    early = check_evict_delay(state, C)
     state.now += 60.0
-    late = check_delay(state, C)
+    late = check_evict_delay(state, C)
 
     assert early is not None
     assert "in 60 s" in early.message

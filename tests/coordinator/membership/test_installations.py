@@ -2,7 +2,7 @@
 
 import pytest
 
-from coordinator.membership.installations import CHANGE_MAX_S, why_unfit
+from coordinator.membership.installations import CHANGE_TIMEOUT_S, ineligible_reason
 from coordinator.requests import (
     Accepted,
     Declined,
@@ -13,7 +13,7 @@ from coordinator.requests import (
     SetInstallation,
     Unknown,
 )
-from protocol.installation import READY, Edition, Installation, Management
+from protocol.installation import DEFAULT_INSTALLATION, Edition, Installation, Management
 from protocol.names import NodeName
 from tests.coordinator.driver import World, formed
 from tests.coordinator.ground import TIMING
@@ -65,7 +65,7 @@ def test_no_cluster_is_formed_with_such_a_node() -> None:
 
 def test_a_feature_that_is_being_removed_counts_as_gone() -> None:
     """The node hears that it joins behind the order to remove the feature."""
-    world = with_bare(READY)
+    world = with_bare(DEFAULT_INSTALLATION)
     world[D].answers = False
 
     assert world.ask(SetInstallation(D, clustering=False)) is None
@@ -77,7 +77,9 @@ def test_a_member_keeps_the_feature_until_it_is_evicted() -> None:
 
     assert refusal(world, SetInstallation(A, clustering=False))[0] == "node-in-cluster"
     assert world.ask(SetInstallation(A, ways=((Management.MMC, False),))) == Accepted({"node": "a"})
-    assert world["a"].installation == READY.changed(None, {Management.MMC: False})
+    assert world["a"].installation == DEFAULT_INSTALLATION.with_changes(
+        None, {Management.MMC: False}
+    )
 
     world.ask(EvictNode(A))
     world.connect("a")
@@ -91,7 +93,10 @@ def test_standard_has_no_such_feature() -> None:
 
     assert code == "no-such-feature"
     assert "Windows Server 2008 R2 Standard (Server Core)" in sentence
-    assert refusal(world, JoinNode(D)) == ("feature-missing", why_unfit(D, world[D].installation))
+    assert refusal(world, JoinNode(D)) == (
+        "feature-missing",
+        ineligible_reason(D, world[D].installation),
+    )
 
 
 def test_who_is_not_there_is_not_set_up() -> None:
@@ -108,7 +113,7 @@ def test_a_node_that_says_nothing_is_not_waited_for(how: str) -> None:
 
     if how == "gone":
         world.disconnect("d")
-    world.after(1.5 if how == "gone" else CHANGE_MAX_S + 1.5)
+    world.after(1.5 if how == "gone" else CHANGE_TIMEOUT_S + 1.5)
 
     assert isinstance(world.answers[asked], Unknown)
 

@@ -1,11 +1,11 @@
 """Broken links between members that the coordinator hears, through the whole core."""
 
-from coordinator.membership.links import pattern_of
+from coordinator.membership.links import build_graph
 from protocol.names import NodeName
 from tests.coordinator.driver import World, formed
 from tests.coordinator.ground import TIMING
 
-YOUNG_S = TIMING.outlast_s + 2 * TIMING.delay_s
+YOUNG_S = TIMING.grant_expiry_s + 2 * TIMING.delay_s
 
 
 def old_cluster(names: str = "abcde") -> World:
@@ -94,7 +94,7 @@ def test_who_was_sent_away_comes_back_later_each_time_and_is_up_only_with_whole_
     assert members(world) == ["a-1", "b-1", "c-1"], "not at once"
     assert world.node("d")["state"] == "Joining"
 
-    world.after(2 * TIMING.support_s)
+    world.after(2 * TIMING.grant_s)
     assert members(world) == ["a-1", "b-1", "c-1", "d-2", "e-2"]
     assert world.node("d")["state"] == "Joining", "a and b do not hear it"
     for _ in range(20):
@@ -103,10 +103,10 @@ def test_who_was_sent_away_comes_back_later_each_time_and_is_up_only_with_whole_
     assert members(world) == ["a-1", "b-1", "c-1"]
 
     comes_back(world, "d", "e")
-    world.after(2 * TIMING.support_s + 2)
+    world.after(2 * TIMING.grant_s + 2)
     assert members(world) == ["a-1", "b-1", "c-1"], "two leases this time"
     world.all_hear_all()
-    world.after(TIMING.support_s + 3)
+    world.after(TIMING.grant_s + 3)
     assert members(world) == ["a-1", "b-1", "c-1", "d-3", "e-3"]
     assert world.node("d")["state"] == "Up"
 
@@ -152,11 +152,11 @@ def test_the_pattern_knows_who_reported_and_who_is_silent() -> None:
     world.disconnect("c")
     state = world.core._context.state
     assert state.cache.view is not None
-    pattern = pattern_of(state, state.cache.view.view.members)
+    pattern = build_graph(state, state.cache.view.view.members)
 
     assert [peer.reported_at is None for peer in pattern.peers] == [False, False, True]
     assert [peer.id for peer in pattern.peers] == [1, 2, 3]
-    assert pattern.whole
+    assert pattern.is_complete
 
 
 def test_a_change_of_the_membership_in_between_does_not_begin_the_wait_anew() -> None:

@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.pauses import EndDrain, Pause, Resume, still_on
-from coordinator.migration.attempts import Abort, Close, Open, Seen
-from coordinator.migration.draining import Draining, next_to_move
+from coordinator.membership.pauses import EndDrain, Pause, Resume, remaining_vms
+from coordinator.migration.attempts import Abort, Close, Measurements, Open
+from coordinator.migration.draining import DrainController, next_to_move
 from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.names import AttemptId, NodeName, Verify, VmName
-from protocol.processors import PROCESSORS, USUAL
+from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 from tests.coordinator.ground import MIB
 from tests.coordinator.stage import NODE_BYTES, SQL, WEB, A, Stage, ids_of
 
@@ -83,7 +83,7 @@ def test_vms_go_one_after_the_other_by_name_and_only_those_that_run() -> None:
     stage = draining(WEB, SQL)
     stage.vm(VmName("off"), on=False, live=False)
     row = stage.state.cache.nodes[A]
-    assert still_on(stage.state, A) == (SQL, WEB)
+    assert remaining_vms(stage.state, A) == (SQL, WEB)
     assert next_to_move(stage.state, row, {}) == SQL
 
     stage.attempt()
@@ -110,7 +110,7 @@ class Drain:
     def __init__(self, stage: Stage) -> None:
         self.stage = stage
         self.desk = CoreContext(stage.state)
-        self.draining = Draining(self.desk)
+        self.draining = DrainController(self.desk)
 
     def tick(self) -> list[Plan]:
         self.draining.tick()
@@ -118,13 +118,13 @@ class Drain:
         for plan in plans:
             write_set = self.stage.write(plan)
             if isinstance(plan, Open):
-                self.draining.opened(plan.vm)
+                self.draining.count_try(plan.vm)
                 assert write_set.attempt is not None
         return plans
 
     def fail(self, attempt: int) -> None:
         self.stage.write(Abort(AttemptId(attempt), "the link broke"))
-        self.stage.write(Close(AttemptId(attempt), Seen()))
+        self.stage.write(Close(AttemptId(attempt), Measurements()))
         row = self.stage.row()
         self.stage.report("a", row.name, int(row.epoch))
 
@@ -147,7 +147,7 @@ def test_a_drain_stops_after_two_tries_for_each_vm() -> None:
 @pytest.mark.parametrize("lacks", [{"switches": ()}, {"processor": PROCESSORS["Opteron 6300"]}])
 def test_a_drain_ends_without_a_vm_that_no_other_node_can_run(lacks: dict[str, Any]) -> None:
     stage = draining(SQL)
-    needs = replace(stage.row().spec, switch="external", processor=USUAL)
+    needs = replace(stage.row().spec, switch="external", processor=DEFAULT_PROCESSOR)
     stage.put("vm/sql01", replace(stage.row(), spec=needs).data())
     for agent in stage.state.agents:
         agent.hello = replace(agent.hello, **{"switches": ("external",), **lacks})
@@ -161,7 +161,7 @@ def test_a_node_that_is_paused_anew_has_its_tries_anew() -> None:
     for attempt in (1, 2):
         drain.tick()
         drain.fail(attempt)
-    drain.draining.forget(A)
+    drain.draining.reset_tries(A)
 
     assert drain.tick() == [opened(SQL)]
 

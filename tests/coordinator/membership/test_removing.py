@@ -5,13 +5,13 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.membership.removing import RemoveAll
+from coordinator.membership.removing import DestroyCluster
 from coordinator.requests import Accepted, Declined, DeleteVm, FormCluster, RemoveCluster, StopVm
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
 from coordinator.txn.writer import WriteSet
 from protocol.disks import DiskId, DiskRole
-from protocol.messages import Evicted, WantCopy
+from protocol.messages import Evicted, ReadWitnessCopy
 from protocol.names import NodeName, View, ViewNumber, VmName, VoteConfig, Witness, WitnessKind
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import TIMING
@@ -35,7 +35,7 @@ def test_all_nodes_are_told_and_are_free() -> None:
     assert [world[name].cluster for name in "abc"] == [None] * 3
     assert world.links == {}, "each says Hello anew, in a life that knows nothing"
     world.connect()
-    picture = world.core.picture()
+    picture = world.core.snapshot()
     assert (picture.status["cluster"], picture.leads, picture.nodes) == (None, True, ())
     assert [node["name"] for node in picture.available] == ["a", "b", "c"]
     assert world.events()[-2:] == [9005, 9001]
@@ -51,7 +51,7 @@ def test_its_nodes_can_be_another_cluster_that_begins_from_the_beginning() -> No
     view = world.row("view")
     assert [one["incarnation"] for one in view["members"]] == ["a-2", "b-2"]
     assert (view["number"], view["held"]) == (1, True)
-    assert [node["name"] for node in world.core.picture().available] == ["c"]
+    assert [node["name"] for node in world.core.snapshot().available] == ["c"]
 
 
 def test_a_node_that_was_away_is_told_when_it_comes_back_and_revives_nothing() -> None:
@@ -72,7 +72,7 @@ def test_a_node_that_was_away_is_told_when_it_comes_back_and_revives_nothing() -
         world.connect("c")
 
         assert [type(message) for message in world["c"].heard] == [Evicted]
-        assert not world.sent(WantCopy)
+        assert not world.sent(ReadWitnessCopy)
 
 
 def test_a_cluster_with_groups_stays_as_it_is() -> None:
@@ -101,7 +101,7 @@ def with_disk(stage: Stage) -> None:
 
 
 def with_new_votes(stage: Stage) -> None:
-    stage.state.calm_until = stage.state.now
+    stage.state.quiet_until = stage.state.now
 
 
 def while_validating(stage: Stage) -> None:
@@ -118,7 +118,7 @@ def while_validating(stage: Stage) -> None:
     ],
 )
 def test_what_keeps_a_cluster_is_named(change: Any, code: str) -> None:
-    stage, plan = Stage(), RemoveAll(RequestId(1))
+    stage, plan = Stage(), DestroyCluster(RequestId(1))
     assert isinstance(plan.prepare(stage.state), WriteSet)
 
     change(stage)

@@ -2,14 +2,14 @@
 
 from dataclasses import replace
 
-from coordinator.membership.validation_check import last_of
+from coordinator.membership.validation_check import latest_validation
 from coordinator.requests import Declined, FormCluster, JoinNode
-from coordinator.store.validation_row import Judged, ValidationRow
+from coordinator.store.validation_row import ValidationRow, ValidationSummary
 from protocol.names import NodeName
 from tests.coordinator.driver import World, formed
 from tests.coordinator.ground import TIMING, A, B, C
 from tests.coordinator.stage import Stage
-from tests.coordinator.validation.test_running import measuring, newest, validate, waiting
+from tests.coordinator.validation.test_runner import measuring, newest, validate, waiting
 
 
 def form(world: World, *nodes: NodeName, force: bool = False) -> object:
@@ -56,7 +56,7 @@ def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> No
     refusal = form(world, A, B)
     assert isinstance(refusal, Declined)
     assert (refusal.code, "use force" in refusal.message) == ("validation-failed", True)
-    assert world.core.picture().status["cluster"] is None
+    assert world.core.snapshot().status["cluster"] is None
 
     form(world, A, B, force=True)
     assert "ClusterNotApproved" in formation(world)
@@ -85,11 +85,11 @@ def test_the_newest_one_counts_wherever_it_was_made_and_none_that_was_cancelled(
     here = {"state": "Completed", "nodes": ["a", "b"], "report": "one", "result": "x"}
     rows = (here | {"ended_at": 10.0}, here | {"ended_at": 30.0, "state": "Canceled"})
     stage.state.cache.validations = {n: ValidationRow(n, row) for n, row in enumerate(rows)}
-    elsewhere = Judged(frozenset({A, B, C}), "two", "y", 20.0)
-    assert (last := last_of(stage.state, {A, B})) is not None
+    elsewhere = ValidationSummary(frozenset({A, B, C}), "two", "y", 20.0)
+    assert (last := latest_validation(stage.state, {A, B})) is not None
     assert last.report == "one"
 
-    stage.state.neighbours = replace(stage.state.neighbours, judged=(elsewhere,))
+    stage.state.neighbours = replace(stage.state.neighbours, validations=(elsewhere,))
 
-    assert last_of(stage.state, {A, B}) == elsewhere
-    assert last_of(stage.state, {A, B, NodeName("d")}) is None
+    assert latest_validation(stage.state, {A, B}) == elsewhere
+    assert latest_validation(stage.state, {A, B, NodeName("d")}) is None

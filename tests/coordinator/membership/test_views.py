@@ -2,9 +2,9 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.membership.views import acked_by, comes_to_hold, wanted
+from coordinator.membership.views import acked_by, can_commit, next_changes
 from coordinator.requests import Accepted, Declined, FormCluster, JoinNode
-from coordinator.txn.view_history import next_number
+from coordinator.txn.view_history import next_view_number
 from protocol.messages import ProposeView
 from protocol.names import NodeName, Timing
 from tests.coordinator.driver import World, formed, with_vm
@@ -88,7 +88,7 @@ def test_a_member_that_nobody_hears_is_removed_also_with_its_link_open() -> None
 def test_a_member_that_has_had_no_lease_for_a_lease_is_removed() -> None:
     world = formed()
     world["c"].lease_s = 0.0
-    world.after(TIMING.support_s)
+    world.after(TIMING.grant_s)
     assert members(world) == ["a-1", "b-1", "c-1"]
     world.after(3)
     assert members(world) == ["a-1", "b-1"]
@@ -101,7 +101,7 @@ def test_a_newcomer_is_awaited_that_knows_no_clocks_but_the_usual_ones() -> None
     world.ask(FormCluster("test", (NodeName("a"), NodeName("b"), NodeName("c")), fast))
     world["d"].acks, world["d"].lease_s = False, 0.0
     world.ask(JoinNode(NodeName("d")))
-    world.after(TIMING.support_s)
+    world.after(TIMING.grant_s)
     assert members(world) == ["a-1", "b-1", "c-1", "d-1"]
 
     shown = world.sent(ProposeView)[-1].message.view
@@ -110,7 +110,7 @@ def test_a_newcomer_is_awaited_that_knows_no_clocks_but_the_usual_ones() -> None
     world.drain()
     world.after(2 * fast.delay_s)
     assert members(world) == ["a-1", "b-1", "c-1", "d-1"], "it gets its lease a moment later"
-    world.after(2 * fast.support_s)
+    world.after(2 * fast.grant_s)
     assert members(world) == ["a-1", "b-1", "c-1"], "or never"
 
 
@@ -119,7 +119,7 @@ def test_a_newcomer_that_never_lives_by_a_view_is_not_awaited_for_ever() -> None
     world.ask(FormCluster("test", (NodeName("a"), NodeName("b"), NodeName("c")), TIMING))
     world["d"].acks, world["d"].lease_s = False, 0.0
     world.ask(JoinNode(NodeName("d")))
-    world.after(4 * TIMING.support_s)
+    world.after(4 * TIMING.grant_s)
     assert members(world) == ["a-1", "b-1", "c-1"]
 
 
@@ -183,7 +183,7 @@ def test_a_changed_vote_configuration_needs_quorums_of_the_old_and_of_the_new() 
     assert acked_by(state, state.cache.view.view) == {"d"}  # type: ignore[union-attr]
     world["a"].acks = True
     world.after(2)
-    assert not comes_to_hold(state), "two of four, and one of the old three"
+    assert not can_commit(state), "two of four, and one of the old three"
     world["b"].acks = True
     world.after(2)
     assert world.row("view")["held"] is True
@@ -202,7 +202,7 @@ def test_a_pending_view_lets_in_who_wants_in_only_if_it_lacks_the_votes(
     assert row is not None
     assert members(world) == ["a-1", "b-1"]
     votes = replace(row.view.votes, index=2, votes=_weights(a=weight_of_a, b=1, c=1))
-    pending = replace(row.view, number=next_number(state), votes=votes)
+    pending = replace(row.view, number=next_view_number(state), votes=votes)
     state.cache.view = replace(row, view=pending, changed=True)
     world["c"].life = 2
     world.connect("c")
@@ -218,8 +218,8 @@ def test_numbers_only_grow_and_nothing_is_wanted_in_peace() -> None:
     world = formed()
     state = world.core._context.state
 
-    assert wanted(state) is None
-    assert next_number(state) == world.row("view")["number"] + 1
+    assert next_changes(state) is None
+    assert next_view_number(state) == world.row("view")["number"] + 1
 
 
 def test_a_member_that_missed_the_view_is_shown_it_again_with_the_next_ping() -> None:
@@ -244,5 +244,5 @@ def test_a_vm_is_given_only_to_lives_that_are_in_the_view_and_stay_in_it() -> No
         world[name].acks = False
     world.die("a")
     world.after(8)
-    assert state.in_held_view(a, life)
+    assert state.in_committed_view(a, life)
     assert not state.may_own(a, life)

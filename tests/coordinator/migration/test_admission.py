@@ -97,10 +97,10 @@ def test_a_decided_attempt_keeps_its_nodes_busy_until_both_ends_have_cleaned_up(
     stage.vm()
     stage.vm(WEB, owner="c")
     stage.aborted()
-    assert admission.busy_with(stage.state, B) is not None
+    assert admission.blocking_attempt(stage.state, B) is not None
 
     stage.aborted(ended_at=100.0)
-    assert admission.busy_with(stage.state, B) is None
+    assert admission.blocking_attempt(stage.state, B) is None
     assert not isinstance(admission.migration_target(stage.state, WEB, B), Declined)
 
 
@@ -142,7 +142,7 @@ def test_reservations_of_migrations_count_as_taken_memory() -> None:
     stage.vm(WEB, owner="c")
 
     for node in (A, B):
-        refusal = vm_checks.too_little(stage.state, node, 64 * MIB)
+        refusal = vm_checks.insufficient_memory(stage.state, node, 64 * MIB)
         assert "36 MiB" in refusal.message
     assert admission.check_target(stage.state, stage.row(WEB), A) is not None
 

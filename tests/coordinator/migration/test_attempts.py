@@ -4,9 +4,16 @@ from typing import Any
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.migration.attempts import Abort, Close, Commit, Keep, Open, Seen
+from coordinator.migration.attempts import (
+    Abort,
+    Close,
+    Commit,
+    Measurements,
+    Open,
+    SaveMeasurements,
+)
 from coordinator.requests import Declined
-from protocol.messages import Part, RoundRecord
+from protocol.messages import BlackoutPart, RoundRecord
 from protocol.names import (
     AttemptId,
     Decision,
@@ -20,7 +27,7 @@ from tests.coordinator.stage import SQL, A, B, Stage, ids_of, life, rows_of
 ASKER = RequestId(1)
 FIRST = AttemptId(1)
 ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
-SEEN = Seen(NetworkName("migration"), (ROUND,), (Part("pause", 0.001),), True)
+SEEN = Measurements(NetworkName("migration"), (ROUND,), (BlackoutPart("pause", 0.001),), True)
 COMMIT = Commit(FIRST)
 ATTEMPT_ROW, VM_ROW = "attempt/000000001", "vm/sql01"
 
@@ -115,14 +122,14 @@ def test_what_was_seen_is_written_after_the_commit_and_not_with_it() -> None:
     write_set = stage.write(COMMIT)
     assert rows_of(write_set)[ATTEMPT_ROW]["rounds"] == []
 
-    stage.write(Keep(FIRST, replace(SEEN, reason="small enough")))
+    stage.write(SaveMeasurements(FIRST, replace(SEEN, reason="small enough")))
 
     row = stage.state.cache.attempts[FIRST]
     assert (row.network, row.rounds, row.parts) == ("migration", (ROUND,), (("pause", 0.001),))
     assert (row.decision, row.verified, row.reason) == (Decision.COMMITTED, True, "small enough")
     assert not row.closed, "it goes on"
     stage.write(Close(FIRST, SEEN))
-    assert Keep(FIRST, SEEN).prepare(stage.state) is None, "its record is whole"
+    assert SaveMeasurements(FIRST, SEEN).prepare(stage.state) is None, "its record is whole"
 
 
 @pytest.mark.parametrize(
@@ -175,7 +182,7 @@ def test_nothing_is_committed_to_a_life_that_left(members: tuple[str, ...]) -> N
 
 def test_an_abort_leaves_the_vm_with_the_source_under_the_next_epoch() -> None:
     stage = moving()
-    write_set = stage.write(Abort(FIRST, "the link broke", seen=SEEN))
+    write_set = stage.write(Abort(FIRST, "the link broke", measurements=SEEN))
 
     vm, row = stage.row(), stage.state.cache.attempts[FIRST]
     assert (vm.owner, vm.owner_incarnation, vm.epoch, vm.live) == (A, "a-1", 2, True)
@@ -232,7 +239,7 @@ def test_what_is_decided_cannot_be_cancelled(
 def test_closing_completes_the_record_and_frees_the_vm() -> None:
     stage = moving()
     stage.write(Abort(FIRST, "it broke"))
-    more = Seen(parts=(Part("resume", 0.002),))
+    more = Measurements(parts=(BlackoutPart("resume", 0.002),))
     assert {ATTEMPT_ROW, VM_ROW} <= stage.compared(Close(FIRST, more))
     stage.write(Close(FIRST, more))
 
@@ -256,8 +263,8 @@ def test_what_was_seen_is_added_to_what_the_record_has() -> None:
     row = Stage().attempt(rounds=(ROUND,), parts=(("commit", 0.003),), network="csv")
     newer = RoundRecord(1, 7, 0, 28_000, 0.01, 2)
 
-    merged = Seen(rounds=(newer,), parts=(Part("pause", 0.001),)).into(row)
+    merged = Measurements(rounds=(newer,), parts=(BlackoutPart("pause", 0.001),)).merge_into(row)
     assert merged.rounds == (ROUND, newer)
     assert merged.parts == (("pause", 0.001), ("commit", 0.003))
     assert (merged.network, merged.verified) == ("csv", None)
-    assert SEEN.into(merged).network == "migration"
+    assert SEEN.merge_into(merged).network == "migration"

@@ -8,7 +8,7 @@ from protocol.names import NodeName
 from tests.coordinator.driver import World
 from tests.coordinator.ground import A
 from tests.coordinator.migration.test_estimates import last, orders
-from tests.coordinator.migration.test_waiting import at_once
+from tests.coordinator.migration.test_scheduler import at_once
 from tests.coordinator.migration.told import FORECAST, answer
 
 ONE_S = FORECAST.total_s.likely

@@ -4,13 +4,13 @@ from typing import Any
 
 import pytest
 
-from coordinator.groups.processors import fitted
+from coordinator.groups.processors import with_host_processor
 from coordinator.migration.attempts import Open
 from coordinator.migration.failback import (
-    AGAIN_S,
-    BringBack,
+    RETRY_DELAY_S,
     Failback,
-    called_back_to,
+    FailBackOffline,
+    failback_target,
     in_window,
     local_hour,
 )
@@ -19,7 +19,7 @@ from coordinator.store.group_properties import NONE
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.txn.context import CoreContext
 from protocol.names import Verify
-from protocol.processors import PROCESSORS, USUAL
+from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.stage import SQL, A, B, C, Stage, life
 
@@ -36,7 +36,7 @@ def on(stage: Stage, owner: str, passed: tuple[str, ...] = (), **settings: Any) 
 
 
 def back_to(stage: Stage, hour: int = 12) -> str | None:
-    return called_back_to(stage.state, stage.row(), stage.state.cache.group(SQL), hour)
+    return failback_target(stage.state, stage.row(), stage.state.cache.group(SQL), hour)
 
 
 def test_the_window_for_every_hour_and_every_pair_of_its_ends() -> None:
@@ -77,7 +77,10 @@ def test_a_vm_that_runs_goes_back_only_where_it_can_go_on() -> None:
     on(stage, "c")
     agent = stage.agent("a")
     agent.hello = replace(agent.hello, processor=PROCESSORS["Opteron 6300"])
-    stage.put("vm/sql01", replace(stage.row(), spec=fitted(stage.row().spec, USUAL)).data())
+    stage.put(
+        "vm/sql01",
+        replace(stage.row(), spec=with_host_processor(stage.row().spec, DEFAULT_PROCESSOR)).data(),
+    )
     assert back_to(stage) == B
 
     stage.put("vm/sql01", replace(stage.row(), on=False, live=False).data())
@@ -115,7 +118,7 @@ def test_what_runs_is_migrated_and_a_try_that_fails_is_not_repeated_at_once() ->
     back = Open(None, SQL, A, "2008r2", Verify.OFF, because=because)
     assert plans() == [back]
     assert plans() == []
-    stage.state.now += AGAIN_S
+    stage.state.now += RETRY_DELAY_S
     for agent in stage.state.agents:
         agent.heard_at = stage.state.now
     assert plans() == [back]
@@ -128,8 +131,8 @@ def test_what_is_off_only_changes_hands() -> None:
     desk = CoreContext(stage.state)
     Failback(desk).tick()
 
-    assert [plan for plan, _ in desk.writer.clear()] == [BringBack(SQL, A)]
-    stage.write(BringBack(SQL, A))
+    assert [plan for plan, _ in desk.writer.clear()] == [FailBackOffline(SQL, A)]
+    stage.write(FailBackOffline(SQL, A))
     assert stage.row().owner == A
     assert back_to(stage) is None
 

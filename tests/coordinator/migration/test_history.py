@@ -5,13 +5,13 @@ from typing import Any
 import pytest
 
 from coordinator.migration.history import (
+    DEFAULT_ENCRYPTED_THROUGHPUT,
+    DEFAULT_THROUGHPUT,
     SETUP_S,
-    UNKNOWN_ENCRYPTED,
-    UNKNOWN_WIRE,
-    way_ahead,
-    written_before,
+    estimate_path,
+    previous_write_samples,
 )
-from protocol.messages import Spread, WayAhead, Window
+from protocol.messages import PathEstimate, Spread, Window
 from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import AttemptId, NetworkName, VmName
 from tests.coordinator.migration.told import PREDICTION, WINDOWS, completed
@@ -21,14 +21,14 @@ MEMORY = 64 << 20
 LIMIT = 118_000_000
 
 
-def ahead(stage: Stage, travel: MigrationOptions | None = None) -> WayAhead:
-    return way_ahead(stage.state, A, B, MEMORY, travel or MigrationOptions())
+def ahead(stage: Stage, travel: MigrationOptions | None = None) -> PathEstimate:
+    return estimate_path(stage.state, A, B, MEMORY, travel or MigrationOptions())
 
 
 def test_without_any_migration_the_bounds_are_wide_and_say_so() -> None:
     way = ahead(Stage())
 
-    assert way.wire_bytes_per_s == UNKNOWN_WIRE
+    assert way.wire_bytes_per_s == DEFAULT_THROUGHPUT
     assert way.basis.startswith("no comparable earlier migration")
     assert way.setup_s.likely > SETUP_S
 
@@ -73,7 +73,7 @@ def test_what_a_limit_held_down_says_nothing_of_the_wire_but_how_limits_are_used
 
     free, held = ahead(stage), ahead(stage, MigrationOptions(rate_bytes_per_s=LIMIT))
 
-    assert free.wire_bytes_per_s.most == UNKNOWN_WIRE.most
+    assert free.wire_bytes_per_s.most == DEFAULT_THROUGHPUT.most
     assert free.wire_bytes_per_s.least == pytest.approx(0.95 * LIMIT)
     assert held.wire_bytes_per_s.likely == pytest.approx(0.95 * LIMIT)
 
@@ -101,7 +101,7 @@ def test_encrypted_migrations_and_others_say_nothing_of_each_other() -> None:
     stage = Stage()
     completed(stage, 1, speed=900e6)
     encrypted = MigrationOptions(encrypted=True)
-    assert ahead(stage, encrypted).wire_bytes_per_s == UNKNOWN_ENCRYPTED
+    assert ahead(stage, encrypted).wire_bytes_per_s == DEFAULT_ENCRYPTED_THROUGHPUT
 
     completed(stage, 2, speed=200e6, travel=encrypted)
 
@@ -118,7 +118,7 @@ def test_what_is_paced_or_not_over_or_empty_tells_nothing(fields: dict[str, Any]
         row = stage.state.cache.attempts[1]  # type: ignore[index]
         stage.put("attempt/000000001", {**row.data(), "policy": policy})
 
-    assert ahead(stage).wire_bytes_per_s == UNKNOWN_WIRE
+    assert ahead(stage).wire_bytes_per_s == DEFAULT_THROUGHPUT
 
 
 def test_what_lies_around_is_as_long_as_it_was() -> None:
@@ -128,7 +128,7 @@ def test_what_lies_around_is_as_long_as_it_was() -> None:
     way = ahead(stage)
 
     assert way.setup_s.likely == pytest.approx(0.2, rel=0.05)
-    twice = way_ahead(stage.state, A, C, 64 * MEMORY, MigrationOptions())
+    twice = estimate_path(stage.state, A, C, 64 * MEMORY, MigrationOptions())
     assert twice.setup_s.likely > 3 * way.setup_s.likely, "more memory takes longer to make"
 
 
@@ -154,18 +154,18 @@ def test_the_first_round_of_the_last_migration_says_what_the_guest_writes_in_tha
     completed(stage, 1, predicted=PREDICTION)
     first = stage.state.cache.attempts[AttemptId(1)].rounds[0]
 
-    known = written_before(stage.state, SQL)
+    known = previous_write_samples(stage.state, SQL)
 
     assert known[:-1] == WINDOWS[:1], "the windows that are shorter, as they were seen"
     assert known[-1] == Window(first.seconds, Spread(100.0, 100.0, 100.0))
-    assert written_before(stage.state, VmName("other")) == ()
+    assert previous_write_samples(stage.state, VmName("other")) == ()
 
 
 def test_marks_that_go_with_the_sending_say_only_what_the_windows_said() -> None:
     stage = Stage()
     completed(stage, 1, predicted=PREDICTION, travel=MigrationOptions(marking=Marking.SENT))
 
-    assert written_before(stage.state, SQL) == WINDOWS
+    assert previous_write_samples(stage.state, SQL) == WINDOWS
 
 
 def test_one_slow_migration_under_a_limit_is_held_against_those_that_used_it() -> None:

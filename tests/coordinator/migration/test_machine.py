@@ -6,30 +6,30 @@ import pytest
 from coordinator.migration.machine import (
     Closed,
     CommitRefused,
+    CommitRequested,
     Deciding,
     DecisionWritten,
-    EndEnded,
-    EndGaveUp,
-    EndLeft,
-    EndReturned,
     Event,
+    PeerFinished,
+    PeerGaveUp,
+    PeerLeft,
+    PeerReconnected,
+    PeerReport,
     Reconciling,
     Reserving,
+    SendDecision,
+    SendMigrate,
+    SendReserve,
     Settled,
-    SourceConsented,
     SourceProgressed,
     State,
     TargetReserved,
-    TellDecided,
-    TellMigrate,
-    TellReserve,
     TimePassed,
-    Travelling,
-    Word,
+    Transferring,
     WriteAbort,
     WriteClosed,
     WriteCommit,
-    reached,
+    has_reached,
     step,
 )
 from protocol.messages import AttemptReport
@@ -53,33 +53,33 @@ PREPARED = report(Step.STORAGE, is_source=False)
 
 STATES: list[State] = [
     Reserving(10.0),
-    Travelling(),
-    Travelling(heard=True),
+    Transferring(),
+    Transferring(has_progress=True),
     Deciding(commit=True),
     Deciding(commit=False),
     Settled(Decision.COMMITTED),
     Settled(Decision.ABORTED, source_ended=True),
     Settled(Decision.ABORTED, source_ended=True, target_ended=True),
     Reconciling(10.0),
-    Reconciling(10.0, source=Word(True, WAITING)),
-    Reconciling(10.0, source=Word(True, COPYING)),
-    Reconciling(10.0, target=Word(True, PREPARED)),
-    Reconciling(10.0, target=Word(True, None)),
+    Reconciling(10.0, source=PeerReport(True, WAITING)),
+    Reconciling(10.0, source=PeerReport(True, COPYING)),
+    Reconciling(10.0, target=PeerReport(True, PREPARED)),
+    Reconciling(10.0, target=PeerReport(True, None)),
     Closed(),
 ]
 EVENTS: list[Event] = [
     TargetReserved(),
     SourceProgressed(),
-    SourceConsented(),
-    *(EndGaveUp(is_source, "it broke") for is_source in (True, False)),
-    *(EndLeft(is_source, "it left") for is_source in (True, False)),
-    *(EndReturned(True, said) for said in (None, COPYING, WAITING)),
-    *(EndReturned(False, said) for said in (None, FILLING, PREPARED)),
+    CommitRequested(),
+    *(PeerGaveUp(is_source, "it broke") for is_source in (True, False)),
+    *(PeerLeft(is_source, "it left") for is_source in (True, False)),
+    *(PeerReconnected(True, said) for said in (None, COPYING, WAITING)),
+    *(PeerReconnected(False, said) for said in (None, FILLING, PREPARED)),
     TimePassed(5.0),
     TimePassed(20.0),
     *(DecisionWritten(decision) for decision in (Decision.COMMITTED, Decision.ABORTED)),
     CommitRefused("the target left"),
-    *(EndEnded(is_source) for is_source in (True, False)),
+    *(PeerFinished(is_source) for is_source in (True, False)),
 ]
 
 
@@ -98,15 +98,15 @@ def check_step(state: State, event: Event) -> None:
 
     kinds = {type(order) for order in orders}
     # Nobody is told a decision that is not written.
-    if TellDecided in kinds:
+    if SendDecision in kinds:
         assert isinstance(after, Settled)
         written = after.decision
-        assert all(o.decision is written for o in orders if isinstance(o, TellDecided))
+        assert all(o.decision is written for o in orders if isinstance(o, SendDecision))
     # A commit is only ever asked for on the source's consent.
     if WriteCommit in kinds:
-        consented = isinstance(event, SourceConsented) or (
+        consented = isinstance(event, CommitRequested) or (
             isinstance(state, Reconciling)
-            and (state.source.report == WAITING or event == EndReturned(True, WAITING))
+            and (state.source.report == WAITING or event == PeerReconnected(True, WAITING))
         )
         assert consented, (state, event)
         assert after == Deciding(commit=True)
@@ -132,15 +132,15 @@ def check_step(state: State, event: Event) -> None:
 def test_a_migration_goes_through_its_steps_in_order() -> None:
     state: State = Reserving(10.0)
     story: list[tuple[Event, tuple[object, ...]]] = [
-        (TargetReserved(), (TellMigrate(),)),
+        (TargetReserved(), (SendMigrate(),)),
         (SourceProgressed(), ()),
-        (SourceConsented(), (WriteCommit(),)),
+        (CommitRequested(), (WriteCommit(),)),
         (
             DecisionWritten(Decision.COMMITTED),
-            (TellDecided(False, Decision.COMMITTED), TellDecided(True, Decision.COMMITTED)),
+            (SendDecision(False, Decision.COMMITTED), SendDecision(True, Decision.COMMITTED)),
         ),
-        (EndEnded(True), ()),
-        (EndEnded(False), (WriteClosed(),)),
+        (PeerFinished(True), ()),
+        (PeerFinished(False), (WriteClosed(),)),
     ]
     for event, orders in story:
         state, given = step(state, event)
@@ -150,7 +150,7 @@ def test_a_migration_goes_through_its_steps_in_order() -> None:
 def test_after_an_abort_the_source_is_told_first() -> None:
     _, orders = step(Deciding(commit=False), DecisionWritten(Decision.ABORTED))
 
-    assert orders[0] == TellDecided(True, Decision.ABORTED)
+    assert orders[0] == SendDecision(True, Decision.ABORTED)
 
 
 def test_a_target_that_does_not_reserve_in_time_ends_the_attempt() -> None:
@@ -161,12 +161,12 @@ def test_a_target_that_does_not_reserve_in_time_ends_the_attempt() -> None:
 
 
 def test_orders_that_a_broken_link_may_have_lost_are_given_again() -> None:
-    assert step(Reserving(10.0), EndReturned(False, None))[1] == (TellReserve(),)
-    assert step(Travelling(), EndReturned(True, None))[1] == (TellMigrate(),)
+    assert step(Reserving(10.0), PeerReconnected(False, None))[1] == (SendReserve(),)
+    assert step(Transferring(), PeerReconnected(True, None))[1] == (SendMigrate(),)
 
 
 def test_a_source_that_has_begun_and_knows_nothing_any_more_ends_the_attempt() -> None:
-    after, orders = step(Travelling(heard=True), EndReturned(True, None))
+    after, orders = step(Transferring(has_progress=True), PeerReconnected(True, None))
 
     assert after == Deciding(commit=False)
     assert isinstance(orders[0], WriteAbort)
@@ -175,18 +175,20 @@ def test_a_source_that_has_begun_and_knows_nothing_any_more_ends_the_attempt() -
 def test_a_decision_is_told_again_to_whoever_has_not_ended() -> None:
     state = Settled(Decision.ABORTED, source_ended=True)
 
-    assert step(state, TimePassed(1.0))[1] == (TellDecided(False, Decision.ABORTED),)
-    assert step(state, EndReturned(True, None))[1] == ()
-    assert step(state, EndReturned(False, FILLING))[1] == (TellDecided(False, Decision.ABORTED),)
+    assert step(state, TimePassed(1.0))[1] == (SendDecision(False, Decision.ABORTED),)
+    assert step(state, PeerReconnected(True, None))[1] == ()
+    assert step(state, PeerReconnected(False, FILLING))[1] == (
+        SendDecision(False, Decision.ABORTED),
+    )
 
 
-SOURCE_WORDS = {"silent": None, "none": Word(True, None)} | {
-    "copying": Word(True, COPYING),
-    "consented": Word(True, WAITING),
+SOURCE_WORDS = {"silent": None, "none": PeerReport(True, None)} | {
+    "copying": PeerReport(True, COPYING),
+    "consented": PeerReport(True, WAITING),
 }
-TARGET_WORDS = {"silent": None, "none": Word(True, None)} | {
-    "filling": Word(True, FILLING),
-    "prepared": Word(True, PREPARED),
+TARGET_WORDS = {"silent": None, "none": PeerReport(True, None)} | {
+    "filling": PeerReport(True, FILLING),
+    "prepared": PeerReport(True, PREPARED),
 }
 GOES_ON = {("copying", "filling"), ("copying", "prepared")}
 COMMITS = {("consented", "prepared")}
@@ -202,7 +204,7 @@ def test_an_open_attempt_that_a_new_leader_finds_is_judged_once_both_were_heard(
     for is_source, word in ((True, SOURCE_WORDS[source]), (False, TARGET_WORDS[target])):
         if word is not None:
             assert isinstance(state, Reconciling)
-            state, orders = step(state, EndReturned(is_source, word.report))
+            state, orders = step(state, PeerReconnected(is_source, word.report))
     if "silent" in (source, target):
         assert isinstance(state, Reconciling), "nothing is decided before both were heard"
         state, orders = step(state, TimePassed(10.0))
@@ -210,19 +212,19 @@ def test_an_open_attempt_that_a_new_leader_finds_is_judged_once_both_were_heard(
     if (source, target) in COMMITS:
         assert orders == (WriteCommit(),)
     elif (source, target) in GOES_ON:
-        assert (state, orders) == (Travelling(heard=True), ())
+        assert (state, orders) == (Transferring(has_progress=True), ())
     else:
         assert isinstance(orders[0], WriteAbort)
 
 
 def test_a_consent_that_is_told_again_counts_as_the_sources_word() -> None:
-    state, orders = step(Reconciling(10.0), SourceConsented())
+    state, orders = step(Reconciling(10.0), CommitRequested())
     assert orders == ()
 
-    _, orders = step(state, EndReturned(False, PREPARED))
+    _, orders = step(state, PeerReconnected(False, PREPARED))
     assert orders == (WriteCommit(),)
 
 
 def test_steps_are_compared_by_their_place_and_not_by_their_letters() -> None:
-    assert reached(Step.STORAGE, Step.LAST_PAGES)
-    assert not reached(Step.LAST_PAGES, Step.STORAGE)
+    assert has_reached(Step.STORAGE, Step.LAST_PAGES)
+    assert not has_reached(Step.LAST_PAGES, Step.STORAGE)

@@ -11,7 +11,12 @@ from coordinator.properties import Configure
 from coordinator.requests import Declined
 from coordinator.store.network_rows import NetworkRow, network_key
 from coordinator.store.rows import CLUSTER
-from protocol.migration_options import AS_USUAL, Compress, Marking, MigrationOptions
+from protocol.migration_options import (
+    DEFAULT_MIGRATION_OPTIONS,
+    Compress,
+    Marking,
+    MigrationOptions,
+)
 from protocol.names import AttemptId, NetworkName, NodeName, Outcome, Personality, Verify
 from tests.coordinator.stage import SQL, A, B, Stage
 
@@ -37,8 +42,8 @@ def limited(stage: Stage, network: str, rate_bytes_per_s: int) -> None:
 def test_a_cluster_that_was_never_told_moves_vms_as_protocol_travel_says() -> None:
     stage = Stage()
 
-    assert options.usual(stage.state.cache) == AS_USUAL
-    assert options.places(stage.state.cache) == 1
+    assert options.defaults(stage.state.cache) == DEFAULT_MIGRATION_OPTIONS
+    assert options.slots_per_node(stage.state.cache) == 1
 
 
 def test_the_properties_of_the_cluster_are_its_defaults() -> None:
@@ -51,7 +56,7 @@ def test_the_properties_of_the_cluster_are_its_defaults() -> None:
     )
     stage.write(Configure(ASKER, settings))
 
-    usual = options.usual(stage.state.cache)
+    usual = options.defaults(stage.state.cache)
     assert usual == MigrationOptions(
         4,
         Compress.AUTO,
@@ -62,7 +67,7 @@ def test_the_properties_of_the_cluster_are_its_defaults() -> None:
         downtime_s=0.02,
         encrypted=True,
     )
-    chosen = options.chosen(stage.state.cache, (("streams", 2), ("marking", Marking.SENT)))
+    chosen = options.with_overrides(stage.state.cache, (("streams", 2), ("marking", Marking.SENT)))
     assert chosen == replace(usual, streams=2, marking=Marking.SENT)
 
 
@@ -85,8 +90,8 @@ def test_a_default_that_nobody_can_carry_out_is_refused(
 
 
 def test_the_least_of_all_limits_counts_and_none_is_none() -> None:
-    assert options.least(0, 0) == options.least() == 0
-    assert options.least(0, 5, 0, 3) == 3
+    assert options.lowest_limit(0, 0) == options.lowest_limit() == 0
+    assert options.lowest_limit(0, 5, 0, 3) == 3
 
 
 def test_a_migration_is_as_fast_as_both_its_nodes_allow() -> None:
@@ -96,7 +101,7 @@ def test_a_migration_is_as_fast_as_both_its_nodes_allow() -> None:
 
     def rate(own: int, *nodes: NodeName) -> int:
         travel = MigrationOptions(rate_bytes_per_s=own)
-        return options.limited(stage.state, travel, *nodes).rate_bytes_per_s
+        return options.apply_node_limits(stage.state, travel, *nodes).rate_bytes_per_s
 
     assert rate(0, A, B) == 50 * MB
     assert rate(20 * MB, A, B) == 20 * MB
@@ -111,8 +116,12 @@ def test_where_several_may_go_at_once_each_has_its_share_and_the_limit_is_never_
     limited(stage, "migration", 60 * MB)
     state = stage.state
 
-    assert options.limited(state, AS_USUAL, A).rate_bytes_per_s == 30 * MB
-    assert options.limited(state, AS_USUAL, B).rate_bytes_per_s == 1 * MB, "never below the least"
+    assert (
+        options.apply_node_limits(state, DEFAULT_MIGRATION_OPTIONS, A).rate_bytes_per_s == 30 * MB
+    )
+    assert (
+        options.apply_node_limits(state, DEFAULT_MIGRATION_OPTIONS, B).rate_bytes_per_s == 1 * MB
+    ), "never below the least"
     assert options.network_rates(state) == (("migration", 20 * MB),)
 
 
@@ -150,7 +159,7 @@ def test_a_choice_that_nobody_can_carry_out_is_refused_and_leaves_its_record(
     assert (write_set.answer.status, write_set.answer.code) == (422, "bad-travel")
     assert words in write_set.answer.message
     row = stage.state.cache.attempts[FIRST]
-    assert (row.outcome, row.travel) == (Outcome.REFUSED, AS_USUAL)
+    assert (row.outcome, row.travel) == (Outcome.REFUSED, DEFAULT_MIGRATION_OPTIONS)
 
 
 def test_a_network_is_set_back_to_no_limit_by_nought() -> None:

@@ -4,8 +4,8 @@ import pytest
 
 from coordinator.actions import PublishProgress, Send
 from coordinator.migration.attempts import Abort, Close, Commit
-from coordinator.migration.machine import Closed, Reconciling, Reserving, Settled, Travelling
-from coordinator.migration.orchestrator import Conductor
+from coordinator.migration.machine import Closed, Reconciling, Reserving, Settled, Transferring
+from coordinator.migration.orchestrator import Orchestrator
 from coordinator.storage.vm.group_disks import HandOver
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import vm_key
@@ -13,13 +13,13 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.writer import Plan
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import (
+    AttemptAbandoned,
     AttemptReport,
-    Consented,
+    BlackoutPart,
+    CommitRequest,
     Decided,
     Ended,
-    GaveUp,
     Migrate,
-    Part,
     Progress,
     Reserve,
     Reserved,
@@ -41,7 +41,7 @@ from protocol.names import (
 )
 from tests.coordinator.stage import LAB, SQL, A, Stage, life
 
-Said = Reserved | Progress | Consented | GaveUp | Ended
+Said = Reserved | Progress | CommitRequest | AttemptAbandoned | Ended
 FIRST = AttemptId(1)
 ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
 MIGRATION = NetworkName("migration")
@@ -55,10 +55,10 @@ class Led:
         self.stage.vm()
         self.row = self.stage.attempt()
         self.desk = CoreContext(self.stage.state)
-        self.conductor = Conductor(self.desk)
+        self.conductor = Orchestrator(self.desk)
 
     def opened(self) -> "Led":
-        self.conductor.opened(self.row)
+        self.conductor.on_opened(self.row)
         return self
 
     def travelling(self) -> "Led":
@@ -71,17 +71,17 @@ class Led:
         return LAB, Term(3), life(node, number)
 
     def says(self, node: str, message: Said) -> None:
-        self.conductor.said(self.stage.agent(node), message)
+        self.conductor.on_message(self.stage.agent(node), message)
 
     def consents(self, node: str = "a", epoch: int = 1) -> None:
-        self.says(node, Consented(*self.head(node), FIRST, SQL, Epoch(epoch)))
+        self.says(node, CommitRequest(*self.head(node), FIRST, SQL, Epoch(epoch)))
 
     def plans(self) -> list[Plan]:
         return [plan for plan, _ in self.desk.writer.clear()]
 
     def orders(self) -> list[ToAgent]:
-        sent = [action.message for action in self.desk.out if isinstance(action, Send)]
-        self.desk.out.clear()
+        sent = [action.message for action in self.desk.actions if isinstance(action, Send)]
+        self.desk.actions.clear()
         return sent
 
     @property
@@ -116,7 +116,7 @@ def test_the_source_is_told_how_pages_travel_and_how_fast_on_which_network() -> 
     assert isinstance(migrate, Migrate)
     assert (migrate.travel, migrate.rates) == (travel, rates)
     assert (migrate.rate_on(MIGRATION), migrate.rate_on(NetworkName("csv"))) == (10**7, 10**8)
-    assert (reserve.at_once, migrate.at_once) == (1, 1)
+    assert (reserve.max_concurrent, migrate.max_concurrent) == (1, 1)
 
 
 @pytest.mark.parametrize("stranger", ["c", "a2", "b2"])
@@ -126,11 +126,11 @@ def test_words_of_lives_that_take_no_part_change_nothing(stranger: str) -> None:
     if number > 1:
         led.stage.connect(node, number)
     head = led.head(node, number)
-    gave_up = GaveUp(*head, FIRST, SQL, Epoch(1), True, Step.ROUND, "x")
+    gave_up = AttemptAbandoned(*head, FIRST, SQL, Epoch(1), True, Step.ROUND, "x")
 
     led.says(node, gave_up)
     led.consents(node)
-    assert (led.state, led.plans(), led.orders()) == (Travelling(), [], [])
+    assert (led.state, led.plans(), led.orders()) == (Transferring(), [], [])
 
 
 def test_a_consent_of_the_source_for_the_attempts_epoch_is_committed_and_no_other() -> None:
@@ -148,16 +148,16 @@ def test_a_consent_of_the_source_for_the_attempts_epoch_is_committed_and_no_othe
 def test_it_is_awaited_from_the_stop_decision_until_the_decision_is_told(plan: Plan) -> None:
     led = Led().travelling()
     for step in (Step.FIRST_ROUND, Step.ROUND, Step.STOP_DECISION):
-        assert not led.conductor.is_awaited
+        assert not led.conductor.is_in_switchover
         led.says("a", Progress(*led.head("a"), FIRST, step, MIGRATION, 1000, 500, None))
-    assert led.conductor.is_awaited
+    assert led.conductor.is_in_switchover
     led.consents()
-    assert led.conductor.is_awaited
+    assert led.conductor.is_in_switchover
 
     led.stage.write(plan)
-    led.conductor.decided(FIRST)
+    led.conductor.on_decided(FIRST)
 
-    assert not led.conductor.is_awaited
+    assert not led.conductor.is_in_switchover
 
 
 def test_the_record_keeps_what_the_source_tells_on_the_way() -> None:
@@ -167,9 +167,12 @@ def test_the_record_keeps_what_the_source_tells_on_the_way() -> None:
     led.says("a", progress)
 
     conducted = led.conductor.attempts[FIRST]
-    assert (conducted.seen.network, conducted.seen.rounds) == ("migration", (ROUND,))
+    assert (conducted.measurements.network, conducted.measurements.rounds) == (
+        "migration",
+        (ROUND,),
+    )
     assert (conducted.step, conducted.pages_total, conducted.pages_sent) == (Step.ROUND, 1000, 500)
-    assert led.desk.out.count(PublishProgress(FIRST)) == 2
+    assert led.desk.actions.count(PublishProgress(FIRST)) == 2
 
 
 def test_last_pages_that_travel_beside_the_commit_do_not_lead_back_behind_it() -> None:
@@ -179,21 +182,21 @@ def test_last_pages_that_travel_beside_the_commit_do_not_lead_back_behind_it() -
     led.says("a", Progress(*led.head("a"), FIRST, Step.LAST_PAGES, MIGRATION, 1000, 900, None))
 
     assert led.conductor.attempts[FIRST].step is Step.COMMIT
-    steps = [name for name, _ in led.conductor.attempts[FIRST].seen.steps]
+    steps = [name for name, _ in led.conductor.attempts[FIRST].measurements.steps]
     assert steps[-2:] == [Step.COMMIT.value, Step.LAST_PAGES.value]
 
 
 def test_an_end_that_gives_up_or_leaves_the_view_aborts_the_attempt() -> None:
     led = Led().travelling()
     head = led.head("b")
-    led.says("b", GaveUp(*head, FIRST, SQL, Epoch(1), False, Step.ROUND, "no memory"))
+    led.says("b", AttemptAbandoned(*head, FIRST, SQL, Epoch(1), False, Step.ROUND, "no memory"))
     (abort,) = led.plans()
     assert isinstance(abort, Abort)
     assert (abort.reason, abort.cancelled) == ("no memory", False)
 
     led = Led().travelling()
     led.stage.view("a", "c", number=2)
-    led.conductor.look_for_ends()
+    led.conductor.check_participants()
     (abort,) = led.plans()
     assert isinstance(abort, Abort)
     assert abort.reason == "target node b was removed from the cluster"
@@ -202,7 +205,7 @@ def test_an_end_that_gives_up_or_leaves_the_view_aborts_the_attempt() -> None:
 def test_both_are_told_what_was_written_until_both_have_ended() -> None:
     led = Led().travelling()
     led.stage.write(Abort(FIRST, "the link broke"))
-    led.conductor.decided(FIRST)
+    led.conductor.on_decided(FIRST)
 
     told = led.orders()
     assert all(isinstance(order, Decided) for order in told)
@@ -216,18 +219,18 @@ def test_both_are_told_what_was_written_until_both_have_ended() -> None:
     assert [d.incarnation for d in led.orders() if isinstance(d, Decided)] == ["a-1"]
     assert led.plans() == []
 
-    part = Part("resume", 0.004)
+    part = BlackoutPart("resume", 0.004)
     led.says("a", Ended(*led.head("a"), FIRST, True, Decision.ABORTED, (part,)))
     (close,) = led.plans()
     assert isinstance(close, Close)
-    assert close.seen.parts == (part,)
+    assert close.measurements.parts == (part,)
 
 
 def test_the_source_tells_the_rest_of_the_record_once_no_guest_waits() -> None:
     led = Led().travelling()
     led.stage.write(Commit(FIRST))
-    led.conductor.decided(FIRST)
-    head, parts = led.head("a"), (Part("pause", 0.001), Part("commit", 0.003))
+    led.conductor.on_decided(FIRST)
+    head, parts = led.head("a"), (BlackoutPart("pause", 0.001), BlackoutPart("commit", 0.003))
 
     ended = Ended(*head, FIRST, True, Decision.COMMITTED, parts, True, (ROUND,), "little left", 0.5)
     led.says("a", ended)
@@ -243,8 +246,8 @@ def test_the_source_tells_the_rest_of_the_record_once_no_guest_waits() -> None:
 def test_what_is_known_of_one_that_goes_on_after_its_commit_is_written_at_the_next_tick() -> None:
     led = Led().travelling()
     led.stage.write(Commit(FIRST))
-    led.conductor.decided(FIRST)
-    parts = (Part("pause", 0.001),)
+    led.conductor.on_decided(FIRST)
+    parts = (BlackoutPart("pause", 0.001),)
     pulls = Progress(*led.head("a"), FIRST, Step.PULL, MIGRATION, 1000, 500, ROUND, "", parts)
     led.says("a", pulls)
 
@@ -261,11 +264,11 @@ def test_an_end_that_is_out_of_the_view_has_ended() -> None:
     led = Led().travelling()
     led.stage.view("a", "c", number=2)
     led.stage.write(Abort(FIRST, "node b left"))
-    led.conductor.decided(FIRST)
+    led.conductor.on_decided(FIRST)
     assert led.state == Settled(Decision.ABORTED, target_ended=True)
 
     led.stage.view("c", number=3)
-    led.conductor.look_for_ends()
+    led.conductor.check_participants()
     assert [type(plan) for plan in led.plans()] == [Close]
 
 
@@ -273,7 +276,7 @@ def test_a_commit_that_is_refused_becomes_an_abort() -> None:
     led = Led().travelling()
     led.consents()
     led.plans()
-    led.conductor.refused(FIRST, "node b, the target, left the membership")
+    led.conductor.on_commit_refused(FIRST, "node b, the target, left the membership")
 
     (abort,) = led.plans()
     assert isinstance(abort, Abort)
@@ -283,7 +286,7 @@ def test_a_commit_that_is_refused_becomes_an_abort() -> None:
 def test_a_target_that_returns_before_it_reserved_is_asked_again() -> None:
     led = Led().opened()
     led.orders()
-    led.conductor.returned(led.stage.agent("b"))
+    led.conductor.on_agent_connected(led.stage.agent("b"))
     assert [type(order) for order in led.orders()] == [Reserve]
     assert isinstance(led.state, Reserving)
 
@@ -303,8 +306,8 @@ def test_a_new_leader_hears_both_ends_of_an_open_attempt_before_it_goes_on() -> 
     for node, is_source in (("a", True), ("b", False)):
         agent = led.stage.agent(node)
         agent.attempts[FIRST] = AttemptReport(FIRST, SQL, Epoch(1), is_source, Step.ROUND, False)
-        led.conductor.returned(agent)
-    assert led.state == Travelling(heard=True)
+        led.conductor.on_agent_connected(agent)
+    assert led.state == Transferring(has_progress=True)
     assert led.plans() == []
 
 
@@ -320,12 +323,12 @@ def test_a_new_leader_tells_what_an_earlier_one_has_decided() -> None:
 
 def test_an_attempt_that_is_closed_is_forgotten() -> None:
     led = Led().travelling()
-    led.conductor.closed(FIRST)
+    led.conductor.on_closed(FIRST)
     assert led.conductor.attempts == {}
-    assert led.desk.out == [PublishProgress(FIRST)]
+    assert led.desk.actions == [PublishProgress(FIRST)]
     led.consents()
-    led.conductor.decided(AttemptId(9))
-    led.conductor.decided(None)
+    led.conductor.on_decided(AttemptId(9))
+    led.conductor.on_decided(None)
     assert led.plans() == []
     assert Closed() not in [conducted.state for conducted in led.conductor.attempts.values()]
 
@@ -369,7 +372,9 @@ def test_a_hand_over_that_was_not_possible_is_tried_again_until_the_attempt_ends
     led.conductor.tick()
     assert led.plans() == [HandOver(FIRST)]
 
-    led.says("a", GaveUp(*led.head("a"), FIRST, SQL, Epoch(1), True, Step.STORAGE, "too slow"))
+    led.says(
+        "a", AttemptAbandoned(*led.head("a"), FIRST, SQL, Epoch(1), True, Step.STORAGE, "too slow")
+    )
     led.conductor.tick()
     assert [type(plan) for plan in led.plans()] == [Abort]
 
@@ -380,6 +385,6 @@ def test_a_new_leader_hands_over_what_the_source_waits_for() -> None:
     for node, is_source in (("a", True), ("b", False)):
         agent = led.stage.agent(node)
         agent.attempts[FIRST] = AttemptReport(FIRST, SQL, Epoch(1), is_source, Step.STORAGE, False)
-        led.conductor.returned(agent)
+        led.conductor.on_agent_connected(agent)
     led.conductor.tick()
     assert led.plans() == [HandOver(FIRST)]

@@ -1,7 +1,7 @@
 import pytest
 
 from coordinator.groups.placement import owned_bytes
-from coordinator.migration.orphans import FORGOTTEN, is_orphan, orders_for
+from coordinator.migration.orphans import ORPHAN_REASON, cleanup_messages, is_orphan
 from protocol.messages import AttemptReport, Decided, StopVm
 from protocol.names import AttemptId, Decision, Epoch, Step, Term
 from tests.coordinator.ground import MIB
@@ -17,11 +17,11 @@ def report(
 
 
 def orders(stage: Stage, said: AttemptReport) -> tuple[Decided | StopVm, ...]:
-    return orders_for(stage.state, LAB, stage.agent("b"), said)
+    return cleanup_messages(stage.state, LAB, stage.agent("b"), said)
 
 
 def aborted(epoch: int) -> Decided:
-    return Decided(*HEAD, AttemptId(1), SQL, Epoch(epoch), Decision.ABORTED, FORGOTTEN)
+    return Decided(*HEAD, AttemptId(1), SQL, Epoch(epoch), Decision.ABORTED, ORPHAN_REASON)
 
 
 def test_an_attempt_that_a_row_keeps_open_is_no_orphan() -> None:

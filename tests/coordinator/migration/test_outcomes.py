@@ -4,7 +4,7 @@ import pytest
 
 from coordinator.actions import Send, Transact
 from coordinator.requests import Accepted, CancelAttempt, Declined
-from protocol.messages import Consented, GaveUp, Reserve, VmStopped
+from protocol.messages import AttemptAbandoned, CommitRequest, Reserve, VmStopped
 from protocol.names import AttemptId, Epoch, Step
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.ground import MOVE, SQL, A
@@ -18,8 +18,8 @@ def test_reserve_names_the_source_and_the_token_that_the_source_will_show() -> N
 
     assert reserve.source.node == A
     assert len(reserve.token) == 64
-    assert world.core.picture().attempts[0]["verify"] == "full"
-    assert not any(isinstance(action.message, Consented) for action in world.sent(Reserve))
+    assert world.core.snapshot().attempts[0]["verify"] == "full"
+    assert not any(isinstance(action.message, CommitRequest) for action in world.sent(Reserve))
 
 
 def test_the_commit_is_on_its_way_in_the_same_turn_as_the_consent() -> None:
@@ -65,7 +65,9 @@ def test_a_target_that_gives_up_leaves_the_guest_on_the_source_under_a_new_epoch
     world.ask(MOVE)
     target = world["b"]
     head = (target.known, target.term, target.incarnation)
-    target.say(GaveUp(*head, AttemptId(1), SQL, Epoch(1), False, Step.FIRST_ROUND, "no memory"))
+    target.say(
+        AttemptAbandoned(*head, AttemptId(1), SQL, Epoch(1), False, Step.FIRST_ROUND, "no memory")
+    )
     world.drain()
     world.after(1)
 

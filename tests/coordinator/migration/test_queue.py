@@ -3,7 +3,7 @@
 from coordinator.migration import queue
 from coordinator.requests import Declined
 from coordinator.store.queue_rows import QueuedRow, queued_key
-from protocol.migration_options import AS_USUAL
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS
 from protocol.names import AttemptId, NodeName, Priority, Verify, VmName
 from tests.coordinator.stage import SQL, WEB, A, B, C, D, Stage
 
@@ -13,7 +13,16 @@ MAIL = VmName("mail01")
 def waits(
     stage: Stage, number: int, vm: VmName, target: NodeName | None, priority: Priority
 ) -> QueuedRow:
-    row = QueuedRow(AttemptId(number), vm, target, "2008r2", Verify.OFF, AS_USUAL, priority, 90.0)
+    row = QueuedRow(
+        AttemptId(number),
+        vm,
+        target,
+        "2008r2",
+        Verify.OFF,
+        DEFAULT_MIGRATION_OPTIONS,
+        priority,
+        90.0,
+    )
     stage.put(queued_key(row.id), row.data())
     return row
 
@@ -44,9 +53,11 @@ def test_who_waits_for_one_node_keeps_both_from_those_behind_it() -> None:
     waits(stage, 8, WEB, B, Priority.HIGH)
     waits(stage, 9, MAIL, C, Priority.LOW)
 
-    kept = queue.kept_by(stage.state, queue.in_order(stage.state.cache)[:1])
+    kept = queue.reserved_slots(stage.state, queue.in_order(stage.state.cache)[:1])
     assert kept == {B: 1, C: 1}
-    looked = list(queue.looked_at(stage.state, queue.in_order(stage.state.cache), kept=kept - kept))
+    looked = list(
+        queue.evaluate(stage.state, queue.in_order(stage.state.cache), reserved=kept - kept)
+    )
     (_, first), (_, second) = looked
     assert isinstance(first, Declined)
     assert "attempt 7" in first.message
@@ -63,8 +74,8 @@ def test_who_needs_neither_of_its_nodes_goes_past_one_that_waits() -> None:
     waits(stage, 8, WEB, B, Priority.HIGH)
     waits(stage, 9, MAIL, NodeName("e"), Priority.LOW)
 
-    (_, first), (_, second) = queue.looked_at(
-        stage.state, queue.in_order(stage.state.cache), queue.kept_by(stage.state, ())
+    (_, first), (_, second) = queue.evaluate(
+        stage.state, queue.in_order(stage.state.cache), queue.reserved_slots(stage.state, ())
     )
     assert isinstance(first, Declined)
     assert not isinstance(second, Declined)
@@ -76,7 +87,7 @@ def test_who_waits_for_something_else_keeps_nothing() -> None:
     stage.agent("c").vms.clear()
     waits(stage, 8, WEB, D, Priority.HIGH)
 
-    assert queue.kept_by(stage.state, queue.in_order(stage.state.cache)) == {}
+    assert queue.reserved_slots(stage.state, queue.in_order(stage.state.cache)) == {}
 
 
 def test_its_record_says_since_when_it_waits_and_from_where_it_would_go() -> None:
@@ -86,6 +97,6 @@ def test_its_record_says_since_when_it_waits_and_from_where_it_would_go() -> Non
     shown = queue.as_attempt(stage.state, row, "why")
     assert (shown.source, shown.target, shown.reason) == (C, B, "why")
     assert shown.queued_s == stage.state.wall - 90.0
-    assert queue.waiting_for(stage.state.cache, WEB) == row
-    assert queue.waiting_for(stage.state.cache, SQL) is None
+    assert queue.find_queued(stage.state.cache, WEB) == row
+    assert queue.find_queued(stage.state.cache, SQL) is None
     assert A not in (shown.source, shown.target)

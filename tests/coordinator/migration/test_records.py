@@ -2,11 +2,16 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.migration.attempts import Seen
-from coordinator.migration.records import goodput_bytes_per_s, merged, record_of, with_rounds
+from coordinator.migration.attempts import Measurements
+from coordinator.migration.records import (
+    attempt_record,
+    goodput_bytes_per_s,
+    merge_parts,
+    merge_rounds,
+)
 from coordinator.store.rows import AttemptRow
-from protocol.messages import Part, RoundRecord
-from protocol.migration_options import AS_USUAL, MigrationOptions
+from protocol.messages import BlackoutPart, RoundRecord
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, MigrationOptions
 from protocol.names import NetworkName
 from tests.coordinator.store.test_rows import ATTEMPT
 
@@ -17,7 +22,7 @@ CONTRACT = {
 
 
 def test_a_record_has_the_fields_of_the_contract() -> None:
-    record = record_of(ATTEMPT)
+    record = attempt_record(ATTEMPT)
 
     assert record.keys() >= CONTRACT
     assert set(record["rounds"][0]) == {
@@ -39,32 +44,34 @@ def test_the_rate_of_a_record_is_the_least_limit_also_of_the_network_it_took() -
     row = replace(ATTEMPT, rates=((NetworkName("lan"), 5_000_000), (NetworkName("other"), 1)))
 
     def rate(row: AttemptRow) -> int:
-        return int(record_of(row)["travel"]["rate_bytes_per_s"])
+        return int(attempt_record(row)["travel"]["rate_bytes_per_s"])
 
     assert rate(row) == 5_000_000
     assert rate(replace(row, travel=MigrationOptions(rate_bytes_per_s=2_000_000))) == 2_000_000
     assert rate(replace(row, network=None)) == ATTEMPT.travel.rate_bytes_per_s
-    assert rate(replace(row, travel=AS_USUAL, rates=())) == 0
+    assert rate(replace(row, travel=DEFAULT_MIGRATION_OPTIONS, rates=())) == 0
 
 
 def test_what_is_not_known_yet_is_none() -> None:
-    record = record_of(replace(ATTEMPT, ended_at=None, outcome=None, parts=()))
+    record = attempt_record(replace(ATTEMPT, ended_at=None, outcome=None, parts=()))
 
     assert record["total_s"] is record["outcome"] is record["blackout_s"] is None
-    only_targets = record_of(replace(ATTEMPT, parts=(("resume", 0.004),)))
+    only_targets = attempt_record(replace(ATTEMPT, parts=(("resume", 0.004),)))
     assert only_targets["blackout_s"] is None, "its source was lost before it told its parts"
 
 
 def test_parts_stand_in_their_order_and_count_once() -> None:
-    first = merged((), [Part("resume", 3.0), Part("pause", 1.0)])
-    again = merged(first, [Part("pause", 1.0), Part("commit", 2.0), Part("else", 9.0)])
+    first = merge_parts((), [BlackoutPart("resume", 3.0), BlackoutPart("pause", 1.0)])
+    again = merge_parts(
+        first, [BlackoutPart("pause", 1.0), BlackoutPart("commit", 2.0), BlackoutPart("else", 9.0)]
+    )
 
     assert [name for name, _ in again] == ["pause", "commit", "resume", "else"]
 
 
 def test_a_round_that_is_told_again_takes_the_place_of_the_first_telling() -> None:
     one, two = RoundRecord(0, 5, 0, 5, 1.0, 2), RoundRecord(1, 2, 0, 2, 1.0, 0)
-    rounds = with_rounds(with_rounds((), [two, one]), [replace(two, pages=3)])
+    rounds = merge_rounds(merge_rounds((), [two, one]), [replace(two, pages=3)])
 
     assert [(record.round, record.pages) for record in rounds] == [(0, 5), (1, 3)]
 
@@ -77,6 +84,6 @@ def test_goodput_counts_guest_pages_per_second_of_copying() -> None:
 
 
 def test_a_record_keeps_how_long_the_attempt_waited_for_a_coordinator() -> None:
-    row = Seen(waited_s=7.5).into(ATTEMPT)
+    row = Measurements(waited_s=7.5).merge_into(ATTEMPT)
 
-    assert record_of(AttemptRow.read(row.data()))["waited_s"] == 7.5
+    assert attempt_record(AttemptRow.read(row.data()))["waited_s"] == 7.5

@@ -4,7 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from coordinator.migration.savings import LOOKED_AT_PAGE_S, SOME_CHANGED, SOME_KEPT, savings
+from coordinator.migration.savings import (
+    DEFAULT_CACHED_SHARE,
+    DEFAULT_DELTA_SHARE,
+    DEFAULT_PAGE_COST_S,
+    estimate_savings,
+)
 from protocol.messages import RoundRecord, Savings
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, VmName
@@ -21,17 +26,17 @@ def stage_with_vm(*, image_bytes: int = 64 << 20) -> Stage:
     """On `a`; `b` keeps an image of it."""
     stage = Stage()
     stage.vm()
-    agent = stage.state.agents.at(B)
+    agent = stage.state.agents.by_node(B)
     assert agent is not None
     (name,) = stage.state.cache.vms
-    agent.kept = {name: image_bytes}
+    agent.cached_images = {name: image_bytes}
     return stage
 
 
 def ahead(stage: Stage, travel: MigrationOptions) -> Savings | None:
     (vm,) = stage.state.cache.vms.values()
     assert vm.owner == A
-    return savings(stage.state, vm, B, travel)
+    return estimate_savings(stage.state, vm, B, travel)
 
 
 def known(stage: Stage, travel: MigrationOptions) -> Savings:
@@ -63,7 +68,7 @@ def test_a_target_without_an_image_of_that_size_has_none_of_the_pages() -> None:
 
 
 def test_what_an_image_saves_is_anything_before_it_was_seen_once() -> None:
-    assert known(stage_with_vm(), KEPT).kept_share == SOME_KEPT
+    assert known(stage_with_vm(), KEPT).kept_share == DEFAULT_CACHED_SHARE
 
 
 def test_what_an_image_saves_is_what_it_saved_and_may_be_nothing() -> None:
@@ -82,12 +87,12 @@ def test_a_migration_to_a_node_without_an_image_says_nothing_of_images() -> None
     stage = stage_with_vm()
     completed(stage, 1, travel=KEPT, rounds=rounds())
 
-    assert known(stage, KEPT).kept_share == SOME_KEPT
+    assert known(stage, KEPT).kept_share == DEFAULT_CACHED_SHARE
 
 
 def test_deltas_are_as_small_as_they_were_and_may_be_no_use() -> None:
     stage = stage_with_vm()
-    assert known(stage, DELTA).delta_share == SOME_CHANGED
+    assert known(stage, DELTA).delta_share == DEFAULT_DELTA_SHARE
 
     for number, share in enumerate((0.1, 0.12, 0.2), 1):
         completed(stage, number, travel=DELTA, rounds=rounds(later_share=share))
@@ -138,7 +143,7 @@ def test_another_vm_says_nothing_of_this_one() -> None:
     completed(stage, 1, travel=DELTA, rounds=rounds(later_share=0.1))
     stage.put("attempt/000000001", {**_data(stage), "vm": VmName("other")})
 
-    assert known(stage, DELTA).delta_share == SOME_CHANGED
+    assert known(stage, DELTA).delta_share == DEFAULT_DELTA_SHARE
 
 
 def _data(stage: Stage) -> dict[str, object]:
@@ -148,7 +153,7 @@ def _data(stage: Stage) -> dict[str, object]:
 
 def test_pages_that_need_not_travel_take_the_time_that_they_took() -> None:
     stage = stage_with_vm()
-    assert known(stage, KEPT).page_s == LOOKED_AT_PAGE_S
+    assert known(stage, KEPT).page_s == DEFAULT_PAGE_COST_S
 
     completed(stage, 1, travel=KEPT, rounds=rounds(kept=0.99, seconds=PAGES * 2e-6))
 
@@ -159,4 +164,4 @@ def test_a_limit_that_made_pages_wait_says_nothing_of_their_own_time() -> None:
     stage, held = stage_with_vm(), replace(KEPT, rate_bytes_per_s=1_000_000)
     completed(stage, 1, travel=held, rounds=rounds(kept=0.99, seconds=0.7))
 
-    assert known(stage, KEPT).page_s == LOOKED_AT_PAGE_S
+    assert known(stage, KEPT).page_s == DEFAULT_PAGE_COST_S

@@ -7,10 +7,10 @@ from coordinator.store.prediction_row import Prediction
 from protocol.messages import (
     Figure,
     Forecast,
+    PathEstimate,
     RoundRecord,
     SampleWrites,
     Spread,
-    WayAhead,
     Window,
     WritesForecast,
 )
@@ -26,7 +26,7 @@ FORECAST = Forecast(
     "it is small enough",
     first_dirty_pages=1000.0,
 )
-WAY = WayAhead(
+WAY = PathEstimate(
     Spread(100e6, 90e6, 110e6),
     Spread(0.001, 0.0, 0.002),
     Spread(0.3, 0.2, 0.4),

@@ -6,7 +6,12 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.membership.forming import Join
-from coordinator.multicluster.neighbours import Neighbours, neighbours, nodes_wanted, reaches_out
+from coordinator.multicluster.neighbours import (
+    Neighbours,
+    claims_shared_resources,
+    collect_neighbours,
+    requested_nodes,
+)
 from coordinator.properties import Configure
 from coordinator.requests import (
     AddClusterDisk,
@@ -27,7 +32,7 @@ from coordinator.storage.disks.quorum_disk import why_unfit
 from coordinator.store.cache import StoreCache
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
-from coordinator.validation.gathering import in_use
+from coordinator.validation.gathering import disks_in_use
 from protocol.disks import DiskId, DiskRole, witness_path
 from protocol.names import QuorumMode, View, ViewNumber, VoteConfig, Witness, WitnessKind
 from tests.coordinator.ground import A, B, spec
@@ -47,7 +52,7 @@ def another() -> Neighbours:
     stage.put(VIEW, ViewRow(view, view, stage.state.term).data())
     row = stage.vm(SQL, owner="c")
     stage.put(f"vm/{SQL}", replace(row, spec=replace(SERVICE, address="10.0.1.254")).data())
-    return neighbours([stage.state.cache, StoreCache()])
+    return collect_neighbours([stage.state.cache, StoreCache()])
 
 
 def test_all_that_a_cluster_has_is_known_by_its_name() -> None:
@@ -78,7 +83,7 @@ def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -
         assert isinstance(refusal, Declined)
         assert refusal.code == "disk-in-use"
         assert disk not in queries.available(stage.state)
-        assert in_use(stage.state)[disk] == "a disk of cluster test"
+        assert disks_in_use(stage.state)[disk] == "a disk of cluster test"
     witness = why_unfit(stage.state, replace(WITNESS, path=witness_path(DATA)))
     assert witness is not None
     assert witness.code == "disk-in-use"
@@ -120,4 +125,4 @@ def test_no_two_vms_have_one_address_whatever_their_clusters() -> None:
 def test_what_reaches_beyond_a_cluster_is_known(
     request_: Request, nodes: tuple[str, ...], reaches: bool
 ) -> None:
-    assert (nodes_wanted(request_), reaches_out(request_)) == (nodes, reaches)
+    assert (requested_nodes(request_), claims_shared_resources(request_)) == (nodes, reaches)

@@ -2,17 +2,23 @@
 
 import pytest
 
-from coordinator.multicluster.routing import ROOMS_MAX, Known, called, place_for_new, room_of
+from coordinator.multicluster.routing import (
+    SLOTS_MAX,
+    SlotMatch,
+    nodes_to_reconnect,
+    route_connection,
+    slot_for_new_cluster,
+)
 from coordinator.requests import Declined
 from protocol.messages import Hello
 from protocol.names import ClusterId
 from tests.coordinator.ground import A, B, C
 from tests.coordinator.leadership.test_hello_checks import stranger
 
-NOTHING = Known(node=False, cluster=False)
-NAMED = Known(node=True, cluster=False)
-ITS_OWN = Known(node=True, cluster=True)
-REMOVED = Known(node=False, cluster=True)
+NOTHING = SlotMatch(node=False, cluster=False)
+NAMED = SlotMatch(node=True, cluster=False)
+ITS_OWN = SlotMatch(node=True, cluster=True)
+REMOVED = SlotMatch(node=False, cluster=True)
 FREE, MEMBER = stranger(), stranger(cluster=ClusterId("c2"))
 
 
@@ -31,24 +37,27 @@ FREE, MEMBER = stranger(), stranger(cluster=ClusterId("c2"))
     ],
 )
 def test_a_link_is_the_rooms_that_knows_most_of_its_node(
-    said: Hello, known: list[Known], wanted_by: int, place: int
+    said: Hello, known: list[SlotMatch], wanted_by: int, place: int
 ) -> None:
-    assert room_of(said, known, wanted_by) == place
+    assert route_connection(said, known, wanted_by) == place
 
 
 def test_only_free_nodes_of_other_rooms_are_called() -> None:
-    assert called((A, B, C), {A: 0, B: 1}, to=1) == {A}
-    assert called((), {A: 0}, to=1) == set()
+    assert nodes_to_reconnect((A, B, C), {A: 0, B: 1}, to=1) == {A}
+    assert nodes_to_reconnect((), {A: 0}, to=1) == set()
 
 
 def test_a_cluster_is_formed_in_the_first_room_that_has_none() -> None:
-    assert place_for_new([False, True, True], grows=True) == 1
-    assert place_for_new([True], grows=False) == 0
-    assert place_for_new([False, False], grows=True) == 2
+    assert slot_for_new_cluster([False, True, True], grows=True) == 1
+    assert slot_for_new_cluster([True], grows=False) == 0
+    assert slot_for_new_cluster([False, False], grows=True) == 2
 
 
 def test_there_are_only_so_many_clusters() -> None:
-    shared, full = place_for_new([False], False), place_for_new([False] * ROOMS_MAX, True)
+    shared, full = (
+        slot_for_new_cluster([False], False),
+        slot_for_new_cluster([False] * SLOTS_MAX, True),
+    )
     assert isinstance(shared, Declined)
     assert shared.code == "cluster-exists"
     assert isinstance(full, Declined)

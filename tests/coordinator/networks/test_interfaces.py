@@ -8,11 +8,11 @@ from hypothesis import given
 from hypothesis import strategies as some
 
 from coordinator.networks.interfaces import (
-    Condition,
     InterfaceState,
+    NetworkHealth,
     NetworkState,
-    Reach,
-    condition,
+    PathReport,
+    network_health,
 )
 from protocol.names import NodeName
 
@@ -46,16 +46,16 @@ TABLE = [
 ]
 
 
-def reports(nodes: str, broken: Iterable[str]) -> list[Reach]:
+def reports(nodes: str, broken: Iterable[str]) -> list[PathReport]:
     """Both ends of each path between nodes that are up say the same of it."""
     here = [NodeName(node.lower()) for node in nodes if node.isupper()]
     out = {frozenset(path) for path in broken}
-    return [Reach(a, b, frozenset((a, b)) not in out) for a, b in permutations(here, 2)]
+    return [PathReport(a, b, frozenset((a, b)) not in out) for a, b in permutations(here, 2)]
 
 
-def judged(nodes: str, broken: Iterable[str]) -> Condition:
+def judged(nodes: str, broken: Iterable[str]) -> NetworkHealth:
     here = {NodeName(node.lower()): node.isupper() for node in nodes}
-    return condition(here, reports(nodes, broken))
+    return network_health(here, reports(nodes, broken))
 
 
 @pytest.mark.parametrize(("nodes", "broken", "network", "interfaces"), TABLE)
@@ -71,7 +71,7 @@ def test_states_follow_from_the_paths(
 def test_of_two_reports_on_one_path_the_worse_counts() -> None:
     a, b = NodeName("a"), NodeName("b")
 
-    found = condition({a: True, b: True}, [Reach(a, b, True), Reach(b, a, False)])
+    found = network_health({a: True, b: True}, [PathReport(a, b, True), PathReport(b, a, False)])
 
     assert found.network is NetworkState.PARTITIONED
     assert set(found.interfaces.values()) == {InterfaceState.UNREACHABLE}
@@ -80,7 +80,7 @@ def test_of_two_reports_on_one_path_the_worse_counts() -> None:
 def test_a_path_of_which_nobody_reports_says_nothing() -> None:
     nodes = {NodeName(node): True for node in "abc"}
 
-    assert condition(nodes, []).network is NetworkState.UP
+    assert network_health(nodes, []).network is NetworkState.UP
 
 
 PATHS = ["ab", "ac", "ad", "ae", "bc", "bd", "be", "cd", "ce", "de"]

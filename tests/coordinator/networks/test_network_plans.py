@@ -7,8 +7,13 @@ import pytest
 
 from coordinator.config import Network
 from coordinator.events import RequestId
-from coordinator.networks.network_plans import ChangeNetwork, OrderMigration, Readdress, readdressed
-from coordinator.networks.networks import as_member, migration_networks, networks_of
+from coordinator.networks.network_plans import (
+    ChangeNetwork,
+    Readdress,
+    SetMigrationOrder,
+    updated_members,
+)
+from coordinator.networks.networks import as_member, current_networks, migration_networks
 from coordinator.requests import (
     Accepted,
     Declined,
@@ -16,7 +21,7 @@ from coordinator.requests import (
     SetMigrationNetworks,
     SetNetwork,
 )
-from coordinator.store.network_rows import METRIC_MAX, effective, with_automatic_metrics
+from coordinator.store.network_rows import METRIC_MAX, effective_networks, with_automatic_metrics
 from coordinator.store.rows import VIEW
 from protocol.messages import Migrate, ProposeView, RouteReport
 from protocol.names import NetworkName, NodeName
@@ -32,13 +37,13 @@ def change(network: str = "csv", **what: Any) -> ChangeNetwork:
     return ChangeNetwork(ASKER, SetNetwork(NetworkName(network), **what))
 
 
-def order(*names: str, exclude: tuple[str, ...] = ()) -> OrderMigration:
+def order(*names: str, exclude: tuple[str, ...] = ()) -> SetMigrationOrder:
     body = SetMigrationNetworks(tuple(map(NetworkName, names)), tuple(map(NetworkName, exclude)))
-    return OrderMigration(ASKER, body)
+    return SetMigrationOrder(ASKER, body)
 
 
 def metrics(stage: Stage) -> dict[str, tuple[int, bool]]:
-    return {n.name: (n.metric, n.auto_metric) for n in networks_of(stage.state)}
+    return {n.name: (n.metric, n.auto_metric) for n in current_networks(stage.state)}
 
 
 # ---- automatic metrics
@@ -86,7 +91,7 @@ def test_a_row_of_a_network_that_is_not_configured_any_more_says_nothing() -> No
     stage = Stage()
     stage.write(change("csv", metric=5))
 
-    assert effective(NETWORKS[1:], stage.state.cache.networks) == NETWORKS[1:]
+    assert effective_networks(NETWORKS[1:], stage.state.cache.networks) == NETWORKS[1:]
 
 
 # ---- what is refused
@@ -155,14 +160,14 @@ def test_the_last_network_on_which_two_nodes_reach_each_other_stays() -> None:
 
 def test_a_network_of_role_0_leaves_the_view_and_comes_back_with_its_role() -> None:
     stage = Stage()
-    assert readdressed(stage.state) is None
+    assert updated_members(stage.state) is None
 
     stage.write(change("csv", role=0))
     view = rows_of(stage.draft(Readdress()))[VIEW]
     assert all(CSV not in dict(member["addresses"]) for member in view["members"])
     assert [m["incarnation"] for m in view["members"]] == ["a-1", "b-1", "c-1"]
     assert ids_of(stage.write(Readdress())) == []
-    assert readdressed(stage.state) is None  # it is still to hold
+    assert updated_members(stage.state) is None  # it is still to hold
 
     stage.write(change("csv", role=1))
     assert Readdress().prepare(stage.state) is None
@@ -256,10 +261,10 @@ def test_another_leader_reads_what_was_set() -> None:
     second.connect()
     second.after(1.0)
 
-    networks = {n["name"]: n for n in second.core.picture().networks}
+    networks = {n["name"]: n for n in second.core.snapshot().networks}
     assert (networks["csv"]["metric"], networks["csv"]["auto_metric"]) == (20000, False)
     assert [n for n, data in networks.items() if data["csv"]] == ["migration"]
-    assert second.core.picture().migration["exclude"] == ["management"]
+    assert second.core.snapshot().migration["exclude"] == ["management"]
 
 
 def test_a_network_that_is_configured_with_role_0_is_in_no_view() -> None:

@@ -7,7 +7,7 @@ from hypothesis import strategies as some
 from coordinator.config import Network
 from coordinator.connectivity.agents import Agent
 from coordinator.networks.interfaces import NetworkState
-from coordinator.networks.networks import conditions, default_order, migration_networks
+from coordinator.networks.networks import default_order, health_by_network, migration_networks
 from coordinator.store.network_rows import with_automatic_metrics
 from coordinator.txn.state import CoreState
 from protocol.messages import RouteReport
@@ -25,7 +25,7 @@ def scene_of(world: World) -> CoreState:
 
 
 def agent(world: World, name: str) -> Agent:
-    found = scene_of(world).agents.at(NodeName(name))
+    found = scene_of(world).agents.by_node(NodeName(name))
     assert found is not None
     return found
 
@@ -71,7 +71,7 @@ def test_an_order_that_was_set_is_kept_and_what_is_excluded_is_left_out() -> Non
 
 
 def state_of(world: World, network: NetworkName) -> NetworkState:
-    return conditions(scene_of(world))[network].network
+    return health_by_network(scene_of(world))[network].network
 
 
 def test_a_network_is_up_partitioned_or_down_by_its_routes() -> None:

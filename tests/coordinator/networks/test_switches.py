@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from coordinator.groups import vm_checks
-from coordinator.groups.ownership import place_for, without_place
+from coordinator.groups.ownership import choose_node, unplaced_reason
 from coordinator.migration import admission
 from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
@@ -64,12 +64,12 @@ def test_where_no_other_node_has_the_switch_the_reason_is_the_switch_and_not_mem
 
 def test_a_failover_passes_by_the_nodes_without_the_switch(stage: Stage) -> None:
     stage.die("a")
-    assert place_for(stage.state, stage.state.cache.vms[SQL]) == B
+    assert choose_node(stage.state, stage.state.cache.vms[SQL]) == B
 
     lose(stage, "b")
     vm = stage.state.cache.vms[SQL]
-    assert place_for(stage.state, vm) is None
-    assert without_place(stage.state, vm) == (
+    assert choose_node(stage.state, vm) is None
+    assert unplaced_reason(stage.state, vm) == (
         "no node has a virtual switch 'external', which it uses"
     )
 
@@ -92,5 +92,5 @@ def test_a_new_vm_is_placed_where_its_switch_is_and_refused_where_it_is_not(stag
 
 
 def test_a_vm_that_is_on_no_switch_goes_anywhere(stage: Stage) -> None:
-    assert switches.without(stage.state, spec()) == set()
+    assert switches.nodes_without_switch(stage.state, spec()) == set()
     assert switches.check(stage.state, C, SQL, spec()) is None

@@ -141,7 +141,7 @@ def test_a_leader_goes_on_with_the_holder_of_the_witness_alone() -> None:
 def test_a_leader_whose_holder_died_leads_again_once_another_has_the_witness() -> None:
     world = with_vm(pair(), node="a")
     world.die("a")
-    world.after(TIMING.support_s + 2)
+    world.after(TIMING.grant_s + 2)
     assert not world.core.leads, "one of three votes"
     world.connect("b")
     world.after(2)
@@ -200,7 +200,7 @@ def test_a_member_that_was_told_to_join_only_counts_once_it_has() -> None:
 def test_a_leader_has_the_witness_taken_before_anybody_needs_it() -> None:
     world = lab("abcd", NODES_DISK, DISK)
     assert world["a"].holds
-    assert entries.witness_taken("", A).id in world.events()
+    assert entries.witness_acquired("", A).id in world.events()
     register(world).holder = None
     world.after(2 * TIMING.delay_s)
 
@@ -231,7 +231,7 @@ def test_a_view_holds_with_the_witness_only_when_it_has_written_the_view_down() 
     assert world.row("view")["number"] > number
     assert world.row("view")["held"] is False, "b is one of three, and a has not acknowledged"
 
-    agent = state.agents.at(A)
+    agent = state.agents.by_node(A)
     assert agent is not None
     agent.acked = state.cache.view.view.number  # type: ignore[union-attr]
     world.after(1)
@@ -250,7 +250,7 @@ def test_a_witness_that_only_the_old_votes_count_is_taken_so_that_the_new_ones_h
     assert (members(world), view["votes"]["witness_votes"], view["held"]) == (["b"], 0, False)
 
     witness.holder, world["b"].witness = None, witness
-    world.after(TIMING.support_s)
+    world.after(TIMING.grant_s)
     world.connect("b")
     world.after(3)
 
@@ -263,7 +263,7 @@ def test_an_acknowledgement_with_another_witness_is_none_of_the_old_ones() -> No
     row = state.cache.view
     assert row is not None
     other = replace(row.view.votes, index=2, witness=replace(DISK, name="Disk 2", path="/san/2"))
-    agent = state.agents.at(A)
+    agent = state.agents.by_node(A)
     assert agent is not None
     agent.acked_with_witness = ViewNumber(row.view.number + 1)
 
@@ -295,7 +295,7 @@ def test_one_is_asked_at_a_time_and_the_next_when_its_time_is_over() -> None:
     agents = [agent("b"), agent("a")]
     order = []
     for now in range(60):
-        chosen = turns.next(float(now), agents, delay_s=1.0, arbitration_max_s=20.0)
+        chosen = turns.next_candidate(float(now), agents, delay_s=1.0, arbitration_max_s=20.0)
         if chosen is not None:
             order.append((now, str(chosen.node)))
 
@@ -307,18 +307,18 @@ def test_who_does_not_reach_it_comes_last(state: WitnessState | None) -> None:
     turns = Arbitration()
     agents = [agent("a", WitnessState.UNREACHABLE), agent("b", state)]
 
-    first = turns.next(0.0, agents, 1.0, 20.0)
+    first = turns.next_candidate(0.0, agents, 1.0, 20.0)
     assert first is not None
     assert first.node == "b"
-    assert turns.next(5.0, agents, 1.0, 20.0) is None
-    assert turns.next(6.0, [], 1.0, 20.0) is None
+    assert turns.next_candidate(5.0, agents, 1.0, 20.0) is None
+    assert turns.next_candidate(6.0, [], 1.0, 20.0) is None
 
 
 def test_settled_everybody_may_be_asked_anew() -> None:
     turns = Arbitration()
-    first = turns.next(0.0, [agent("a")], 1.0, 20.0)
-    turns.settle()
+    first = turns.next_candidate(0.0, [agent("a")], 1.0, 20.0)
+    turns.reset()
 
     assert first is not None
     assert first.incarnation == Incarnation("a-1")
-    assert turns.next(0.1, [agent("a")], 1.0, 20.0) is not None
+    assert turns.next_candidate(0.1, [agent("a")], 1.0, 20.0) is not None

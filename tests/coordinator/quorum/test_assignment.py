@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from coordinator.eventlog import entries
-from coordinator.quorum.assignment import config_for, default_mode, would_lose_quorum
+from coordinator.quorum.assignment import assign_votes, check_quorum_without, default_mode
 from coordinator.requests import (
     Accepted,
     Declined,
@@ -83,14 +83,14 @@ def test_the_mode_follows_the_number_of_nodes_and_the_witness(
 
 
 def test_static_votes_are_the_weights_whoever_is_up() -> None:
-    config = config_for(7, NODES_DISK, DISK, {B: 0, A: 1})
+    config = assign_votes(7, NODES_DISK, DISK, {B: 0, A: 1})
 
     assert (config.index, config.votes) == (7, ((A, 1), (B, 0)))
     assert (config.witness_votes, config.total, config.needed) == (1, 2, 2)
 
 
 def test_with_a_disk_alone_no_node_has_a_vote() -> None:
-    config = config_for(1, DISK_ONLY, DISK, {A: 1, B: 1})
+    config = assign_votes(1, DISK_ONLY, DISK, {A: 1, B: 1})
 
     assert (config.votes, config.total, config.needed) == (((A, 0), (B, 0)), 1, 1)
 
@@ -98,19 +98,19 @@ def test_with_a_disk_alone_no_node_has_a_vote() -> None:
 def test_dynamic_votes_keep_the_sum_odd() -> None:
     weights = {A: 1, B: 1, C: 1, D: 1}
 
-    assert config_for(1, NODES_DISK, DISK, weights, {A, B, C, D}).total == 5
-    assert config_for(1, NODES_DISK, DISK, weights, {A, B, C}).total == 3
-    assert config_for(1, NODES_DISK, DISK, weights, {A, B, C}).witness_votes == 0
-    alone = config_for(1, NODES, None, weights, {A, B}, goes_without=B)
+    assert assign_votes(1, NODES_DISK, DISK, weights, {A, B, C, D}).total == 5
+    assert assign_votes(1, NODES_DISK, DISK, weights, {A, B, C}).total == 3
+    assert assign_votes(1, NODES_DISK, DISK, weights, {A, B, C}).witness_votes == 0
+    alone = assign_votes(1, NODES, None, weights, {A, B}, tie_breaker=B)
     assert (dict(alone.votes), alone.needed) == ({A: 1, B: 0, C: 0, D: 0}, 1)
 
 
 def test_2012_deals_votes_to_who_is_up_and_leaves_an_even_sum_as_it_is() -> None:
     weights = {A: 1, B: 1, C: 1, D: 1}
 
-    with_disk = config_for(1, NODES_DISK, DISK, weights, {A, B, C}, keeps_odd=False)
+    with_disk = assign_votes(1, NODES_DISK, DISK, weights, {A, B, C}, keeps_odd=False)
     assert (with_disk.total, with_disk.witness_votes) == (4, 1)
-    pair = config_for(1, NODES, None, weights, {A, B}, goes_without=B, keeps_odd=False)
+    pair = assign_votes(1, NODES, None, weights, {A, B}, tie_breaker=B, keeps_odd=False)
     assert (dict(pair.votes), pair.needed) == ({A: 1, B: 1, C: 0, D: 0}, 2)
 
 
@@ -125,8 +125,8 @@ def test_a_cluster_is_formed_in_the_mode_that_fits() -> None:
 
 
 def test_an_even_number_without_a_witness_is_warned_of() -> None:
-    assert entries.witness_wanting(2).id in formed("ab").events()
-    assert entries.witness_wanting(2).id not in formed("abc").events()
+    assert entries.witness_recommended(2).id in formed("ab").events()
+    assert entries.witness_recommended(2).id not in formed("abc").events()
 
 
 def test_nodes_get_their_ids_in_the_order_in_which_they_come() -> None:
@@ -199,7 +199,7 @@ def test_the_mode_changes_while_the_cluster_runs() -> None:
     assert world.row("view")["votes"]["index"] == 2
     world.after(8)
     assert world["a"].holds, "the leader has asked the first one to take it"
-    assert entries.witness_taken("", A).id in world.events()
+    assert entries.witness_acquired("", A).id in world.events()
     assert isinstance(world.ask(SetQuorum(NODES, None)), Accepted)
     assert world.row("view")["votes"]["witness_votes"] == 0
 
@@ -218,7 +218,7 @@ def test_one_change_at_a_time_and_none_in_the_calm_after_it() -> None:
     assert isinstance(world.ask(SetQuorum(NODES_DISK, DISK)), Accepted)
 
     assert told(world, SetQuorum(NODES, None)).code == "view-pending"
-    world.after(TIMING.outlast_s + 1)
+    world.after(TIMING.grant_expiry_s + 1)
     assert isinstance(world.ask(SetQuorum(NODES, None)), Accepted)
 
 
@@ -283,17 +283,17 @@ def test_weights_that_are_none_or_would_lose_the_quorum_are_refused() -> None:
 def test_a_node_is_not_let_go_where_the_rest_would_be_too_few() -> None:
     world = lab("abc")
     state = world.core._context.state
-    assert would_lose_quorum(state, C) is None
-    assert would_lose_quorum(state, C, evict=True) is None
+    assert check_quorum_without(state, C) is None
+    assert check_quorum_without(state, C, evict=True) is None
     world.die("c")
     world.after(15)
 
-    assert would_lose_quorum(state, C) is None, "it has gone already"
-    assert would_lose_quorum(state, C, evict=True) is None
-    stopped = would_lose_quorum(state, B)
+    assert check_quorum_without(state, C) is None, "it has gone already"
+    assert check_quorum_without(state, C, evict=True) is None
+    stopped = check_quorum_without(state, B)
     assert stopped is not None
     assert stopped.code == "quorum-would-be-lost"
-    evicted = would_lose_quorum(state, B, evict=True)
+    evicted = check_quorum_without(state, B, evict=True)
     assert evicted is not None
     assert "5939" in evicted.message
     assert "weight" not in evicted.message, "it would not be let go then, either"
@@ -302,14 +302,14 @@ def test_a_node_is_not_let_go_where_the_rest_would_be_too_few() -> None:
 def test_one_of_two_is_let_go_once_it_has_no_weight_and_the_refusal_says_so() -> None:
     world = lab("ab")
     state = world.core._context.state
-    refusal = would_lose_quorum(state, B, evict=True)
+    refusal = check_quorum_without(state, B, evict=True)
     assert refusal is not None
     assert "weight to 0" in refusal.message
     assert isinstance(world.ask(SetWeight(B, 0)), Accepted)
     world.after(8)
 
-    assert would_lose_quorum(state, B, evict=True) is None
-    assert would_lose_quorum(state, B) is None
+    assert check_quorum_without(state, B, evict=True) is None
+    assert check_quorum_without(state, B) is None
 
 
 def test_from_disk_only_the_refusal_names_the_way() -> None:
@@ -323,9 +323,9 @@ def test_from_disk_only_the_refusal_names_the_way() -> None:
 def test_a_witness_that_is_held_lets_one_of_two_go_and_never_the_last() -> None:
     world = lab("ab", NODES_DISK, DISK)
     state = world.core._context.state
-    assert would_lose_quorum(state, A) is None
-    assert would_lose_quorum(state, B) is None
+    assert check_quorum_without(state, A) is None
+    assert check_quorum_without(state, B) is None
     world.die("b")
     world.after(15)
 
-    assert would_lose_quorum(state, A) is not None
+    assert check_quorum_without(state, A) is not None

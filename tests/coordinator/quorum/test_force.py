@@ -72,10 +72,10 @@ def test_a_forced_node_runs_the_vms_of_the_others_after_all_promises_have_run_ou
     assert (forced["forced"], forced["votes"], forced["index"]) == (True, [["a", 1]], 2)
     assert world.row("view")["held"] is False
 
-    world.after(TIMING.outlast_s - 0.5)
+    world.after(TIMING.grant_expiry_s - 0.5)
     assert world.row("view")["held"] is False
     assert world.running()["a"] == []
-    world.after(TIMING.outlast_s + 5)
+    world.after(TIMING.grant_expiry_s + 5)
     assert world.answers[1] == Accepted({"nodes": ["a"], "forced": True})
     assert world.running()["a"] == ["sql01"]
     assert entries.quorum_forced((A,)).id in world.events()
@@ -99,7 +99,7 @@ def test_nothing_else_is_decided_before_the_forced_view_is_written() -> None:
 def test_the_votes_are_the_configured_ones_again_when_enough_nodes_are_back() -> None:
     world = alone(formed("abc"), "a")
     world.ask(ForceQuorum((A,), oath=True))
-    world.after(TIMING.outlast_s + 2)
+    world.after(TIMING.grant_expiry_s + 2)
     world["b"].reborn()
     world.all_hear_all()
     world["a"].hears.discard(C)
@@ -109,13 +109,13 @@ def test_the_votes_are_the_configured_ones_again_when_enough_nodes_are_back() ->
     normal = quorum(world)
     assert (normal["forced"], normal["votes"]) == (False, [["a", 1], ["b", 1], ["c", 1]])
     assert world.row("view")["held"] is True
-    assert entries.force_ended().id in world.events()
+    assert entries.forced_quorum_ended().id in world.events()
 
 
 def test_a_forced_cluster_keeps_its_votes_while_too_few_are_back() -> None:
     world = alone(formed("abcde"), "a")
     world.ask(ForceQuorum((A,), oath=True))
-    world.after(TIMING.outlast_s + 2)
+    world.after(TIMING.grant_expiry_s + 2)
     world["b"].reborn()
     world.all_hear_all()
     world.connect("b")
@@ -127,7 +127,7 @@ def test_a_forced_cluster_keeps_its_votes_while_too_few_are_back() -> None:
 def test_nodes_that_are_lost_for_good_are_evicted_and_the_rest_goes_on_by_itself() -> None:
     world = alone(formed("abc"), "a")
     world.ask(ForceQuorum((A,), oath=True))
-    world.after(2 * TIMING.outlast_s + 2)
+    world.after(2 * TIMING.grant_expiry_s + 2)
     assert isinstance(world.ask(EvictNode(B)), Accepted)
     world.after(20)
     assert quorum(world)["forced"] is True, "a is one of two"
@@ -154,7 +154,7 @@ def test_another_leader_takes_a_forced_view_over_and_waits_as_long() -> None:
     second.connect("a")
     assert second.core.leads, "the forced votes stand alone"
 
-    second.after(TIMING.outlast_s - 1)
+    second.after(TIMING.grant_expiry_s - 1)
     assert second.row("view")["held"] is False
     second.after(3)
     assert second.row("view")["held"] is True
@@ -165,7 +165,7 @@ def test_the_witness_has_no_vote_while_a_quorum_is_forced() -> None:
     world["b"].witness = None
     second = alone(world, "b")
     second.ask(ForceQuorum((B,), oath=True))
-    second.after(TIMING.outlast_s + 2)
+    second.after(TIMING.grant_expiry_s + 2)
 
     forced = quorum(second)
     assert (forced["witness_votes"], forced["mode"]) == (0, "NodeAndDiskMajority")
@@ -178,7 +178,7 @@ def test_a_weightless_node_can_be_forced() -> None:
     world.after(10)
     second = alone(world, "a")
     second.ask(ForceQuorum((A,), oath=True))
-    second.after(TIMING.outlast_s + 2)
+    second.after(TIMING.grant_expiry_s + 2)
 
     assert second.core.leads
     assert second.row("view")["held"] is True
@@ -208,13 +208,13 @@ def test_votes_that_can_never_come_to_hold_are_forced_away() -> None:
     world.ask(JoinNode(NodeName("d")))
     world.after(1)
     world.die("c", "d")
-    world.after(3 * TIMING.support_s)
+    world.after(3 * TIMING.grant_s)
     world.connect("a", "b")
     assert not world.core.leads
 
     world.ask_later(ForceQuorum((A, B), oath=True))
     world.drain()
-    world.after(2 * TIMING.support_s)
+    world.after(2 * TIMING.grant_s)
     assert world.core.leads
     assert world.row("view")["held"] is True
     assert quorum(world)["votes"] == [["a", 1], ["b", 1]]

@@ -3,8 +3,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from coordinator.quorum.assignment import WITNESS_OF, config_for
-from coordinator.quorum.majority import has_quorum, quorum_since, votes_of
+from coordinator.quorum.assignment import WITNESS_KIND_BY_MODE, assign_votes
+from coordinator.quorum.majority import count_votes, has_quorum, quorum_since
 from protocol.names import NodeName, QuorumMode, VoteConfig, Witness, WitnessKind
 
 NAMES = [NodeName(name) for name in "abcdefg"]
@@ -16,9 +16,9 @@ def even(size: int) -> VoteConfig:
 
 
 def configured(mode: QuorumMode, weights: tuple[int, ...]) -> VoteConfig:
-    kind = WITNESS_OF[mode]
+    kind = WITNESS_KIND_BY_MODE[mode]
     place = None if kind is None else PLACES[kind]
-    return config_for(1, mode, place, dict(zip(NAMES, weights, strict=False)))
+    return assign_votes(1, mode, place, dict(zip(NAMES, weights, strict=False)))
 
 
 def by_the_fields_words(
@@ -101,7 +101,7 @@ def test_the_table_of_votes(
     names = [NodeName(f"n{number}") for number in range(nodes)]
     place = PLACES[WitnessKind.DISK] if witness else None
     mode = QuorumMode.NODE_AND_DISK if witness else QuorumMode.NODE_MAJORITY
-    config = config_for(1, mode, place, dict.fromkeys(names, 1))
+    config = assign_votes(1, mode, place, dict.fromkeys(names, 1))
 
     assert (config.total, config.needed) == (total, needed)
 
@@ -123,13 +123,13 @@ def test_a_disk_alone_lets_all_nodes_but_one_fail_and_none_without_it() -> None:
 def test_uneven_votes_are_counted_and_strangers_are_not() -> None:
     config = VoteConfig(1, ((NAMES[0], 2), (NAMES[1], 1), (NAMES[2], 0)))
 
-    assert votes_of(config, {NAMES[0], NAMES[2], NodeName("stranger")}) == 2
+    assert count_votes(config, {NAMES[0], NAMES[2], NodeName("stranger")}) == 2
     assert has_quorum(config, {NAMES[0]})
     assert not has_quorum(config, {NAMES[1], NAMES[2], NodeName("stranger")})
 
 
 def test_a_witness_that_is_not_configured_has_no_vote() -> None:
-    assert votes_of(even(2), {NAMES[0]}, True) == 1
+    assert count_votes(even(2), {NAMES[0]}, True) == 1
 
 
 def test_nobody_has_quorum_without_votes() -> None:

@@ -3,7 +3,12 @@ from typing import Any
 
 import pytest
 
-from coordinator.status.quorum import WITNESS_STATES, glance, outlook, quorum_data
+from coordinator.status.quorum import (
+    WITNESS_STATES,
+    describe_tolerance,
+    quorum_data,
+    quorum_summary,
+)
 from coordinator.store.rows import VIEW, ViewRow
 from protocol.messages import WitnessStatus
 from protocol.names import NodeName, QuorumMode, VoteConfig, Witness, WitnessKind, WitnessState
@@ -43,7 +48,7 @@ def test_a_witness_that_a_heard_node_holds_is_counted_with_its_holder() -> None:
         **{"state": "Held", "holder": "b", "counted": True},
     }
     assert [voter["witness"] for voter in data["nodes"]] == ["Other", "Held", None, None]
-    assert glance(data)["witness"] == {
+    assert quorum_summary(data)["witness"] == {
         **{"name": "w", "kind": "Disk", "state": "Held", "holder": "b"},
     }
 
@@ -100,7 +105,7 @@ def test_a_forced_quorum_says_so() -> None:
     data = quorum_data(stage.state, leads=True)
 
     assert (data["forced"], data["votes"], data["needed"]) == (True, 1, 1)
-    assert glance(data)["forced"] is True
+    assert quorum_summary(data)["forced"] is True
 
 
 def test_a_change_that_does_not_hold_yet_is_pending_and_the_old_votes_are_shown() -> None:
@@ -128,7 +133,7 @@ def test_a_change_that_does_not_hold_yet_is_pending_and_the_old_votes_are_shown(
 def test_the_outlook_is_a_sentence(votes: tuple[int, ...], spare: int, says: str) -> None:
     config = VoteConfig(1, tuple((NodeName(n), v) for n, v in zip("abc", votes, strict=True)))
 
-    assert outlook(config, spare, carried=False).startswith(says)
+    assert describe_tolerance(config, spare, witness_counts=False).startswith(says)
 
 
 def test_every_witness_state_has_its_api_name():

@@ -5,10 +5,10 @@ from typing import Any, get_args
 from coordinator.groups.placement import free_bytes
 from coordinator.leadership.leading import Phase
 from coordinator.migration import machine
-from coordinator.migration.attempts import Seen
-from coordinator.migration.machine import Travelling
-from coordinator.migration.orchestrator import Conducted
-from coordinator.status.snapshot import MIGRATION_STATES, Picture, picture_of
+from coordinator.migration.attempts import Measurements
+from coordinator.migration.machine import Transferring
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.status.snapshot import MIGRATION_STATES, StatusSnapshot, build_snapshot
 from protocol.messages import RoundRecord
 from protocol.names import AttemptId, Decision, NetworkName, NodeName, Outcome, Step, VmName
 from tests.coordinator.ground import MIB
@@ -40,11 +40,11 @@ ROUND = [
         "nic_bytes",
     ),
 ]
-SEEN = Seen(NetworkName("migration"), (RoundRecord(0, 100, 1, 400_000, 0.1, 7),))
+SEEN = Measurements(NetworkName("migration"), (RoundRecord(0, 100, 1, 400_000, 0.1, 7),))
 
 
-def picture(stage: Stage, phase: Phase = Phase.LEADING) -> Picture:
-    return picture_of(stage.state, phase, {})
+def picture(stage: Stage, phase: Phase = Phase.LEADING) -> StatusSnapshot:
+    return build_snapshot(stage.state, phase, {})
 
 
 def lived_in() -> Stage:
@@ -165,9 +165,9 @@ def test_memory_is_shown_with_what_migrations_have_reserved() -> None:
 
 def test_kept_images_are_counted_to_what_is_free() -> None:
     stage = Stage(memory_bytes=100 * MIB)
-    agent = stage.state.agents.at(NodeName("b"))
+    agent = stage.state.agents.by_node(NodeName("b"))
     assert agent is not None
-    agent.kept = {VmName("gone"): 30 * MIB, VmName("away"): 20 * MIB}
+    agent.cached_images = {VmName("gone"): 30 * MIB, VmName("away"): 20 * MIB}
 
     node = picture(stage).nodes[1]
     assert (node["memory_free_bytes"], node["memory_kept_bytes"]) == (100 * MIB, 50 * MIB)
@@ -178,8 +178,10 @@ def test_an_attempt_under_way_shows_what_was_seen_of_it_so_far() -> None:
     stage = Stage()
     stage.vm()
     row = stage.attempt()
-    conducted = Conducted(Travelling(), 98.0, SEEN, Step.ROUND, pages_sent=40, pages_total=100)
-    shown = picture_of(stage.state, Phase.LEADING, {AttemptId(1): conducted}).attempts[0]
+    conducted = ActiveAttempt(
+        Transferring(), 98.0, SEEN, Step.ROUND, pages_sent=40, pages_total=100
+    )
+    shown = build_snapshot(stage.state, Phase.LEADING, {AttemptId(1): conducted}).attempts[0]
 
     assert (shown["state"], shown["step"], shown["round"]) == ("Travelling", "S6", 0)
     assert (shown["pages_sent"], shown["pages_total"], shown["since_s"]) == (40, 100, 2.0)
@@ -202,7 +204,7 @@ def test_connected_nodes_of_no_cluster_can_be_formed_of_or_joined() -> None:
 
 def test_the_view_tells_who_has_acknowledged_it() -> None:
     stage = Stage()
-    held = stage.state.held
+    held = stage.state.committed_view
     newest = stage.view("a", "b", "c", number=2, held=held)
     stage.agent("b").acked = newest.number
 

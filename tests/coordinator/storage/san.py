@@ -16,7 +16,7 @@ from protocol.disks import (
     VolumeAccess,
     VolumeMode,
     VolumeStatus,
-    key_of_life,
+    key_prefix,
     registration_key,
 )
 from protocol.messages import (
@@ -34,8 +34,8 @@ from protocol.messages import (
     RemoveFiles,
     ToAgent,
     UseDisks,
-    VolumeAt,
-    VolumeGone,
+    VolumeLocation,
+    VolumeRemoved,
     Welcome,
 )
 from protocol.names import Epoch, Incarnation, VmName
@@ -76,7 +76,7 @@ class San:
 
     luns: dict[DiskId, Lun]
     uses: dict[tuple[Incarnation, DiskId], Use] = field(default_factory=dict)
-    volumes: dict[tuple[Incarnation, DiskId], VolumeAt] = field(default_factory=dict)
+    volumes: dict[tuple[Incarnation, DiskId], VolumeLocation] = field(default_factory=dict)
     pathless: set[tuple[str, DiskId]] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
     """Nodes that hear orders and do nothing: frozen."""
@@ -144,10 +144,10 @@ class San:
                 if not reason:
                     self.removed.append((agent.incarnation, disk, vm, vm_epoch))
                 agent.say(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason))
-            case VolumeAt(disk=disk):
+            case VolumeLocation(disk=disk):
                 self.volumes[agent.incarnation, disk] = message
                 self.report(agent)
-            case VolumeGone(disk=disk):
+            case VolumeRemoved(disk=disk):
                 self.volumes.pop((agent.incarnation, disk), None)
                 self.report(agent)
 
@@ -165,7 +165,7 @@ class San:
         if self.cannot_fence:
             return self.cannot_fence
         for life in order.lives:
-            first = key_of_life(agent.known, life.incarnation)
+            first = key_prefix(agent.known, life.incarnation)
             lun.keys = {key for key in lun.keys if key[:7] != first or key[7] > life.generation}
         named = tuple(life.incarnation for life in order.lives)
         self.fences.append((agent.incarnation, order.disk, named))
@@ -214,7 +214,7 @@ class San:
             use.lost,
         )
 
-    def _access(self, agent: Scripted, at: VolumeAt) -> VolumeStatus:
+    def _access(self, agent: Scripted, at: VolumeLocation) -> VolumeStatus:
         if at.mode is VolumeMode.MAINTENANCE:
             access = VolumeAccess.MAINTENANCE
         elif at.owner is None:

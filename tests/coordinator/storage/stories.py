@@ -17,7 +17,7 @@ from tests.coordinator.storage.san import San, with_san
 A, B, C = map(NodeName, "abc")
 SQL = VmName("sql01")
 V1 = VolumeName("Volume1")
-DETECTED_S = 3 * TIMING.outlast_s
+DETECTED_S = 3 * TIMING.grant_expiry_s
 
 
 def on_volume(size_bytes: int = 1 << 20) -> VmSpec:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from coordinator.requests import DeleteVm, EvictNode, SetWeight
 from coordinator.store import database
-from coordinator.store.database import Damaged, packed, rows_of, unpacked
+from coordinator.store.database import InvalidDatabase, deserialize, export_rows, serialize
 from protocol.names import Term, VmName
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import MOVE, C
@@ -28,11 +28,11 @@ def full() -> World:
 
 
 BOOK = full().core._context.state.cache
-CONTENT = packed(BOOK)
+CONTENT = serialize(BOOK)
 
 
 def spoiled(key: str, value: Any) -> bytes:
-    rows: dict[str, Any] = copy.deepcopy(rows_of(BOOK))
+    rows: dict[str, Any] = copy.deepcopy(export_rows(BOOK))
     rows[key] = value
     return remade(sorted(rows.items()))
 
@@ -42,13 +42,15 @@ def remade(rows: Any, format_: int = database.FORMAT) -> bytes:
 
 
 def test_what_was_packed_comes_back_row_for_row() -> None:
-    found = unpacked(CONTENT, Term(3), 9)
+    found = deserialize(CONTENT, Term(3), 9)
 
-    assert rows_of(found.cache) == rows_of(BOOK)
+    assert export_rows(found.cache) == export_rows(BOOK)
     assert (found.term, found.revision) == (3, 9)
     assert BOOK.cluster is not None
     assert found.cluster == BOOK.cluster.id
-    assert {"cluster", "view", "vm/sql01", "attempt/000000001", "counter"} <= rows_of(BOOK).keys()
+    assert {"cluster", "view", "vm/sql01", "attempt/000000001", "counter"} <= export_rows(
+        BOOK
+    ).keys()
 
 
 @pytest.mark.parametrize(
@@ -72,21 +74,21 @@ def test_what_was_packed_comes_back_row_for_row() -> None:
         (spoiled("vm/sql01", {"name": "sql01"}), "is malformed"),
         (spoiled("view", {"number": "one"}), "is malformed"),
         (spoiled("attempt/x", {}), "is malformed"),
-        (spoiled("node/z", rows_of(BOOK)["node/a"]), "keys do not match"),
-        (spoiled("node/z", {**rows_of(BOOK)["node/a"], "name": "x" * 300_000}), "larger than"),
+        (spoiled("node/z", export_rows(BOOK)["node/a"]), "keys do not match"),
+        (spoiled("node/z", {**export_rows(BOOK)["node/a"], "name": "x" * 300_000}), "larger than"),
     ],
 )
 def test_anything_else_is_refused_with_a_reason(content: bytes, why: str) -> None:
-    with pytest.raises(Damaged, match=why):
-        unpacked(content, Term(3), 9)
+    with pytest.raises(InvalidDatabase, match=why):
+        deserialize(content, Term(3), 9)
 
 
 def test_a_small_content_that_grows_without_end_is_stopped() -> None:
     bomb = zlib.compress(b"\0" * (database.ROWS_BYTES_MAX + 1))
     assert len(bomb) < 64 * 1024
 
-    with pytest.raises(Damaged, match="larger than"):
-        unpacked(bomb, Term(3), 9)
+    with pytest.raises(InvalidDatabase, match="larger than"):
+        deserialize(bomb, Term(3), 9)
 
 
 @settings(max_examples=60, deadline=None)
@@ -95,15 +97,15 @@ def test_a_damaged_byte_never_gives_another_database(at: int, flip: int) -> None
     content = bytearray(CONTENT)
     content[at] ^= flip
     try:
-        found = unpacked(bytes(content), Term(3), 9)
-    except Damaged:
+        found = deserialize(bytes(content), Term(3), 9)
+    except InvalidDatabase:
         return
-    assert rows_of(found.cache) == rows_of(BOOK)
+    assert export_rows(found.cache) == export_rows(BOOK)
 
 
 def test_records_of_old_migrations_are_left_to_the_store(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "CLOSED_MAX", 0)
-    found = unpacked(packed(BOOK), Term(3), 9)
+    found = deserialize(serialize(BOOK), Term(3), 9)
 
     assert found.cache.attempts == {}
     assert found.cache.counter.attempts == 1, "its id is not given out again"
@@ -115,9 +117,9 @@ def test_deleted_and_evicted_rows_are_part_of_it() -> None:
     world.after(5)
     world.ask(EvictNode(C))
     world.after(10)
-    rows = rows_of(world.core._context.state.cache)
+    rows = export_rows(world.core._context.state.cache)
 
     assert "evicted/c" in rows
     assert "vm/gone" not in rows
-    found = unpacked(packed(world.core._context.state.cache), Term(3), 9)
-    assert rows_of(found.cache) == rows
+    found = deserialize(serialize(world.core._context.state.cache), Term(3), 9)
+    assert export_rows(found.cache) == rows

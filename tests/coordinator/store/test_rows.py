@@ -13,7 +13,7 @@ from coordinator.store.rows import (
     AttemptRow,
     ClusterRow,
     CounterRow,
-    Dropped,
+    DroppedMember,
     NodeRow,
     ViewRow,
     VmRow,
@@ -49,7 +49,7 @@ from protocol.names import (
     VoteConfig,
     Workload,
 )
-from protocol.processors import USUAL
+from protocol.processors import DEFAULT_PROCESSOR
 from tests.coordinator.migration.told import PREDICTION
 
 NODE = NodeName("a")
@@ -81,7 +81,7 @@ VM = VmRow(
         Fill.FILES,
         9,
         compatible=True,
-        processor=USUAL,
+        processor=DEFAULT_PROCESSOR,
         saved=SavedState(Epoch(3), NODE),
     ),
     NODE,
@@ -138,7 +138,7 @@ QUEUED = QueuedRow(
 )
 ROWS: list[Any] = [
     ClusterRow(ClusterId("id"), "name", Timing(0.25, 3, 0.01)),
-    ViewRow(VIEW, None, Term(2), True, (Dropped(NODE, LIFE, "gone"),), (LIFE,)),
+    ViewRow(VIEW, None, Term(2), True, (DroppedMember(NODE, LIFE, "gone"),), (LIFE,)),
     ViewRow(VIEW, VIEW, Term(2)),
     NodeRow(NODE, 4096, True, True, 1.0, migration_rate_bytes_per_s=10**6),
     VM,
@@ -186,9 +186,9 @@ def test_the_samples_leave_no_field_at_its_default(row: Any) -> None:
 def test_a_view_holds_only_once_it_is_the_held_one() -> None:
     newer = dataclasses.replace(VIEW, number=ViewNumber(8))
 
-    assert ViewRow(VIEW, VIEW, Term(1)).holds
-    assert not ViewRow(newer, VIEW, Term(1)).holds
-    assert not ViewRow(VIEW, None, Term(1)).holds
+    assert ViewRow(VIEW, VIEW, Term(1)).is_committed
+    assert not ViewRow(newer, VIEW, Term(1)).is_committed
+    assert not ViewRow(VIEW, None, Term(1)).is_committed
 
 
 def test_a_book_knows_what_it_learned_and_forgets_what_was_deleted() -> None:

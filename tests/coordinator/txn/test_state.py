@@ -88,23 +88,23 @@ def test_a_life_may_own_vms_in_the_held_view_and_only_if_it_stays() -> None:
     assert stage.state.may_own(A, life("a"))
     assert not stage.state.may_own(A, life("a", 2))
 
-    held = stage.state.held
+    held = stage.state.committed_view
     stage.view("b", "c", number=2, held=held)
-    assert stage.state.in_held_view(A, life("a"))
+    assert stage.state.in_committed_view(A, life("a"))
     assert not stage.state.may_own(A, life("a"))
-    assert not stage.state.in_held_view(None, None)
-    assert not CoreState(config(), 0.0).in_held_view(A, life("a"))
+    assert not stage.state.in_committed_view(None, None)
+    assert not CoreState(config(), 0.0).in_committed_view(A, life("a"))
 
 
 def test_a_node_is_silent_a_lease_after_it_was_heard_last_and_never_sooner_than_led() -> None:
     stage = Stage()
     state, agent = stage.state, stage.agent("b")
     agent.heard_at = state.now
-    state.now += TIMING.support_s
-    assert not state.silent(B)
+    state.now += TIMING.grant_s
+    assert not state.is_silent(B)
     state.now += 0.001
-    assert state.silent(B)
-    state.led_at = state.now
-    assert not state.silent(B), "a new leader gives everybody a lease"
+    assert state.is_silent(B)
+    state.leading_since = state.now
+    assert not state.is_silent(B), "a new leader gives everybody a lease"
     stage.cut("c")
-    assert state.silent(C)
+    assert state.is_silent(C)

@@ -9,7 +9,7 @@ from coordinator.events import WorkId
 from coordinator.requests import Declined
 from coordinator.store.interface import Applied, Indefinite, StaleTerm
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import Dropped, Lost, TxnWriter, WriteSet, Written
+from coordinator.txn.writer import Committed, Dropped, TermLost, TxnWriter, WriteSet
 from lab.simulation.store import MemoryStore
 from protocol.names import Term
 from tests.coordinator.ground import config
@@ -59,7 +59,7 @@ class Desk:
 
     def take(self) -> tuple[list[Any], Transact | None]:
         self.works += 1
-        return self.pen.take(self.state, WorkId(self.works))
+        return self.pen.poll(self.state, WorkId(self.works))
 
     def begin(self) -> Transact:
         outcomes, action = self.take()
@@ -69,7 +69,7 @@ class Desk:
 
     def answer(self, action: Transact, result: Any = None) -> list[Any]:
         said = self.store.apply(action.txn) if result is None else result
-        return self.pen.answered(action.work, said, self.state)
+        return self.pen.on_result(action.work, said, self.state)
 
 
 def test_one_transaction_at_a_time_and_the_rows_follow() -> None:
@@ -128,11 +128,11 @@ def test_an_indefinite_answer_is_met_by_the_identical_transaction(applied: bool)
 
     assert again.txn is first.txn
     assert again.work != first.work
-    assert isinstance(written, Written)
+    assert isinstance(written, Committed)
     assert desk.store.get("node/a").revision == desk.state.cache.revision("node/a")
     assert len(desk.store.range("event/")) == 1
     desk.pen.put(Write("b"))
-    assert isinstance(desk.answer(desk.begin())[0], Written)
+    assert isinstance(desk.answer(desk.begin())[0], Committed)
 
 
 def test_repeats_slow_down_but_never_stop() -> None:
@@ -166,14 +166,14 @@ def test_a_row_that_changed_underneath_is_learned_and_the_plan_is_made_again() -
     desk = Desk()
     desk.pen.put(Write("a"))
     ((one),) = desk.answer(desk.begin())
-    assert isinstance(one, Written)
+    assert isinstance(one, Committed)
     desk.state.cache.revisions["counter"] = 1  # a mirror that lags behind
     desk.pen.put(Write("a"))
 
     assert desk.answer(desk.begin()) == []
     (written,) = desk.answer(desk.begin())
 
-    assert isinstance(written, Written)
+    assert isinstance(written, Committed)
     assert desk.state.cache.counter.events == 2
 
 
@@ -192,7 +192,7 @@ def test_a_stale_term_ends_everything() -> None:
     action = desk.begin()
     desk.store.take_term(1, "c2")
 
-    assert desk.answer(action) == [Lost(2)]
+    assert desk.answer(action) == [TermLost(2)]
     assert desk.store.range("node/") == ()
     assert desk.answer(action, StaleTerm(2)) == []
 

@@ -5,18 +5,18 @@ from dataclasses import dataclass, field
 from protocol.disks import DiskId
 from protocol.messages import Measure, Measured
 from protocol.messages.validations import (
-    Deed,
-    DiskSaid,
-    DisksTried,
-    Listing,
-    LookAround,
-    PeersReached,
-    ReachPeers,
-    Surroundings,
+    CollectInventory,
+    DiskTest,
+    DiskTestOp,
+    DiskTestOutcome,
+    DiskTestResult,
+    DiskTestResults,
+    HostInventory,
+    InventorySection,
+    PathProbe,
+    PeerProbeResults,
+    ProbePeers,
     Topic,
-    Trial,
-    Tried,
-    WayTried,
 )
 from protocol.names import NodeName
 from tests.coordinator.validation.grounds import LISTED, ONE, TWO, look
@@ -28,48 +28,54 @@ class Disks:
 
     keys: dict[DiskId, set[NodeName]] = field(default_factory=lambda: {ONE: set(), TWO: set()})
     holders: dict[DiskId, NodeName] = field(default_factory=dict)
-    deeds: list[tuple[NodeName, Deed]] = field(default_factory=list)
+    deeds: list[tuple[NodeName, DiskTestOp]] = field(default_factory=list)
 
-    def carry_out(self, node: NodeName, trial: Trial) -> Tried:
+    def carry_out(self, node: NodeName, trial: DiskTest) -> DiskTestResult:
         disk, keys = trial.disk, self.keys[trial.disk]
-        self.deeds.append((node, trial.deed))
+        self.deeds.append((node, trial.operation))
         holder, is_done = self.holders.get(disk), True
-        match trial.deed:
-            case Deed.REGISTER:
+        match trial.operation:
+            case DiskTestOp.REGISTER:
                 keys.add(node)
-            case Deed.RESERVE if holder in (None, node) and node in keys:
+            case DiskTestOp.RESERVE if holder in (None, node) and node in keys:
                 self.holders[disk] = node
-            case Deed.PREEMPT if trial.victim is not None and {node, trial.victim} <= keys:
+            case DiskTestOp.PREEMPT if trial.victim is not None and {node, trial.victim} <= keys:
                 keys.discard(trial.victim)
                 self.holders[disk] = node
-            case Deed.LEAVE:
+            case DiskTestOp.LEAVE:
                 keys.discard(node)
                 if holder == node:
                     del self.holders[disk]
-            case Deed.REWRITE if holder == node:
-                return Tried(disk, trial.deed, DiskSaid.DONE, 0.001, 0.001, 0.001, b"same")
-            case Deed.CLEAN:
+            case DiskTestOp.REWRITE if holder == node:
+                return DiskTestResult(
+                    disk, trial.operation, DiskTestOutcome.DONE, 0.001, 0.001, 0.001, b"same"
+                )
+            case DiskTestOp.CLEAN:
                 keys.clear()
             case _:
                 is_done = False
-        return Tried(disk, trial.deed, DiskSaid.DONE if is_done else DiskSaid.CONFLICT)
+        return DiskTestResult(
+            disk, trial.operation, DiskTestOutcome.DONE if is_done else DiskTestOutcome.CONFLICT
+        )
 
 
 def measured(order: Measure, node: NodeName, disks: Disks) -> Measured:
     """What a healthy node answers at once."""
-    found: Surroundings | PeersReached | DisksTried
+    found: HostInventory | PeerProbeResults | DiskTestResults
     match order.task:
-        case LookAround():
-            listings = tuple(Listing(topic, rows) for topic, rows in LISTED.items())
-            found = Surroundings((*listings, Listing(Topic.INTERFACES, ())), (look(ONE), look(TWO)))
-        case ReachPeers(peers):
-            found = PeersReached(
+        case CollectInventory():
+            listings = tuple(InventorySection(topic, rows) for topic, rows in LISTED.items())
+            found = HostInventory(
+                (*listings, InventorySection(Topic.INTERFACES, ())), (look(ONE), look(TWO))
+            )
+        case ProbePeers(peers):
+            found = PeerProbeResults(
                 tuple(
-                    WayTried(network, peer.node, network, 10, 10, 0.001)
+                    PathProbe(network, peer.node, network, 10, 10, 0.001)
                     for peer in peers
                     for network, _ in peer.endpoint.addresses
                 )
             )
         case _:
-            found = DisksTried(tuple(disks.carry_out(node, one) for one in order.task.trials))
+            found = DiskTestResults(tuple(disks.carry_out(node, one) for one in order.task.trials))
     return Measured(order.cluster, order.term, order.incarnation, order.request, found)

@@ -5,19 +5,19 @@ from typing import Any
 
 from coordinator.config import Network
 from coordinator.validation.catalogue import TESTS
+from coordinator.validation.disk_tests import OperationResult, round_results, rounds
 from coordinator.validation.facts import Facts, NodeFacts
-from coordinator.validation.trials import Done, outcome, rounds
-from coordinator.validation.words import Finding
+from coordinator.validation.findings import Finding
 from protocol.disks import DiskContent, DiskId
 from protocol.messages.validations import (
-    Deed,
-    DiskLook,
-    DiskSaid,
-    Listing,
-    Surroundings,
+    DiskInventory,
+    DiskTestOp,
+    DiskTestOutcome,
+    DiskTestResult,
+    HostInventory,
+    InventorySection,
+    PathProbe,
     Topic,
-    Tried,
-    WayTried,
 )
 from protocol.names import Endpoint, NetworkName, NodeName, Timing
 
@@ -34,8 +34,8 @@ LISTED = {
 }
 
 
-def look(disk: DiskId = ONE, **fields: Any) -> DiskLook:
-    found = DiskLook(disk, "HVLAB DISK", f"SN{disk}", 2**26, 512, 2, 2, DiskContent.BLANK)
+def look(disk: DiskId = ONE, **fields: Any) -> DiskInventory:
+    found = DiskInventory(disk, "HVLAB DISK", f"SN{disk}", 2**26, 512, 2, 2, DiskContent.BLANK)
     return replace(found, **fields)
 
 
@@ -47,41 +47,46 @@ def node(number: int, count: int = 2) -> NodeFacts:
         (net, f"{at}/24", f"eth{place}", "1500") for place, (net, at) in enumerate(addresses)
     )
     listings = {**LISTED, Topic.INTERFACES: adapters}
-    seen = Surroundings(
-        tuple(Listing(topic, rows) for topic, rows in listings.items()), (look(ONE), look(TWO))
+    seen = HostInventory(
+        tuple(InventorySection(topic, rows) for topic, rows in listings.items()),
+        (look(ONE), look(TWO)),
     )
     ways = tuple(
-        WayTried(here, NodeName(f"node{other}"), there, 10, 10 if here == there else 0, 0.001)
+        PathProbe(here, NodeName(f"node{other}"), there, 10, 10 if here == there else 0, 0.001)
         for other in range(1, count + 1)
         for here in (MGMT, CSV)
         for there in (MGMT, CSV)
     )
-    return NodeFacts(name, Endpoint(addresses, 3343, 6600), seen=seen, ways=ways)
+    return NodeFacts(name, Endpoint(addresses, 3343, 6600), inventory=seen, paths=ways)
 
 
 def listing(one: NodeFacts, topic: Topic, *rows: tuple[str, ...]) -> None:
     """This node lists something else."""
-    kept = tuple(each for each in one.seen.listings if each.topic is not topic)
-    one.seen = replace(one.seen, listings=(*kept, Listing(topic, rows)))
+    kept = tuple(each for each in one.inventory.listings if each.topic is not topic)
+    one.inventory = replace(one.inventory, listings=(*kept, InventorySection(topic, rows)))
 
 
-def disks(one: NodeFacts, *looks: DiskLook) -> None:
-    one.seen = replace(one.seen, disks=looks)
+def disks(one: NodeFacts, *looks: DiskInventory) -> None:
+    one.inventory = replace(one.inventory, disks=looks)
 
 
-def obedient(nodes: list[NodeName], disks: tuple[DiskId, ...] = (ONE, TWO)) -> list[Done]:
+def obedient(
+    nodes: list[NodeName], disks: tuple[DiskId, ...] = (ONE, TWO)
+) -> list[OperationResult]:
     """What comes of all rounds where every disk does as it ought to."""
-    found: list[Done] = []
+    found: list[OperationResult] = []
     for now in rounds(nodes):
-        told: dict[NodeName, tuple[Tried, ...]] = {}
-        for place, move in enumerate(now.moves):
-            winner = DiskSaid.CONFLICT if place else DiskSaid.DONE
+        told: dict[NodeName, tuple[DiskTestResult, ...]] = {}
+        for place, move in enumerate(now.operations):
+            winner = DiskTestOutcome.CONFLICT if place else DiskTestOutcome.DONE
             said = move.expected or winner
-            digest = b"same" if (move.deed, said) == (Deed.REWRITE, DiskSaid.DONE) else b""
-            told[move.node] = tuple(
-                Tried(disk, move.deed, said, 0.001, 0.001, 0.002, digest) for disk in disks
+            digest = (
+                b"same" if (move.kind, said) == (DiskTestOp.REWRITE, DiskTestOutcome.DONE) else b""
             )
-        found += outcome(now, disks, told)
+            told[move.node] = tuple(
+                DiskTestResult(disk, move.kind, said, 0.001, 0.001, 0.002, digest) for disk in disks
+            )
+        found += round_results(now, disks, told)
     return found
 
 
@@ -89,10 +94,10 @@ def facts(count: int = 2) -> Facts:
     """`count` nodes that are alike, on two networks, with two free disks."""
     nodes = tuple(node(number, count) for number in range(1, count + 1))
     found = Facts(nodes, NETWORKS, Timing(1.0, 5))
-    found.tried = obedient([one.name for one in nodes])
+    found.disk_results = obedient([one.name for one in nodes])
     return found
 
 
 def found(name: str, known: Facts) -> Finding:
     """What the test of that name has to say."""
-    return next(test for test in TESTS if test.name == name).judge(known)
+    return next(test for test in TESTS if test.name == name).evaluate(known)

@@ -7,8 +7,8 @@ import pytest
 from coordinator.config import Network
 from coordinator.events import RequestId
 from coordinator.properties import Configure
-from coordinator.validation.advice import advised_against
-from coordinator.validation.words import Verdict
+from coordinator.validation.advice import configuration_warnings
+from coordinator.validation.findings import Verdict
 from lab.deploy.launch import ROLE_NUMBERS
 from lab.topology.topology import Topology, builtin
 from protocol.names import NetworkName
@@ -39,7 +39,7 @@ def stage_of(topology: Topology) -> Stage:
 def test_against_the_four_adapters_of_the_guide_nothing_is_said() -> None:
     topology = builtin("four-adapters")
 
-    assert advised_against(stage_of(topology).state) == ()
+    assert configuration_warnings(stage_of(topology).state) == ()
     assert {one.rate for one in topology.networks.values()} == {125_000_000}, "a gigabit each"
     assert all(topology.networks_of(node) == tuple(topology.networks) for node in topology.nodes)
 
@@ -53,18 +53,18 @@ def test_against_the_four_adapters_of_the_guide_nothing_is_said() -> None:
     ],
 )
 def test_whoever_gives_one_adapter_two_tasks_is_told(name: str, says: str) -> None:
-    sentences = advised_against(stage_of(builtin(name)).state)
+    sentences = configuration_warnings(stage_of(builtin(name)).state)
 
     assert any(sentence.startswith(says) for sentence in sentences), sentences
 
 
 def test_encrypted_migrations_are_advised_against() -> None:
     stage = Stage()
-    assert advised_against(stage.state) == ()
+    assert configuration_warnings(stage.state) == ()
 
     stage.write(Configure(RequestId(1), (("MigrationEncryption", 1),)))
 
-    (sentence,) = advised_against(stage.state)
+    (sentence,) = configuration_warnings(stage.state)
     assert sentence.startswith("Live migrations are encrypted")
 
 

@@ -6,12 +6,12 @@ from dataclasses import replace
 import pytest
 
 from coordinator.validation.catalogue import TESTS
+from coordinator.validation.disk_tests import Phase
 from coordinator.validation.facts import Facts
-from coordinator.validation.trials import Part
-from coordinator.validation.words import Category, Verdict
+from coordinator.validation.findings import Category, Verdict
 from protocol.disks import DiskContent
-from protocol.installation import READY, Edition
-from protocol.messages.validations import Deed, DiskSaid, Topic
+from protocol.installation import DEFAULT_INSTALLATION, Edition
+from protocol.messages.validations import DiskTestOp, DiskTestOutcome, Topic
 from protocol.names import Endpoint
 from protocol.processors import PROCESSORS
 from tests.coordinator.validation.grounds import (
@@ -33,29 +33,31 @@ Spoil = Callable[[Facts], None]
 def ways(known: Facts, place: int, network: str, **fields: object) -> None:
     """The ways of one node to the others on a network are otherwise."""
     one = known.nodes[place]
-    one.ways = tuple(
+    one.paths = tuple(
         replace(way, **fields)  # type: ignore[arg-type]
-        if way.node != one.name and way.network == way.there == network
+        if way.node != one.name and way.network == way.peer_network == network
         else way
-        for way in one.ways
+        for way in one.paths
     )
 
 
 def itself(known: Facts, **fields: object) -> None:
     one = known.nodes[0]
-    one.ways = tuple(
+    one.paths = tuple(
         replace(way, **fields) if way.node == one.name else way  # type: ignore[arg-type]
-        for way in one.ways
+        for way in one.paths
     )
 
 
-def trial(known: Facts, part: Part, deed: Deed, said: DiskSaid, **fields: object) -> None:
+def trial(
+    known: Facts, part: Phase, deed: DiskTestOp, said: DiskTestOutcome, **fields: object
+) -> None:
     """Every such move on the first disk ends otherwise."""
-    known.tried = [
-        replace(done, tried=replace(done.tried, said=said, **fields))  # type: ignore[arg-type]
-        if (done.part, done.move.deed, done.tried.disk) == (part, deed, ONE)
+    known.disk_results = [
+        replace(done, tried=replace(done.tried, outcome=said, **fields))  # type: ignore[arg-type]
+        if (done.phase, done.operation.kind, done.tried.disk) == (part, deed, ONE)
         else done
-        for done in known.tried
+        for done in known.disk_results
     ]
 
 
@@ -64,7 +66,9 @@ def address(known: Facts, place: int, *addresses: tuple[str, str]) -> None:
 
 
 def slow(known: Facts, seconds: float) -> None:
-    known.tried = [replace(d, tried=replace(d.tried, write_s=seconds)) for d in known.tried]
+    known.disk_results = [
+        replace(d, tried=replace(d.tried, write_s=seconds)) for d in known.disk_results
+    ]
 
 
 def mixed(known: Facts) -> None:
@@ -77,9 +81,11 @@ def newer(known: Facts) -> None:
 
 
 def other_data(known: Facts) -> None:
-    moves = [d for d in known.tried if (d.part, d.tried.disk) == (Part.FAILOVER, ONE)]
+    moves = [d for d in known.disk_results if (d.phase, d.tried.disk) == (Phase.FAILOVER, ONE)]
     last = next(d for d in reversed(moves) if d.tried.digest)
-    known.tried[known.tried.index(last)] = replace(last, tried=replace(last.tried, digest=b"x"))
+    known.disk_results[known.disk_results.index(last)] = replace(
+        last, tried=replace(last.tried, digest=b"x")
+    )
 
 
 def set_up(**fields: object) -> Spoil:
@@ -87,7 +93,7 @@ def set_up(**fields: object) -> Spoil:
     return lambda known: setattr(
         known.nodes[1],
         "installation",
-        replace(READY, **fields),  # type: ignore[arg-type]
+        replace(DEFAULT_INSTALLATION, **fields),  # type: ignore[arg-type]
     )
 
 
@@ -207,13 +213,17 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     (
         "Validate SCSI-3 Persistent Reservation",
         lambda f: trial(
-            f, Part.RESERVATION, Deed.RESERVE, DiskSaid.FAILED, reason="No such thing."
+            f,
+            Phase.RESERVATION,
+            DiskTestOp.RESERVE,
+            DiskTestOutcome.FAILED,
+            reason="No such thing.",
         ),
         *(Verdict.FAILED, "node1 could not reserve disk 6001: No such thing."),
     ),
     (
         "Validate SCSI-3 Persistent Reservation",
-        lambda f: trial(f, Part.RESERVATION, Deed.REWRITE, DiskSaid.DONE),
+        lambda f: trial(f, Phase.RESERVATION, DiskTestOp.REWRITE, DiskTestOutcome.DONE),
         *(
             Verdict.FAILED,
             "node2 was able to write to disk 6001 although another node had reserved it",
@@ -221,7 +231,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         "Validate Disk Arbitration",
-        lambda f: trial(f, Part.ARBITRATION, Deed.RESERVE, DiskSaid.DONE),
+        lambda f: trial(f, Phase.ARBITRATION, DiskTestOp.RESERVE, DiskTestOutcome.DONE),
         *(
             Verdict.FAILED,
             "node2 was able to reserve disk 6001 although another node had reserved it",
@@ -229,7 +239,7 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         "Validate Disk Failover",
-        lambda f: trial(f, Part.FAILOVER, Deed.PREEMPT, DiskSaid.CONFLICT),
+        lambda f: trial(f, Phase.FAILOVER, DiskTestOp.PREEMPT, DiskTestOutcome.CONFLICT),
         *(Verdict.FAILED, "node2 could not take over disk 6001"),
     ),
     (
@@ -238,17 +248,17 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         "Validate Simultaneous Failover",
-        lambda f: trial(f, Part.FAILOVER, Deed.PREEMPT, DiskSaid.CONFLICT),
+        lambda f: trial(f, Phase.FAILOVER, DiskTestOp.PREEMPT, DiskTestOutcome.CONFLICT),
         *(Verdict.FAILED, "node2 could not take over disk 6001"),
     ),
     (
         "Validate Multiple Arbitration",
-        lambda f: trial(f, Part.CONTEST, Deed.RESERVE, DiskSaid.DONE),
+        lambda f: trial(f, Phase.CONTEST, DiskTestOp.RESERVE, DiskTestOutcome.DONE),
         *(Verdict.FAILED, "6001 was acquired by node1, node2; expected exactly one node"),
     ),
     (
         "Validate Multiple Arbitration",
-        lambda f: trial(f, Part.RESERVATION, Deed.RESERVE, DiskSaid.FAILED),
+        lambda f: trial(f, Phase.RESERVATION, DiskTestOp.RESERVE, DiskTestOutcome.FAILED),
         *(Verdict.CANCELED, "Validate SCSI-3 Persistent Reservation, which failed"),
     ),
     (
@@ -329,7 +339,7 @@ def test_every_test_that_judges_has_something_that_spoils_it() -> None:
 
 def test_a_node_that_was_not_measured_fails_what_is_about_nodes() -> None:
     known = facts(3)
-    known.nodes[2].trouble = "it did not respond in time."
+    known.nodes[2].error = "it did not respond in time."
 
     told = found("Validate Software Update Levels", known)
 
@@ -399,4 +409,4 @@ def test_whatever_a_node_lists_the_tests_come_to_their_end(topic: Topic) -> None
     known = facts()
     listing(known.nodes[0], topic, *ODD)
 
-    assert all(isinstance(test.judge(known).verdict, Verdict) for test in TESTS)
+    assert all(isinstance(test.evaluate(known).verdict, Verdict) for test in TESTS)

@@ -3,7 +3,7 @@
 import pytest
 
 from coordinator.validation.facts import Facts
-from coordinator.validation.words import Verdict
+from coordinator.validation.findings import Verdict
 from tests.coordinator.validation.grounds import facts, found
 
 

@@ -5,11 +5,11 @@ from typing import Any
 
 from coordinator.io.api.schemas import from_status
 from coordinator.requests import CreateVm, MigrateVm
-from coordinator.status.snapshot import Picture
-from coordinator.why.attempts import why_attempt
+from coordinator.status.snapshot import StatusSnapshot
+from coordinator.why.attempts import explain_attempt
 from coordinator.why.causes import Answer
-from coordinator.why.vms import why_vm
-from lab.simulation.cluster import Setting, SimCluster
+from coordinator.why.vms import explain_vm
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.operators import wave_vm
 from protocol.names import NodeName, Priority, Timing, Verify, VmName
 
@@ -22,19 +22,19 @@ class AskedLab:
     """Three nodes and a guest on node1 that writes `writes` pages a second, over 40 on the wire."""
 
     def __init__(self, writes: int = 5, pages: int = 16, **made_of: Any) -> None:
-        self.cluster = SimCluster(3, Setting(timing=Timing(1.0, 3), **made_of))
+        self.cluster = SimCluster(3, SimConfig(timing=Timing(1.0, 3), **made_of))
         self.cluster.start()
         self.create(SQL, ONE, writes, pages)
 
     def create(self, vm: VmName, node: NodeName, writes: int = 5, pages: int = 16) -> None:
-        self.cluster.ask(CreateVm(vm, wave_vm(writes, pages=pages), node, start=True))
+        self.cluster.submit(CreateVm(vm, wave_vm(writes, pages=pages), node, start=True))
         self.cluster.run(3.0)
 
     def migrate(
         self, vm: VmName = SQL, to: NodeName = TWO, policy: str = "2008r2", *, waits: bool = False
     ) -> None:
         priority = Priority.HIGH if waits else None
-        self.cluster.ask(MigrateVm(vm, to, policy, Verify.OFF, (), priority))
+        self.cluster.submit(MigrateVm(vm, to, policy, Verify.OFF, (), priority))
 
     def run(self, seconds: float) -> None:
         self.cluster.run(seconds)
@@ -42,10 +42,10 @@ class AskedLab:
     # ---- what the coordinator knows
 
     @property
-    def picture(self) -> Picture:
+    def picture(self) -> StatusSnapshot:
         process = self.cluster.coordinators[self.cluster.leader].process
         assert process is not None
-        return process.core.picture()
+        return process.core.snapshot()
 
     @property
     def records(self) -> list[Record]:
@@ -53,7 +53,7 @@ class AskedLab:
 
     @property
     def log(self) -> list[Record]:
-        return [from_status.event(row) for row in self.cluster.truth.range("event/")]
+        return [from_status.event(row) for row in self.cluster.store.range("event/")]
 
     def why(self, attempt: int, **changed: Any) -> dict[str, Answer]:
         """The answers, by what they are about; `changed` fields of the record are as told."""
@@ -61,14 +61,14 @@ class AskedLab:
         record = {**next(one for one in records if one["attempt"] == attempt), **changed}
         since, until = record["asked_at"] - record["queued_s"], record["ended_at"] or float("inf")
         log = [event for event in self.log if since - 0.001 <= event["at"] <= until]
-        return by_question(why_attempt(record, records, log)[1])
+        return by_question(explain_attempt(record, records, log)[1])
 
     def why_vm(self, name: VmName = SQL) -> dict[str, Answer]:
         picture = self.picture
         vm = named(picture.vms, name)
         node = named(picture.nodes, vm["node"])
         now = self.cluster.world.now
-        return by_question(why_vm(vm, node, self.records, self.log, now)[1])
+        return by_question(explain_vm(vm, node, self.records, self.log, now)[1])
 
 
 def named(rows: tuple[Record, ...], name: str) -> Mapping[str, Any]:

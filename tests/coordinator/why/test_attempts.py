@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from coordinator.requests import PauseNode
-from coordinator.why.attempts import why_attempt
-from coordinator.why.blackouts import blackout
+from coordinator.why.attempts import explain_attempt
+from coordinator.why.blackouts import explain_blackout
 from coordinator.why.causes import Answer
 from lab.simulation.faults.catalog import cut_between
 from protocol.names import AttemptId, Step
@@ -62,10 +62,10 @@ def connection_broken() -> AskedLab:
     lab.run(0.5)
     agent, cut = lab.cluster.machines[ONE].agent, cut_between(lab.cluster, ONE, TWO)
     assert agent is not None
-    cut.begin()
-    agent.streams[AttemptId(1)].broken("it was reset")
+    cut.inject()
+    agent.streams[AttemptId(1)].on_broken("it was reset")
     lab.run(4.0)
-    cut.end()
+    cut.heal()
     lab.run(10.0)
     return lab
 
@@ -199,7 +199,7 @@ def test_another_migration_over_the_same_wire_is_evidence() -> None:
     later = {**other, "attempt": 4, "asked_at": record["ended_at"]}
     slow = {**record, "predicted": told(100, "the last migration")}
 
-    _, answers = why_attempt(slow, [record, other, elsewhere, later], lab.log)
+    _, answers = explain_attempt(slow, [record, other, elsewhere, later], lab.log)
 
     said = evidence(by_question(answers), "total")
     assert re.findall(r"Attempt \d of \w+ .*?\.", said) == [
@@ -232,13 +232,13 @@ def test_a_limit_that_held_it_down_is_named_beside_the_memory_that_had_to_travel
 
 def test_who_wanted_it_is_said_where_no_operator_did() -> None:
     lab = AskedLab()
-    lab.cluster.ask(PauseNode(ONE, drain=True))
+    lab.cluster.submit(PauseNode(ONE, drain=True))
     lab.run(10.0)
 
-    said, _ = why_attempt(lab.records[0], [], lab.log)
+    said, _ = explain_attempt(lab.records[0], [], lab.log)
 
     assert said.endswith("has completed; node node1 is being drained.")
 
 
 def test_a_blackout_that_is_known_in_part_is_not_explained() -> None:
-    assert blackout({"blackout": {"resume": 0.004}, "blackout_s": None}, ()) is None
+    assert explain_blackout({"blackout": {"resume": 0.004}, "blackout_s": None}, ()) is None

@@ -2,7 +2,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from coordinator.why.causes import NOTICED_S, Cause, weighed
+from coordinator.why.causes import MIN_CAUSE_S, Cause, rank_causes
 
 TIMES = st.floats(0, 1e4)
 
@@ -13,16 +13,16 @@ def test_shares_add_up_to_the_whole_time_and_the_weightiest_comes_first(
 ) -> None:
     causes = [Cause(str(number), "", seconds) for number, seconds in enumerate(parts)]
 
-    answer = weighed("total", "", whole_s, causes)
+    answer = rank_causes("total", "", whole_s, causes)
 
     shares = [cause.share or 0.0 for cause in answer.causes]
     assert shares == sorted(shares, reverse=True)
-    assert sum(shares) == pytest.approx(1.0 if max(whole_s, *parts, 0.0) >= NOTICED_S else 0.0)
+    assert sum(shares) == pytest.approx(1.0 if max(whole_s, *parts, 0.0) >= MIN_CAUSE_S else 0.0)
     explained_s = sum(cause.seconds or 0.0 for cause in answer.causes)
-    assert explained_s >= whole_s - NOTICED_S
+    assert explained_s >= whole_s - MIN_CAUSE_S
 
 
 def test_what_no_cause_explains_is_said_to_be_unrecorded() -> None:
-    answer = weighed("total", "", 10.0, [Cause("known", "", 4.0), Cause("nothing", "", 0.0)])
+    answer = rank_causes("total", "", 10.0, [Cause("known", "", 4.0), Cause("nothing", "", 0.0)])
 
     assert [(one.code, one.share) for one in answer.causes] == [("unrecorded", 0.6), ("known", 0.4)]

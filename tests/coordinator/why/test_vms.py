@@ -30,16 +30,16 @@ def failed_twice() -> AskedLab:
     for _ in range(2):
         agent = lab.cluster.machines[ONE].agent
         assert agent is not None
-        agent.vms.lose(SQL)
+        agent.vms.crash_worker(SQL)
         lab.run(8.0)
     return lab
 
 
 def off_for_a_while() -> AskedLab:
     lab = AskedLab()
-    lab.cluster.ask(StopVm(SQL))
+    lab.cluster.submit(StopVm(SQL))
     lab.run(8.0)
-    lab.cluster.ask(StartVm(SQL))
+    lab.cluster.submit(StartVm(SQL))
     lab.run(8.0)
     return lab
 
@@ -48,7 +48,7 @@ def without_room() -> AskedLab:
     """No other node has the memory, until its own is back."""
     lab = AskedLab(pages=2500)
     for node in list(lab.cluster.machines)[1:]:
-        lab.cluster.ask(PauseNode(node, drain=False))
+        lab.cluster.submit(PauseNode(node, drain=False))
     lab.run(2.0)
     lab.cluster.machines[ONE].kill()
     lab.run(20.0)
@@ -59,14 +59,14 @@ def without_room() -> AskedLab:
 
 def moved() -> AskedLab:
     lab = AskedLab()
-    lab.cluster.ask(MoveGroup(SQL, TWO))
+    lab.cluster.submit(MoveGroup(SQL, TWO))
     lab.run(8.0)
     return lab
 
 
 def drained() -> AskedLab:
     lab = AskedLab()
-    lab.cluster.ask(PauseNode(ONE, drain=True))
+    lab.cluster.submit(PauseNode(ONE, drain=True))
     lab.run(10.0)
     return lab
 
@@ -129,7 +129,7 @@ def test_a_vm_whose_node_is_silent_waits_for_the_end_of_its_lease() -> None:
 def test_one_that_has_no_place_says_what_it_waits_for_and_since_when() -> None:
     lab = AskedLab()
     for node in list(lab.cluster.machines)[1:]:
-        lab.cluster.ask(PauseNode(node, drain=False))
+        lab.cluster.submit(PauseNode(node, drain=False))
     lab.run(2.0)
     lab.cluster.machines[ONE].kill()
     lab.run(30.0)
@@ -143,7 +143,7 @@ def test_one_that_has_no_place_says_what_it_waits_for_and_since_when() -> None:
 
 def test_one_that_is_off_is_meant_to_be() -> None:
     lab = AskedLab()
-    lab.cluster.ask(StopVm(SQL))
+    lab.cluster.submit(StopVm(SQL))
     lab.run(5.0)
 
     assert lab.why_vm()["state"].causes[0].code == "off"

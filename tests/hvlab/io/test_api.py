@@ -53,6 +53,6 @@ async def test_where_nobody_listens_nothing_was_done() -> None:
         pass
 
     with pytest.raises(Unreachable, match="cannot reach the API") as unheard:
-        await Api([fake.url], patience_s=0).post("/vms", {})
+        await Api([fake.url], timeout_s=0).post("/vms", {})
 
     assert unheard.value.definite

@@ -7,11 +7,20 @@ from typing import Any
 import pytest
 
 from lab.bench.labels import label
-from lab.bench.migration.comparing import Compared, Found, as_data
+from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult, as_data
 from lab.bench.migration.comparisons import BY_NAME
 from lab.bench.migration.goals import FORECASTS
-from lab.bench.moving import Measured
-from lab.bench.report import Machine, Section, Table, as_rich, brief, page, section_of, table_of
+from lab.bench.report import (
+    Machine,
+    Section,
+    Table,
+    as_rich,
+    brief_table,
+    comparison_section,
+    comparison_table,
+    render_page,
+)
+from lab.bench.testbed import Measurement
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 pytestmark = pytest.mark.usefixtures("_fonts")
@@ -29,9 +38,9 @@ def a_round(number: int, pages: int, dirty: int) -> dict[str, Any]:
     }
 
 
-def a_run(total_s: float) -> Measured:
+def a_run(total_s: float) -> Measurement:
     predicted = {"total_s": total_s * 1.1, "curve": [[0.0, 0], [1.0, 4096_000]]}
-    return Measured(
+    return Measurement(
         total_s=total_s,
         blackout_s=0.004,
         cpu_s=0.5,
@@ -44,29 +53,29 @@ def a_run(total_s: float) -> Measured:
     )
 
 
-def compared() -> Compared:
+def compared() -> ComparisonResult:
     first, second, third, *_ = BY_NAME["rounds"].cases
     found = [
-        Found(first, [a_run(1.0), a_run(2.0), a_run(3.0)]),
-        Found(second, [a_run(2.0), a_run(2.0), a_run(2.0)]),
-        Found(third, missing="There is no migration policy <of> that name."),
+        CaseResult(first, [a_run(1.0), a_run(2.0), a_run(3.0)]),
+        CaseResult(second, [a_run(2.0), a_run(2.0), a_run(2.0)]),
+        CaseResult(third, missing="There is no migration policy <of> that name."),
     ]
-    return Compared(BY_NAME["rounds"], 1 << 28, found, [3e9], ["There is no QEMU here."])
+    return ComparisonResult(BY_NAME["rounds"], 1 << 28, found, [3e9], ["There is no QEMU here."])
 
 
 def test_a_case_is_told_beside_the_first_of_the_same_round() -> None:
-    rows = table_of(compared()).rows
+    rows = comparison_table(compared()).rows
 
     assert rows[0][:3] == ["2008 R2: ten rounds", "1.00 (1.00 to 1.00)", "2.00 (1.00 to 3.00)"]
     assert rows[1][1] == "1.00 (0.67 to 2.00)"
 
 
 def test_what_cannot_be_had_says_why_in_a_sentence() -> None:
-    assert table_of(compared()).rows[2] == [
+    assert comparison_table(compared()).rows[2] == [
         "downtime 100 ms",
         "not available: There is no migration policy <of> that name.",
     ]
-    assert "no migration policy" in str(as_rich(brief(compared())).caption)
+    assert "no migration policy" in str(as_rich(brief_table(compared())).caption)
 
 
 def test_data_has_every_run() -> None:
@@ -82,9 +91,9 @@ def test_data_has_every_run() -> None:
 
 
 def test_a_report_is_one_file_that_reads_nothing_from_elsewhere() -> None:
-    section = section_of(compared())
+    section = comparison_section(compared())
 
-    text = page("hvlab & bench", MACHINE, "hvlab bench rounds", [section])
+    text = render_page("hvlab & bench", MACHINE, "hvlab bench rounds", [section])
 
     assert len(section.pictures) == 4
     assert not re.search(r"<(script|link|img|iframe)|@import|url\(h", text)
@@ -95,9 +104,9 @@ def test_a_report_is_one_file_that_reads_nothing_from_elsewhere() -> None:
 
 
 def test_a_report_of_forecasts_has_every_picture_that_explains_a_migration() -> None:
-    found = [Found(case, [a_run(1.0), a_run(2.0)]) for case in FORECASTS.cases]
+    found = [CaseResult(case, [a_run(1.0), a_run(2.0)]) for case in FORECASTS.cases]
 
-    section = section_of(Compared(FORECASTS, 1 << 28, found))
+    section = comparison_section(ComparisonResult(FORECASTS, 1 << 28, found))
 
     shown = " ".join(about for _, about in section.pictures)
     for words in (
@@ -117,7 +126,7 @@ def test_a_verdict_stands_out() -> None:
     rows = [("blackout", "held"), ("gap", "missed by 3 ms")]
     section = Section("goals", "", [Table("", ["what", "verdict"], rows)])
 
-    text = page("t", MACHINE, "c", [section])
+    text = render_page("t", MACHINE, "c", [section])
 
     assert '<td class="held">held</td>' in text
     assert '<td class="missed">missed by 3 ms</td>' in text
@@ -127,7 +136,7 @@ def test_text_in_any_field_of_a_page_stays_text():
     def page_with(text):
         table = Table("", [text] * 3, [[text, f"held {text}", text], [text, text]], text)
         section = Section(text, text, [table], [("<svg></svg>", text)], [text])
-        return ParsedHtml(page(text, Machine(text, (0, 0, 0)), text, [section]))
+        return ParsedHtml(render_page(text, Machine(text, (0, 0, 0)), text, [section]))
 
     plain, marked_up = page_with("harmless"), page_with(MARKUP)
 
@@ -137,9 +146,11 @@ def test_text_in_any_field_of_a_page_stays_text():
 
 def test_case_name_in_a_plot_stays_text():
     case = replace(BY_NAME["rounds"].cases[0], name=MARKUP)
-    section = section_of(Compared(BY_NAME["rounds"], 1 << 28, [Found(case, [a_run(1.0)])]))
+    section = comparison_section(
+        ComparisonResult(BY_NAME["rounds"], 1 << 28, [CaseResult(case, [a_run(1.0)])])
+    )
 
-    parsed = ParsedHtml(page("t", MACHINE, "c", [section]))
+    parsed = ParsedHtml(render_page("t", MACHINE, "c", [section]))
 
     assert not {"script", "u"} & {tag for tag, _ in parsed.structure}
     assert parsed.count(MARKUP) > len(section.pictures)

@@ -1,22 +1,24 @@
 import pytest
 import typer
 
-from lab.bench.migration.migrations import Move, as_data
-from lab.bench.running import size_of
+from lab.bench.migration.migrations import MigrationSample, as_data
+from lab.bench.runner import parse_memory
 
 
 @pytest.mark.parametrize(("text", "size"), [("1GiB", 1 << 30), ("512MiB", 1 << 29)])
 def test_sizes_are_read_as_people_write_them(text: str, size: int) -> None:
-    assert size_of(text) == size
+    assert parse_memory(text) == size
 
 
 @pytest.mark.parametrize("text", ["", "1GB", "-1MiB", "0MiB", "4KiB", "lots"])
 def test_a_size_that_makes_no_sense_is_refused(text: str) -> None:
     with pytest.raises(typer.BadParameter):
-        size_of(text)
+        parse_memory(text)
 
 
 def test_what_was_measured_is_told_with_its_spread() -> None:
-    moves = [Move(ratio, 2e9, 1e9, 0.003, {"pause": 0.001}, 1.0) for ratio in (0.8, 1.2, 1.0)]
+    moves = [
+        MigrationSample(ratio, 2e9, 1e9, 0.003, {"pause": 0.001}, 1.0) for ratio in (0.8, 1.2, 1.0)
+    ]
 
     assert as_data(moves)["ratio"] == {"median": 1.0, "min": 0.8, "max": 1.2}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.chaos.intervals import Estimate, percentile, rate, share
+from lab.chaos.intervals import Estimate, percentile, proportion, rate
 
 
 @pytest.mark.parametrize(
@@ -15,7 +15,7 @@ from lab.chaos.intervals import Estimate, percentile, rate, share
     ],
 )
 def test_a_share_lies_within_wilsons_interval(count: int, of: int, low: float, high: float) -> None:
-    found = share(count, of)
+    found = proportion(count, of)
 
     assert found is not None
     assert (found.low, found.high) == pytest.approx((low, high), abs=1e-4)
@@ -42,4 +42,4 @@ def test_a_percentile_lies_between_two_of_the_values() -> None:
 
 
 def test_of_nothing_there_is_no_figure() -> None:
-    assert (share(0, 0), rate(0, 0.0), percentile([], 0.5)) == (None, None, None)
+    assert (proportion(0, 0), rate(0, 0.0), percentile([], 0.5)) == (None, None, None)

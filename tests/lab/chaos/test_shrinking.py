@@ -3,15 +3,21 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.chaos.life import Life
-from lab.chaos.schedule import Schedule, at_times, in_groups, read_schedule, timed
-from lab.chaos.shrinking import least, smallest
+from lab.chaos.result import ChaosResult
+from lab.chaos.schedule import (
+    Schedule,
+    as_timed_lines,
+    group_with_undo,
+    parse_schedule,
+    with_fire_time,
+)
+from lab.chaos.shrinking import minimize, shrink_schedule
 
 HEAD = ("# It goes on.", "with nodes 3")
 LINES = (
     "0.000 vm vm1 on node1",
     "3.000 kill node2",
-    timed("when attempt 1 at S6: kill node3", 4.5),
+    with_fire_time("when attempt 1 at S6: kill node3", 4.5),
     "5.000 migrate vm1 to node3",
     "6.000 revive node2",
     "7.000 revive node3",
@@ -23,23 +29,23 @@ def test_only_what_it_takes_is_left(needed: set[int]) -> None:
     async def is_enough(items: tuple[int, ...]) -> bool:
         return needed <= {*items}
 
-    assert {*asyncio.run(least(range(41), is_enough))} == needed
+    assert {*asyncio.run(minimize(range(41), is_enough))} == needed
 
 
 def test_what_breaks_and_what_heals_stay_together() -> None:
-    assert [*in_groups(LINES)] == [(0,), (1, 4), (2, 5), (3,)]
+    assert [*group_with_undo(LINES)] == [(0,), (1, 4), (2, 5), (3,)]
 
 
 def test_a_schedule_says_when_the_moment_of_a_step_came() -> None:
-    again = read_schedule(Schedule(HEAD, LINES).text())
+    again = parse_schedule(Schedule(HEAD, LINES).text())
 
     assert again == Schedule(HEAD, LINES)
-    assert [*at_times(LINES)][2] == "4.500000 kill node3"
-    assert [*at_times(LINES, 2.0)][1] == "6.000000 kill node2"
+    assert [*as_timed_lines(LINES)][2] == "4.500000 kill node3"
+    assert [*as_timed_lines(LINES, 2.0)][1] == "6.000000 kill node2"
 
 
-def life(trouble: str) -> Life:
-    return Life(1, "simulated", Schedule(HEAD, LINES).text(), trouble=trouble)
+def life(trouble: str) -> ChaosResult:
+    return ChaosResult(1, "simulated", Schedule(HEAD, LINES).text(), failure=trouble)
 
 
 def test_the_same_trouble_is_looked_for_with_fewer_lines() -> None:
@@ -47,7 +53,7 @@ def test_the_same_trouble_is_looked_for_with_fewer_lines() -> None:
         killed = any("kill node3" in line for line in schedule.lines)
         return "vm2 runs on node1" if killed else "not well: vm1 is off"
 
-    found = asyncio.run(smallest(life("vm1 runs on node3"), trouble_of, 100))
+    found = asyncio.run(shrink_schedule(life("vm1 runs on node3"), trouble_of, 100))
 
     assert found is not None
     assert found.lines == ("4.500000 kill node3", "7.000000 revive node3")
@@ -61,8 +67,8 @@ def test_what_does_not_come_again_is_not_shrunk_and_tries_are_counted() -> None:
         tries += 1
         return "vm1 runs on node3" if tries > 100 else ""
 
-    assert asyncio.run(smallest(life("vm1 runs on node3"), trouble_of, 100)) is None
+    assert asyncio.run(shrink_schedule(life("vm1 runs on node3"), trouble_of, 100)) is None
     tries = 100
-    found = asyncio.run(smallest(life("vm1 runs on node3"), trouble_of, 2))
+    found = asyncio.run(shrink_schedule(life("vm1 runs on node3"), trouble_of, 2))
     assert 100 < tries <= 102
     assert found is not None

@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from lab.chaos import campaign
-from lab.chaos.schedule import read_schedule
-from lab.chaos.simulated import SimChaos, lived
-from lab.chaos.summary import figures, told
+from lab.chaos.schedule import parse_schedule
+from lab.chaos.simulated import SimChaos, run_seed
+from lab.chaos.summary import format_summary, summarize
 from lab.scenarios.aliases import OLD_VERBS
+from lab.scenarios.execution import run_simulated
 from lab.scenarios.expectations import Verdict
-from lab.scenarios.playing import simulated
-from lab.scenarios.simulated.runner import Story
+from lab.scenarios.simulated.runner import SimScenarioRunner
 from tests import mutants
 
 LASTS_S = 120.0
@@ -31,13 +31,13 @@ def moves(log: list[str]) -> list[str]:
 @pytest.mark.parametrize("seed", range(3))
 def test_a_schedule_that_is_played_again_tells_the_same_story(seed: int) -> None:
     chaos = SimChaos(seed, LASTS_S)
-    life = chaos.play()
-    again = Story(read_schedule(chaos.text).script(), is_coded=False)
-    again.play()
+    life = chaos.run()
+    again = SimScenarioRunner(parse_schedule(chaos.text).script(), is_coded=False)
+    again.run()
 
-    assert life.verdict is Verdict.PASS, life.trouble
-    assert moves(again.log) == moves(chaos.story.log)
-    assert life.tally.outcomes["completed"] > 5
+    assert life.verdict is Verdict.PASS, life.failure
+    assert moves(again.log) == moves(chaos.runner.log)
+    assert life.stats.outcomes["completed"] > 5
 
 
 Mutant = Callable[[], contextlib.AbstractContextManager[None]]
@@ -49,23 +49,23 @@ def test_what_is_broken_is_found_shrunk_and_saved_as_a_scenario(
     mutant: Mutant, tmp_path: Path
 ) -> None:
     with mutant():
-        lives = (lived(seed, LASTS_S) for seed in range(60))
-        life = next(life for life in lives if life.trouble)
-        found, _ = asyncio.run(campaign.shrunk(life, None, None))
-        path = campaign.save(tmp_path, life, found)
-        verdict = simulated(path).played.verdict
+        lives = (run_seed(seed, LASTS_S) for seed in range(60))
+        life = next(life for life in lives if life.failure)
+        found, _ = asyncio.run(campaign.shrink_failure(life, None, None))
+        path = campaign.save_schedule(tmp_path, life, found)
+        verdict = run_simulated(path).result.verdict
 
-    assert len(found.lines) < len(read_schedule(life.schedule).lines) / 4
+    assert len(found.lines) < len(parse_schedule(life.schedule).lines) / 4
     assert verdict is Verdict.FAIL
-    assert simulated(path).played.verdict is not Verdict.FAIL, "it is the mutant that fails"
-    assert figures([life])["broken"][0]["seed"] == life.seed
-    assert told(figures([life]))[-1].startswith("fail")
+    assert run_simulated(path).result.verdict is not Verdict.FAIL, "it is the mutant that fails"
+    assert summarize([life])["broken"][0]["seed"] == life.seed
+    assert format_summary(summarize([life]))[-1].startswith("fail")
 
 
 def test_scripts_use_standard_spellings_and_json_keeps_the_old_keys() -> None:
     chaos = SimChaos(0, LASTS_S)
-    data = figures([chaos.play()])
-    verbs = {line.words.split()[0] for line in read_schedule(chaos.text).script().lines}
+    data = summarize([chaos.run()])
+    verbs = {line.text.split()[0] for line in parse_schedule(chaos.text).script().lines}
 
     assert "unpause" in verbs
     assert not verbs & OLD_VERBS.keys()

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any
 
 from lab.checker.finding import Verdict
-from lab.checker.judge import judged
+from lab.checker.invariants import check_record
 from lab.checker.record import (
     Attempt,
     End,
@@ -16,8 +16,8 @@ from lab.checker.record import (
     Program,
     Record,
     View,
-    as_text,
     read_record,
+    serialize_line,
 )
 
 NODES = ("node1", "node2", "node3")
@@ -27,12 +27,12 @@ LAB = Lab(at=0.0, delay_s=1.0, threshold=5)
 def record(*lines: Line) -> Record:
     """The lines by their times, numbered, as they would be read from a file."""
     told = sorted(lines, key=lambda line: line.at)
-    return read_record(as_text(line) for line in (LAB, *told, End(at=told[-1].at)))
+    return read_record(serialize_line(line) for line in (LAB, *told, End(at=told[-1].at)))
 
 
 def verdict(identity: str, lines: Iterable[Line]) -> Verdict:
     """Of one invariant."""
-    found = judged(record(*lines)).findings
+    found = check_record(record(*lines)).findings
     return next(one.verdict for one in found if one.invariant.id == identity)
 
 

@@ -9,12 +9,12 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from lab.checker.blocks import (
-    has_returned,
-    reads_find_the_last_write,
-    replacements,
-    stays_of,
+    check_linearizability,
+    find_zones,
+    has_rewritten_value,
+    replacement_times,
 )
-from lab.checker.finding import Unjudged, Verdict
+from lab.checker.finding import NotCheckable, Verdict
 from lab.checker.record import Access, Event, Record
 from tests.lab.checker.lines import runs, verdict
 
@@ -42,7 +42,7 @@ def read(value: str, began_s: float, ended_s: float | None, copy: str = "a") -> 
 
 
 def is_wrong(*history: Access) -> bool:
-    return bool([*reads_find_the_last_write(Record(history))])
+    return bool([*check_linearizability(Record(history))])
 
 
 def has_an_order(history: Sequence[Access], replaced_s: Mapping[str, float]) -> bool:
@@ -88,8 +88,8 @@ ACCESSES = st.builds(
 
 @given(st.lists(ACCESSES, min_size=1, max_size=6))
 def test_sorting_finds_what_a_search_through_all_orders_finds(history: list[Access]) -> None:
-    replaced_s = replacements(history)
-    assume(not has_returned([*stays_of(history, replaced_s)]))
+    replaced_s = replacement_times(history)
+    assume(not has_rewritten_value([*find_zones(history, replaced_s)]))
 
     assert is_wrong(*history) is not has_an_order(history, replaced_s)
 
@@ -165,5 +165,5 @@ def test_who_has_the_name_of_a_deleted_vm_has_another_disk() -> None:
 def test_a_block_that_gets_an_old_value_again_is_not_judged() -> None:
     history = [wrote("1", 1, 2), wrote("2", 3, 4), wrote("1", 5, 6), read("2", 7, 8)]
 
-    with pytest.raises(Unjudged):
+    with pytest.raises(NotCheckable):
         is_wrong(*history)

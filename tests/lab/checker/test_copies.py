@@ -4,7 +4,7 @@ from itertools import combinations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.checker.copies import entries_stay, one_copy_runs, others_cannot_run
+from lab.checker.copies import check_ledger_entries, check_no_start_within_lease, check_single_copy
 from lab.checker.record import Line
 from tests.lab.checker.lines import record, runs
 
@@ -28,7 +28,7 @@ def test_two_copies_at_once_are_found_wherever_they_are(times: list[Run]) -> Non
         for one, other in combinations(times, 2)
     )
 
-    assert bool(list(one_copy_runs(record(*lines)))) == at_once
+    assert bool(list(check_single_copy(record(*lines)))) == at_once
 
 
 def test_two_copies_that_run_at_once_again_and_again_are_told_of_once() -> None:
@@ -38,20 +38,20 @@ def test_two_copies_that_run_at_once_again_and_again_are_told_of_once() -> None:
         begun, ended, _ = runs("node2", began, began + 1.0, copy="other")
         again += [begun, ended]
 
-    assert len(list(one_copy_runs(record(first, last, *again)))) == 1
+    assert len(list(check_single_copy(record(first, last, *again)))) == 1
 
 
 def test_a_copy_that_stopped_by_itself_is_no_danger_whatever_its_lease_says() -> None:
     first, last, _ = runs("node1", 1.0, 9.0, until_s=30.0)
     stood = replace(last, at=9.5, does="stands", since_s=9.2)
 
-    assert not list(others_cannot_run(record(first, stood, *runs("node2", 9.3, 40.0))))
-    assert list(others_cannot_run(record(first, *runs("node2", 9.3, 40.0))))
+    assert not list(check_no_start_within_lease(record(first, stood, *runs("node2", 9.3, 40.0))))
+    assert list(check_no_start_within_lease(record(first, *runs("node2", 9.3, 40.0))))
 
 
 def test_a_ledger_that_still_reads_its_disk_has_lost_nothing() -> None:
     before = runs("node1", 1.0, 5.0, entries=9)
     boots, knows, _ = runs("node2", 8.0, 9.0, entries=0)
 
-    assert not list(entries_stay(record(*before, boots, replace(knows, entries=9))))
-    assert list(entries_stay(record(*before, boots, replace(knows, entries=1))))
+    assert not list(check_ledger_entries(record(*before, boots, replace(knows, entries=9))))
+    assert list(check_ledger_entries(record(*before, boots, replace(knows, entries=1))))

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.checker.finding import Unjudged
+from lab.checker.finding import NotCheckable
 from lab.checker.record import Event, Line, Program, Wires
-from lab.checker.recovery import lost_guests_start_again, the_dead_are_missed, the_living_stay
+from lab.checker.recovery import check_dead_nodes_removed, check_failover, check_live_nodes_stay
 from tests.lab.checker.lines import NODES, knows, record, runs, view
 
 WHOLE = [Wires(at=0.0, hurt=0), *knows(0.0, 1), view(0.0, 1)]
@@ -22,20 +22,20 @@ LOST = [*WHOLE, *runs("node3", 1.0, 50.0), GONE, *runs("node1", 1.0, 99.0, vm="o
     ],
 )
 def test_nothing_is_demanded_while_something_else_is_broken(excuse: Line) -> None:
-    assert list(the_dead_are_missed(record(*LOST)))
-    with pytest.raises(Unjudged):
-        list(the_dead_are_missed(record(*LOST, excuse)))
+    assert list(check_dead_nodes_removed(record(*LOST)))
+    with pytest.raises(NotCheckable):
+        list(check_dead_nodes_removed(record(*LOST, excuse)))
 
 
 def test_a_group_that_has_no_place_need_not_run() -> None:
     nowhere = Event(at=60.0, id=1205, vm="vm1")
 
-    assert list(lost_guests_start_again(record(*LOST)))
-    assert not list(lost_guests_start_again(record(*LOST, nowhere)))
+    assert list(check_failover(record(*LOST)))
+    assert not list(check_failover(record(*LOST, nowhere)))
 
 
 def test_a_node_that_was_cut_off_may_be_sent_away() -> None:
     fewer = view(90.0, 2, NODES[:2])
 
-    assert list(the_living_stay(record(*WHOLE, fewer)))
-    assert not list(the_living_stay(record(*WHOLE, Wires(at=80.0, hurt=1), fewer)))
+    assert list(check_live_nodes_stay(record(*WHOLE, fewer)))
+    assert not list(check_live_nodes_stay(record(*WHOLE, Wires(at=80.0, hurt=1), fewer)))

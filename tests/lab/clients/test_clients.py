@@ -5,16 +5,16 @@ from collections.abc import Callable
 
 import numpy as np
 
-from agent.guests.keys import Keys
+from agent.guests.http_requests import parse_request
+from agent.guests.keys import KeyValueStore
 from agent.guests.pages import PAGE_WORDS
-from agent.guests.requests import Heard, Known
-from agent.guests.web_requests import first_request
-from lab.clients.clients import Client, close, keep_asking
-from lab.clients.words import LINES, WEB, Words
+from agent.guests.requests import ReceivedTotals, RequestContext
+from lab.clients.clients import Client, close, run_load
+from lab.clients.dialects import LINES, WEB, Dialect
 
 
 def answered(
-    answer: Callable[[int, bytes], bytes], words: Words = LINES
+    answer: Callable[[int, bytes], bytes], words: Dialect = LINES
 ) -> tuple[tuple[Client, ...], threading.Thread]:
     """One client, and somebody at the other end who answers lines until it is gone."""
     ours, theirs = socket.socketpair()
@@ -38,11 +38,11 @@ def right(lines: int, heard: bytes) -> bytes:
 
 def test_every_answer_is_checked_and_the_longest_wait_is_told() -> None:
     clients, thread = answered(right)
-    seen = keep_asking(clients, 0.1)
+    seen = run_load(clients, 0.1)
     close(clients)
     thread.join()
-    assert seen.troubles == ()
-    assert seen.answers == clients[0].known.requests > 0
+    assert seen.errors == ()
+    assert seen.answers == clients[0].expected.requests > 0
     assert seen.gap_s(0.5) == seen.gap_s(1.0) == clients[0].gap_s > 0
 
 
@@ -51,11 +51,11 @@ def test_nobody_is_asked_any_more_once_it_is_enough() -> None:
     enough = threading.Event()
     timer = threading.Timer(0.05, enough.set)
     timer.start()
-    seen = keep_asking(clients, 60.0, enough)
+    seen = run_load(clients, 60.0, enough)
     close(clients)
     thread.join()
     timer.join()
-    assert seen.troubles == ()
+    assert seen.errors == ()
     assert seen.answers > 0
 
 
@@ -63,16 +63,16 @@ def test_pages_are_checked_as_well_whatever_the_epoch_is() -> None:
     memory = np.zeros((1, PAGE_WORDS), np.uint64)
 
     def page(requests: int, heard: bytes) -> bytes:
-        request = first_request(heard)
+        request = parse_request(heard)
         assert request is not None
-        known = Heard(requests, len(heard), zlib.crc32(heard))
-        return request.answer(Known(known, requests, 0, Keys(memory)))
+        known = ReceivedTotals(requests, len(heard), zlib.crc32(heard))
+        return request.respond(RequestContext(known, requests, 0, KeyValueStore(memory)))
 
     clients, thread = answered(page, WEB)
-    seen = keep_asking(clients, 0.1)
+    seen = run_load(clients, 0.1)
     close(clients)
     thread.join()
-    assert seen.troubles == ()
+    assert seen.errors == ()
     assert seen.answers > 0
 
 
@@ -81,17 +81,17 @@ def test_a_guest_that_hangs_up_is_trouble_and_the_others_go_on() -> None:
     theirs.close()
     others, thread = answered(right)
     clients = (Client(ours), *others)
-    seen = keep_asking(clients, 0.1)
+    seen = run_load(clients, 0.1)
     close(clients)
     thread.join()
-    assert len(seen.troubles) == 1
+    assert len(seen.errors) == 1
     assert seen.answers > 0
 
 
 def test_a_byte_that_the_guest_has_not_heard_is_trouble() -> None:
     clients, thread = answered(lambda lines, heard: right(lines, heard[lines // 3 :]))
-    seen = keep_asking(clients, 1.0)
+    seen = run_load(clients, 1.0)
     close(clients)
     thread.join()
-    assert len(seen.troubles) == 1
-    assert ", expected " in seen.troubles[0]
+    assert len(seen.errors) == 1
+    assert ", expected " in seen.errors[0]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import NO_API, OFF
+from cli.errors import EXIT_NO_API, EXIT_USAGE
 
 ROOT = Path(__file__).parent.parent.parent.parent
 LINES = """
@@ -31,8 +31,8 @@ def test_each_line_is_answered_by_one_until_one_cannot_be_read(tmp_path: Path) -
     )
 
     no_lab, topologies, last = map(json.loads, run.stdout.splitlines())
-    assert (no_lab["exit"], no_lab["answer"]["error"]["code"]) == (NO_API, "no-such-lab")
+    assert (no_lab["exit"], no_lab["answer"]["error"]["code"]) == (EXIT_NO_API, "no-such-lab")
     assert topologies["exit"] == 0
     assert "two-nodes" in [row["name"] for row in topologies["answer"]]
     assert "cannot parse" in last["error"]["message"]
-    assert run.returncode == OFF
+    assert run.returncode == EXIT_USAGE

@@ -6,7 +6,7 @@ import pytest
 import typer.main
 from typer.testing import CliRunner
 
-from cli.errors import BadWords
+from cli.errors import UsageError
 from lab.__main__ import program
 
 
@@ -53,5 +53,5 @@ def test_json_list_keeps_old_names_as_keys_and_adds_standard_names() -> None:
 def test_inject_says_what_to_use_instead_of_an_unsupported_name(name, hint) -> None:
     error = fault("inject", name).exception
 
-    assert isinstance(error, BadWords)
+    assert isinstance(error, UsageError)
     assert hint in str(error)

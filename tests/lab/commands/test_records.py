@@ -5,7 +5,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from lab.__main__ import program
-from lab.checker.record import End, Line, as_text
+from lab.checker.record import End, Line, serialize_line
 from tests.lab.checker.lines import LAB, runs
 
 WELL = [LAB, *runs("node1", 1.0, 5.0), *runs("node2", 6.0, 9.0, epoch=2), End(at=9.0)]
@@ -18,7 +18,7 @@ def called(*words: str) -> Result:
 
 def written(folder: Path, lines: list[Line]) -> str:
     path = folder / "run.jsonl"
-    path.write_text("".join(map(as_text, lines)))
+    path.write_text("".join(map(serialize_line, lines)))
     return str(path)
 
 
@@ -45,7 +45,7 @@ def test_what_is_broken_is_told_with_the_lines_that_contradict_each_other(tmp_pa
     told = called("check", written(tmp_path, TWICE))
 
     assert "vm1 runs on node1 at epoch 1 and on node2 at epoch 2 at once" in told.output
-    assert f"line 3: {as_text(TWICE[2]).rstrip()}" in told.output
+    assert f"line 3: {serialize_line(TWICE[2]).rstrip()}" in told.output
     assert told.output.endswith("Violated: I1, I17.\n")
 
 

@@ -7,7 +7,7 @@ import junitparser
 import pytest
 from typer.testing import CliRunner
 
-from cli.errors import DONE, FAILED, INCONCLUSIVE
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from lab.__main__ import program
 
 SCRIPT = "# A guest that is stopped is gone.\n0 vm sql01 on node1\n5 stop sql01\n"
@@ -30,19 +30,19 @@ def test_a_promise_comes_with_the_verdict(tmp_path: Path) -> None:
     code, out, _ = play(tmp_path, "--json")
 
     said = json.loads(out)
-    assert (code, said["fabric"], said["verdict"]) == (DONE, "simulated", "pass")
+    assert (code, said["fabric"], said["verdict"]) == (EXIT_OK, "simulated", "pass")
     assert [one["promise"] for one in said["played"]] == ["A guest that is stopped is gone."]
 
 
 @pytest.mark.parametrize(
     ("more", "code", "verdict"),
     [
-        ("expect running = 0", DONE, "pass"),
-        ("expect running = 1", FAILED, "fail"),
-        ("expect event 1177", FAILED, "fail"),
-        ("expect failover < 1s", INCONCLUSIVE, "inconclusive"),
-        ("when event 1177: kill node2", INCONCLUSIVE, "inconclusive"),
-        ("6 kill node1\n6 kill node2", FAILED, "fail"),
+        ("expect running = 0", EXIT_OK, "pass"),
+        ("expect running = 1", EXIT_FAILED, "fail"),
+        ("expect event 1177", EXIT_FAILED, "fail"),
+        ("expect failover < 1s", EXIT_INCONCLUSIVE, "inconclusive"),
+        ("when event 1177: kill node2", EXIT_INCONCLUSIVE, "inconclusive"),
+        ("6 kill node1\n6 kill node2", EXIT_FAILED, "fail"),
     ],
 )
 def test_the_exit_code_is_that_of_the_worst(
@@ -77,7 +77,7 @@ def test_what_is_off_is_refused_with_its_file_and_line_before_anything_starts(
 
     code, out, why = play(good, wrong)
 
-    assert (code, out) == (FAILED, ""), "the good one was not played"
+    assert (code, out) == (EXIT_FAILED, ""), "the good one was not played"
     assert str(why).startswith(f"{wrong}, line {line}: ")
     assert said in str(why)
 
@@ -114,7 +114,7 @@ def test_reports_have_every_scenario(tmp_path: Path) -> None:
 
     code, _, _ = play(tmp_path, tmp_path / "script", "--junit", junit, "--html", html)
 
-    assert code == DONE
+    assert code == EXIT_OK
     (suite,) = junitparser.JUnitXml.fromstring(junit.read_bytes())
     assert suite.tests == 2
     text = html.read_text()

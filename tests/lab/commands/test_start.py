@@ -9,7 +9,7 @@ import pytest
 import typer.main
 
 from cli.app import build
-from lab.__main__ import FAMILIES, program
+from lab.__main__ import COMMAND_MODULES, program
 
 SAYS_WHAT_IS_LOADED = """
 import sys, lab.__main__, cli.powershell.conversing
@@ -33,7 +33,7 @@ def test_a_command_loads_nothing_that_it_does_not_need() -> None:
 
 
 def test_every_command_is_found_by_its_word() -> None:
-    words = {word for family in FAMILIES.values() for word in family}
+    words = {word for family in COMMAND_MODULES.values() for word in family}
 
     assert commands(program()) == words
     for word in words:
@@ -42,4 +42,4 @@ def test_every_command_is_found_by_its_word() -> None:
 
 @pytest.mark.parametrize("word", ["", "--help", "statsu"])
 def test_who_says_no_command_sees_them_all(word: str) -> None:
-    assert commands(build(word, FAMILIES)) == commands(program())
+    assert commands(build(word, COMMAND_MODULES)) == commands(program())

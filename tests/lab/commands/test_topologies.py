@@ -4,17 +4,17 @@ from pathlib import Path
 from typer.testing import CliRunner
 
 from lab.__main__ import program
-from lab.topology.topology import builtins, parse_topology
+from lab.topology.topology import builtin_names, parse_topology
 
 
 def test_all_topologies_that_come_with_hvlab_are_listed_with_what_they_are_for() -> None:
     shown = CliRunner().invoke(program(), ["topology", "list"])
     assert shown.exit_code == 0
-    for name in builtins():
+    for name in builtin_names():
         assert any(line.startswith(f"{name} ") for line in shown.output.splitlines()), name
 
     rows = json.loads(CliRunner().invoke(program(), ["topology", "list", "--json"]).output)
-    assert [row["name"] for row in rows] == list(builtins())
+    assert [row["name"] for row in rows] == list(builtin_names())
     assert {row["name"]: row["nodes"] for row in rows}["sixteen-nodes"] == 16
     assert all(row["about"].endswith(".") for row in rows)
 

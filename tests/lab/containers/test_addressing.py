@@ -2,7 +2,7 @@ from ipaddress import IPv4Network
 
 import pytest
 
-from lab.containers.addressing import gateway, operators_subnet, unmade
+from lab.containers.addressing import gateway, operators_subnet, unsupported_links
 from lab.errors import LabError
 from lab.topology.topology import builtin, parse_topology
 
@@ -29,9 +29,9 @@ def test_docker_takes_the_last_address_that_nobody_has() -> None:
 
 
 def test_networks_and_sites_whose_delays_are_left_out_are_named() -> None:
-    assert unmade(builtin("one-wire")) == ()
-    assert unmade(builtin("stretched")) == ("east", "west")
+    assert unsupported_links(builtin("one-wire")) == ()
+    assert unsupported_links(builtin("stretched")) == ("east", "west")
     slow = (
         "name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {b: {networks: {lan: {loss: 1%}}}}"
     )
-    assert unmade(parse_topology(slow)) == ("lan",)
+    assert unsupported_links(parse_topology(slow)) == ("lan",)

@@ -1,11 +1,11 @@
 import pytest
 
-from lab.containers.docker import FOLDER, files_of
+from lab.containers.docker import FOLDER, profile_files
 from lab.errors import LabError
 
 
 def names(*profiles: str) -> list[str]:
-    return [path.relative_to(FOLDER).as_posix() for path in files_of(profiles)]
+    return [path.relative_to(FOLDER).as_posix() for path in profile_files(profiles)]
 
 
 def test_profiles_are_another_lab_or_stand_beside_one() -> None:

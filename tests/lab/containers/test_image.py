@@ -1,4 +1,4 @@
-from lab.containers.image import needed
+from lab.containers.image import resolve_dependencies
 
 REQUIREMENTS = {
     "aiohttp": [
@@ -13,7 +13,7 @@ REQUIREMENTS = {
 
 
 def test_the_image_gets_what_its_programs_need_and_nothing_else() -> None:
-    assert needed(["AioHTTP>=3.14", "numpy>=2.4"], REQUIREMENTS.get) == [
+    assert resolve_dependencies(["AioHTTP>=3.14", "numpy>=2.4"], REQUIREMENTS.get) == [
         "aiohttp",
         "attrs",
         "numpy",

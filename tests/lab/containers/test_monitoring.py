@@ -11,13 +11,13 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from coordinator.io.api.metrics import families
+from coordinator.io.api.metrics import collect_metrics
 from coordinator.leadership.leading import Phase
-from coordinator.migration.machine import Travelling
-from coordinator.migration.orchestrator import Conducted
-from coordinator.status.snapshot import picture_of
-from lab.containers.document import API
-from lab.fabric.layout import USUAL_PORTS
+from coordinator.migration.machine import Transferring
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.status.snapshot import build_snapshot
+from lab.containers.compose_file import API
+from lab.fabric.layout import DEFAULT_PORTS
 from lab.netns.naming import OPERATORS
 from tests.coordinator.stage import Stage
 
@@ -36,10 +36,10 @@ def labels_told() -> dict[str, set[str]]:
     """Of each metric the labels that it has in a cluster with one of everything."""
     stage = Stage()
     stage.vm()
-    migration = Conducted(Travelling(), 98.0, pages_sent=1000)
-    seen = picture_of(stage.state, Phase.LEADING, {stage.attempt().id: migration})
+    migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
+    seen = build_snapshot(stage.state, Phase.LEADING, {stage.attempt().id: migration})
     volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1}
-    told = families(replace(seen, volumes=(volume,)), {})
+    told = collect_metrics(replace(seen, volumes=(volume,)), {})
     return {sample.name: set(sample.labels) for family in told for sample in family.samples}
 
 
@@ -110,7 +110,7 @@ def test_prometheus_looks_for_coordinators_where_every_lab_has_them() -> None:
     (job,) = data("monitoring/prometheus.yaml")["scrape_configs"]
 
     (found,) = job["dns_sd_configs"]
-    assert (found["names"], found["port"]) == ([API], USUAL_PORTS.api)
+    assert (found["names"], found["port"]) == ([API], DEFAULT_PORTS.api)
     for lab in FOLDER.glob("topology*.yaml"):
         services = data(lab.name.replace("topology", "compose"))["services"].values()
         assert [API] in [one["networks"].get(OPERATORS, {}).get("aliases") for one in services]

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 import rich.console
 
-from cli.errors import DONE, FAILED, INCONCLUSIVE
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from lab.demo import checks
 from lab.demo.checks import Check, Sample
-from lab.demo.play import STEPS
-from lab.demo.report import Report, Result, as_data, exit_code
+from lab.demo.report import Report, Result, exit_code, to_json
+from lab.demo.steps import STEPS
 
 Row = dict[str, Any]
 
@@ -54,7 +54,7 @@ def record(**fields: Any) -> Row:
 
 
 def coming_online(name: str = "sql01", **fields: Any) -> Row:
-    return {"id": checks.COMING_ONLINE, "vm": name, "node": "node1", "epoch": 3, **fields}
+    return {"id": checks.COMING_ONLINE_EVENT, "vm": name, "node": "node1", "epoch": 3, **fields}
 
 
 def moved() -> list[Row]:
@@ -62,17 +62,17 @@ def moved() -> list[Row]:
 
 
 def test_a_created_vm_is_online_and_works() -> None:
-    assert checks.created(vm(1), vm(2)).ok
-    assert checks.created(vm(2), vm(2)).ok is False
-    assert checks.created(vm(1, state="OnlinePending"), vm(2)).ok is False
+    assert checks.check_created(vm(1), vm(2)).ok
+    assert checks.check_created(vm(2), vm(2)).ok is False
+    assert checks.check_created(vm(1, state="OnlinePending"), vm(2)).ok is False
 
 
 def test_a_migration_that_did_all_it_should_passes() -> None:
-    check = checks.migrated(record(), moved(), [])
+    check = checks.check_migrated(record(), moved(), [])
 
     assert check.ok
-    assert "10 steps before, 20 after" in check.sentence
-    assert "20.0 ms" in check.sentence
+    assert "10 steps before, 20 after" in check.message
+    assert "20.0 ms" in check.message
 
 
 @pytest.mark.parametrize(
@@ -93,14 +93,14 @@ def test_a_migration_that_did_all_it_should_passes() -> None:
 def test_a_migration_that_missed_something_fails(
     changed: Row, vms: Sequence[Row], events: Sequence[Row], says: str
 ) -> None:
-    check = checks.migrated(record(**changed), vms, events)
+    check = checks.check_migrated(record(**changed), vms, events)
 
     assert check.ok is False
-    assert says in check.sentence
+    assert says in check.message
 
 
 def test_the_start_of_another_vm_is_no_trouble() -> None:
-    assert checks.migrated(record(), moved(), [coming_online("web01")]).ok
+    assert checks.check_migrated(record(), moved(), [coming_online("web01")]).ok
 
 
 def other(**fields: Any) -> Row:
@@ -108,10 +108,10 @@ def other(**fields: Any) -> Row:
 
 
 def test_two_at_once_must_have_overlapped_on_disjoint_pairs() -> None:
-    assert checks.two_at_once([record(), other(asked_at=100.9, ended_at=102.0)]).ok
-    assert checks.two_at_once([record(), other(asked_at=101.1, ended_at=102.0)]).ok is None
-    assert checks.two_at_once([record(), other(outcome="failed")]).ok is False
-    assert checks.two_at_once([record(), {**other(), "target": "node1"}]).ok is False
+    assert checks.check_concurrent([record(), other(asked_at=100.9, ended_at=102.0)]).ok
+    assert checks.check_concurrent([record(), other(asked_at=101.1, ended_at=102.0)]).ok is None
+    assert checks.check_concurrent([record(), other(outcome="failed")]).ok is False
+    assert checks.check_concurrent([record(), {**other(), "target": "node1"}]).ok is False
 
 
 def refusal(**fields: Any) -> Row:
@@ -122,11 +122,11 @@ def refusal(**fields: Any) -> Row:
 def test_a_refusal_names_the_busy_node_leaves_a_record_and_touches_nothing() -> None:
     before = vm(1)
 
-    assert checks.refused(refusal(), "web01", before, vm(5)).ok
-    assert checks.refused(None, "web01", before, vm(5)).ok is False
-    assert checks.refused(refusal(code="no-memory"), "web01", before, vm(5)).ok is False
-    assert checks.refused(refusal(record=None), "web01", before, vm(5)).ok is False
-    assert checks.refused(refusal(), "web01", before, vm(5, epoch=3)).ok is False
+    assert checks.check_refused(refusal(), "web01", before, vm(5)).ok
+    assert checks.check_refused(None, "web01", before, vm(5)).ok is False
+    assert checks.check_refused(refusal(code="no-memory"), "web01", before, vm(5)).ok is False
+    assert checks.check_refused(refusal(record=None), "web01", before, vm(5)).ok is False
+    assert checks.check_refused(refusal(), "web01", before, vm(5, epoch=3)).ok is False
 
 
 def samples(*pairs: tuple[float, int]) -> list[Sample]:
@@ -145,19 +145,19 @@ STAYED = vm(9, node="node1")
 
 
 def test_a_guest_whose_target_was_killed_runs_on() -> None:
-    check = checks.target_killed(record(**ABORTED), "S5", GROWING, STAYED, [])
+    check = checks.check_target_killed(record(**ABORTED), "S5", GROWING, STAYED, [])
 
     assert check.ok
-    assert "kept running on node1 (8 steps meanwhile): node2 was lost" in check.sentence
+    assert "kept running on node1 (8 steps meanwhile): node2 was lost" in check.message
 
 
 @pytest.mark.parametrize("step", ["", "S4", "S11"])
 def test_a_target_that_was_not_killed_in_mid_copy_proves_nothing(step: str) -> None:
-    assert checks.target_killed(record(**ABORTED), step, GROWING, STAYED, []).ok is None
+    assert checks.check_target_killed(record(**ABORTED), step, GROWING, STAYED, []).ok is None
 
 
 def test_a_migration_that_was_over_before_the_kill_proves_nothing() -> None:
-    assert checks.target_killed(record(), "S6", GROWING, STAYED, []).ok is None
+    assert checks.check_target_killed(record(), "S6", GROWING, STAYED, []).ok is None
 
 
 @pytest.mark.parametrize(
@@ -177,7 +177,7 @@ def test_a_guest_that_suffered_from_its_target_fails(
 ) -> None:
     failed = record(**{**ABORTED, **changed})
 
-    assert checks.target_killed(failed, "S6", seen, now, events).ok is False
+    assert checks.check_target_killed(failed, "S6", seen, now, events).ok is False
 
 
 def failover(**changed: Any) -> Check:
@@ -189,14 +189,14 @@ def failover(**changed: Any) -> Check:
         "events": [coming_online()],
         "bystander": [vm(1, name="web01"), vm(2, name="web01")],
     }
-    return checks.failed_over(**{**facts, **changed})
+    return checks.check_failed_over(**{**facts, **changed})
 
 
 def test_the_vms_of_a_killed_node_are_started_once_elsewhere() -> None:
     check = failover()
 
     assert check.ok
-    assert check.sentence == "each VM restarted exactly once: sql01 on node1 at epoch 3"
+    assert check.message == "each VM restarted exactly once: sql01 on node1 at epoch 3"
 
 
 @pytest.mark.parametrize(
@@ -218,19 +218,19 @@ def test_a_failover_that_missed_something_fails(changed: Row, says: str) -> None
     check = failover(**changed)
 
     assert check.ok is False
-    assert says in check.sentence
+    assert says in check.message
 
 
 def test_a_node_is_back_when_it_is_up_and_quorum_was_kept() -> None:
-    assert checks.rejoined({"name": "node2", "state": "Up"}, True).ok
-    assert checks.rejoined({"name": "node2", "state": "Joining"}, True).ok is False
-    assert checks.rejoined({"name": "node2", "state": "Up"}, False).ok is False
+    assert checks.check_rejoined({"name": "node2", "state": "Up"}, True).ok
+    assert checks.check_rejoined({"name": "node2", "state": "Joining"}, True).ok is False
+    assert checks.check_rejoined({"name": "node2", "state": "Up"}, False).ok is False
 
 
 def test_the_end_leaves_neither_processes_nor_files() -> None:
-    assert checks.ended([], False).ok
-    assert checks.ended([17], False).sentence == "still running: pid 17"
-    assert checks.ended([], True).ok is False
+    assert checks.check_shut_down([], False).ok
+    assert checks.check_shut_down([17], False).message == "still running: pid 17"
+    assert checks.check_shut_down([], True).ok is False
 
 
 def results(*verdicts: bool | None) -> list[Result]:
@@ -240,12 +240,12 @@ def results(*verdicts: bool | None) -> list[Result]:
 @pytest.mark.parametrize(
     ("verdicts", "wanted", "code"),
     [
-        ((True, True), 2, DONE),
-        ((True,), 2, FAILED),
-        ((True, False), 2, FAILED),
-        ((True, None), 2, INCONCLUSIVE),
-        ((None, False), 2, FAILED),
-        ((), 1, FAILED),
+        ((True, True), 2, EXIT_OK),
+        ((True,), 2, EXIT_FAILED),
+        ((True, False), 2, EXIT_FAILED),
+        ((True, None), 2, EXIT_INCONCLUSIVE),
+        ((None, False), 2, EXIT_FAILED),
+        ((), 1, EXIT_FAILED),
     ],
 )
 def test_the_exit_code_is_0_only_if_every_step_was_shown(
@@ -255,7 +255,7 @@ def test_the_exit_code_is_0_only_if_every_step_was_shown(
 
 
 def test_the_data_has_every_step_with_verdict_and_facts() -> None:
-    data = as_data("demo-1", results(True, None), INCONCLUSIVE, 3.0)
+    data = to_json("demo-1", results(True, None), EXIT_INCONCLUSIVE, 3.0)
 
     assert (data["lab"], data["ok"], data["seconds"]) == ("demo-1", False, 3.0)
     assert data["steps"][0] == {
@@ -276,7 +276,7 @@ def test_the_report_says_all_to_a_person_and_nothing_to_a_script() -> None:
         report.note("a [remark]")
         report.record(record())
         report.verdict(results(None)[0])
-        report.end(INCONCLUSIVE, 2.0, "logs/here")
+        report.end(EXIT_INCONCLUSIVE, 2.0, "logs/here")
         said.append(out.getvalue())
 
     assert all(

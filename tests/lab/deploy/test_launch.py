@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.deploy import san as san_launching
-from lab.deploy.form_cluster import wish
+from lab.deploy.form_cluster import cluster_request
 from lab.deploy.launch import Programs
 from lab.errors import StartFailed
 from lab.fabric.layout import Ports
@@ -61,7 +61,7 @@ def test_coordinators_of_one_etcd_have_names_and_know_the_folders_of_nodes(tmp_p
 
 
 def test_the_cluster_forms_with_the_witness_and_rules_of_the_file(tmp_path: Path) -> None:
-    asked = wish(parse_topology(LAB), tmp_path)
+    asked = cluster_request(parse_topology(LAB), tmp_path)
 
     assert asked["witness"] == {
         "name": "quorum1",
@@ -76,7 +76,7 @@ def test_a_witness_on_a_lun_is_named_by_the_luns_id(tmp_path: Path) -> None:
     san = "san: {luns: [{name: quorum1, size: 64MiB}]}\n"
     topology = parse_topology(LAB + san)
 
-    assert wish(topology, tmp_path, {"quorum1": "60ab"})["witness"] == {
+    assert cluster_request(topology, tmp_path, {"quorum1": "60ab"})["witness"] == {
         "name": "quorum1",
         "kind": "Disk",
         "path": "lun:60ab",
@@ -102,7 +102,7 @@ def test_the_san_has_a_portal_on_each_of_its_networks_and_agents_are_told_those_
     topology = parse_topology(WITH_SAN)
     layout = lay_out(topology, 42, Ports(iscsi=0))
     chap = san_launching.write_chap(topology, tmp_path / "chap.json")
-    wanted = san_launching.portals_wanted(layout)
+    wanted = san_launching.requested_portals(layout)
     argv = san_launching.san_options(topology, tmp_path / "san", wanted, chap)
 
     assert options(argv, "--portal") == ["127.42.2.240:0", "127.42.3.240:0"]

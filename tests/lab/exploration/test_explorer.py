@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from agent.vm import holds
-from lab.exploration import acting, guests
+from lab.exploration import execution, guests
 from lab.exploration.deviations import Budget, apply, deviations
 from lab.exploration.explorer import Explorer
-from lab.exploration.fingerprint import LEFT_OUT, ONLY_EQUAL, fingerprint
-from lab.exploration.stories import STORIES, formed
+from lab.exploration.fingerprint import ID_FIELDS, IGNORED_FIELDS, fingerprint
+from lab.exploration.stories import SCENARIOS, formed_cluster
 from lab.exploration.world import World
 
 NOTHING = Budget(crashes=0, messages=0, expiries=0, leaders=0, total=1)
@@ -29,17 +29,17 @@ def _only_beats(world: World) -> bool:
 
 @pytest.fixture(scope="module")
 def calm() -> bytes:
-    return pickle.dumps(formed())
+    return pickle.dumps(formed_cluster())
 
 
 @pytest.mark.parametrize("fault", ONE_OF)
-@pytest.mark.parametrize("story", STORIES, ids=lambda story: story.name)
+@pytest.mark.parametrize("story", SCENARIOS, ids=lambda story: story.name)
 @pytest.mark.slow
 def test_one_fault_at_any_point_leaves_one_running_copy(story, fault):
-    explorer = Explorer(lambda world: story.is_open(world) and not _only_beats(world))
+    explorer = Explorer(lambda world: story.allows_faults(world) and not _only_beats(world))
     explorer.explore(story.begin(), ONE_OF[fault])
-    tally = explorer.tally
-    assert tally.broken == []
+    tally = explorer.stats
+    assert tally.violations == []
     assert tally.is_complete
     assert tally.states > 20
 
@@ -47,20 +47,20 @@ def test_one_fault_at_any_point_leaves_one_running_copy(story, fault):
 def test_a_copy_of_a_state_goes_on_as_the_state_itself_does(calm):
     one, other = pickle.loads(calm), pickle.loads(calm)
     for _ in range(200):
-        acting.step(one)
-        acting.step(other)
+        execution.step(one)
+        execution.step(other)
         assert fingerprint(one) == fingerprint(other)
 
 
 def test_a_calm_cluster_comes_back_to_states_that_it_has_been_in(calm):
     world, seen = pickle.loads(calm), set()
     for _ in range(400):
-        acting.step(world)
+        execution.step(world)
         if not world.queue:
             seen.add(fingerprint(world))
     before = len(seen)
     for _ in range(400):
-        acting.step(world)
+        execution.step(world)
         if not world.queue:
             seen.add(fingerprint(world))
     assert len(seen) == before
@@ -81,18 +81,18 @@ def _attribute_names(world):
 
 def test_fingerprint_tables_name_existing_attributes():
     """A renamed attribute would otherwise silently keep equal states from being merged."""
-    world = STORIES[0].begin()
+    world = SCENARIOS[0].begin()
     names = set(world.store.get("view").value)
     for _ in range(150):
-        acting.step(world)
+        execution.step(world)
         names |= _attribute_names(world)
-    assert {*LEFT_OUT, *ONLY_EQUAL} - names == set()
+    assert {*IGNORED_FIELDS, *ID_FIELDS} - names == set()
 
 
 def test_each_deviation_leads_to_another_state(calm):
     world = pickle.loads(calm)
     while not any(item.kind == "told" for item in world.queue[:1]):
-        acting.step(world)
+        execution.step(world)
     kept = pickle.dumps(world)
     met = [fingerprint(world)]
     for deviation in deviations(world, Budget()):
@@ -104,10 +104,10 @@ def test_each_deviation_leads_to_another_state(calm):
 
 def test_guests_that_ignore_their_lease_are_found_out(monkeypatch):
     monkeypatch.setattr(guests, "may_run", lambda held, end_s, now: not held)
-    story = next(story for story in STORIES if story.name == "hand-over")
-    explorer = Explorer(story.is_open, stops_at_first=True)
+    story = next(story for story in SCENARIOS if story.name == "hand-over")
+    explorer = Explorer(story.allows_faults, stops_at_first=True)
     explorer.explore(story.begin(), ONE_OF["lost lease"])
-    (words, trail), *_ = explorer.tally.broken
+    (words, trail), *_ = explorer.stats.violations
     assert "copies run" in words or "a copy runs on" in words or "has a lease" in words
     assert "freeze" in trail[0]
     assert holds.may_run is not guests.may_run

@@ -9,7 +9,7 @@ from lab.errors import LabError
 from lab.fabric.layout import Ports
 from lab.fabric.loopback import Loopback, first_in_use, lay_out
 from lab.home import Home
-from lab.relay.plan import VmNetwork, doors_of
+from lab.relay.plan import VmNetwork, layout_listeners
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import Topology, builtin, parse_topology
 
@@ -24,7 +24,7 @@ def home(tmp_path: Path) -> Home:
 def take(home: Home, topology: Topology, ports: Ports = ANY) -> int:
     """Take addresses for a lab, as its launcher does; the second octet that it got."""
     with home.starting(topology.name):
-        layout = Loopback(ports).take(topology, home)
+        layout = Loopback(ports).allocate(topology, home)
         return int(layout.api_addresses["coordinator"].split(".")[1])
 
 
@@ -64,8 +64,8 @@ def test_labs_of_one_home_get_different_octets_while_they_start(home: Home) -> N
     demo = builtin("demo")
     with home.starting("one"), home.starting("two"):
         fabric = Loopback(ANY)
-        first = fabric.take(demo.called("one"), home)
-        second = fabric.take(demo.called("two"), home)
+        first = fabric.allocate(demo.with_name("one"), home)
+        second = fabric.allocate(demo.with_name("two"), home)
     assert first.api_addresses != second.api_addresses
 
 
@@ -78,9 +78,9 @@ def test_an_octet_is_free_again_when_it_is_given_back_or_its_lab_is_gone(home: H
     assert (marks / str(first)).read_text() == "demo"
     assert take(home, demo) == first
 
-    Loopback(ANY).give_back(home, "other")
+    Loopback(ANY).release(home, "other")
     assert [mark.name for mark in marks.iterdir()] == [str(first)]
-    Loopback(ANY).give_back(home, "demo")
+    Loopback(ANY).release(home, "demo")
     assert list(marks.iterdir()) == []
 
 
@@ -141,7 +141,7 @@ def test_where_nodes_have_virtual_switches_the_relay_has_addresses_for_vms() -> 
         "lan": VmNetwork("127.10.101.0/24", "127.10.1.250", "127.10.1.250", 3345),
         "slow": VmNetwork("127.10.102.0/24", "127.10.2.250", "127.10.2.200", 3345),
     }
-    door = next(door for door in doors_of(layout) if door.port == 3345)
+    door = next(door for door in layout_listeners(layout) if door.port == 3345)
     assert (door.address, door.kind) == ("127.10.2.250", TrafficClass.CLIENT)
 
 
@@ -155,5 +155,5 @@ def test_on_a_shaped_network_programs_listen_behind_their_addresses_on_known_por
 
     assert layout.nodes["node1"] == {"lan": "127.10.1.1", "slow": "127.10.2.1"}
     assert layout.behind == {"127.10.2.1": "127.10.2.101", "127.10.2.250": "127.10.2.200"}
-    assert layout.listens_at("127.10.1.1") == "127.10.1.1"
+    assert layout.bind_address("127.10.1.1") == "127.10.1.1"
     assert (layout.ports.migration, layout.ports.api) == (Ports().migration, 0)

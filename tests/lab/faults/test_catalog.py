@@ -4,9 +4,9 @@ import pytest
 
 from lab.faults.catalog import CATALOG, find
 from lab.faults.live import LIVE_FAULTS
-from lab.matrix.rows import HURTS
+from lab.matrix.rows import ROWS
 from lab.scenarios.script import parse
-from lab.scenarios.script_checks import mistake
+from lab.scenarios.script_checks import find_error
 
 SAMPLES = {"NODE": "node3", "PROGRAM": "node3", "VM": "sql01", "RATE": "1.01", "NUMBER": "0"}
 SAMPLES |= {"MODE": "NodeMajority"}
@@ -20,7 +20,7 @@ def test_every_fault_has_its_own_summary() -> None:
 def test_matrix_rows_are_the_faults_with_a_simulation_id() -> None:
     ids = {name: one.simulation_id for name, one in CATALOG.items() if one.simulation_id}
 
-    assert set(ids) == {row.fault for row in HURTS.values()}
+    assert set(ids) == {row.fault for row in ROWS.values()}
     assert len(set(ids.values())) == len(ids)
 
 
@@ -57,4 +57,4 @@ def test_standard_name_is_a_script_command(name) -> None:
     script = f"with volumes 1 mode NodeAndDiskMajority\n0 vm sql01 on node1\n5 {' '.join(words)}"
 
     assert words[0] == name
-    assert mistake(parse(script)) is None
+    assert find_error(parse(script)) is None

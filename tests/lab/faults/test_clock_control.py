@@ -6,7 +6,7 @@ import pytest
 
 from cli.errors import Inconclusive
 from lab.errors import LabError, TopologyError
-from lab.faults.clock_control import CLOCK_DRIFT, clock_path, make_clock, turn
+from lab.faults.clock_control import CLOCK_DRIFT, clock_path, create_clock, set_rate
 from lab.home import LabRecord, NodeRecord
 from lab.process.procfs import boot_id
 from lab.topology.topology import Topology, parse_topology
@@ -47,19 +47,19 @@ def test_a_clock_that_is_further_off_is_a_mistake_in_the_topology(rate: str) -> 
 
 def test_only_a_clock_of_ones_own_can_be_turned(tmp_path: Path) -> None:
     with pytest.raises(LabError, match="host's clock"):
-        turn(record(tmp_path), "node1", 1.01)
+        set_rate(record(tmp_path), "node1", 1.01)
 
 
 def test_nobody_turns_a_clock_further_than_leases_bear(tmp_path: Path) -> None:
-    make_clock(tmp_path, "node1", 1.0)
+    create_clock(tmp_path, "node1", 1.0)
 
     with pytest.raises(LabError, match=r"0\.99 to 1\.01"):
-        turn(record(tmp_path), "node1", 1.1)
+        set_rate(record(tmp_path), "node1", 1.1)
 
 
 def test_a_clock_that_nobody_looks_at_proves_nothing(tmp_path: Path) -> None:
-    path = make_clock(tmp_path, "node1", 1.0)
+    path = create_clock(tmp_path, "node1", 1.0)
 
     assert path == clock_path(tmp_path, "node1")
     with pytest.raises(Inconclusive, match="is not running"):
-        turn(record(tmp_path), "node1", 1.01)
+        set_rate(record(tmp_path), "node1", 1.01)

@@ -1,6 +1,6 @@
 import pytest
 
-from lab.links.impairment import CLEAN, Impairment, of_topology, path
+from lab.links.impairment import CLEAN, Impairment, impairment_between, nic_impairments
 from lab.topology.topology import builtin, parse_topology
 
 LAB = """\
@@ -19,28 +19,32 @@ sites:
 
 
 def test_a_nic_does_to_what_it_sends_what_the_file_says() -> None:
-    sent = of_topology(parse_topology(LAB))
+    sent = nic_impairments(parse_topology(LAB))
 
     assert sent["node1", "lan"] == Impairment(12_500_000, 0.001)
     assert sent["node2", "lan"] == Impairment(125_000_000, 0.001, loss=0.01)
     assert sent["coordinator", "free"].is_clean
-    assert all(one.is_clean for one in of_topology(builtin("demo")).values())
+    assert all(one.is_clean for one in nic_impairments(builtin("demo")).values())
 
 
 def test_between_two_sites_a_packet_passes_both_wans() -> None:
     topology = parse_topology(LAB)
 
-    assert path(topology, "lan", "node2", "node3") == Impairment(125_000_000, 0.001, loss=0.01)
-    assert path(topology, "free", "node1", "node2") == Impairment(25_000_000, 0.008, 0.001, 0.75)
-    assert path(topology, "lan", "node2", "node1") == Impairment(
+    assert impairment_between(topology, "lan", "node2", "node3") == Impairment(
+        125_000_000, 0.001, loss=0.01
+    )
+    assert impairment_between(topology, "free", "node1", "node2") == Impairment(
+        25_000_000, 0.008, 0.001, 0.75
+    )
+    assert impairment_between(topology, "lan", "node2", "node1") == Impairment(
         12_500_000, 0.009, 0.001, 1 - 0.99 * 0.25
     )
-    assert path(topology, "free", "node1", "coordinator").delay_s == 0.005
+    assert impairment_between(topology, "free", "node1", "coordinator").delay_s == 0.005
 
 
 def test_what_is_behind_nothing_stays_as_it_is() -> None:
     rough = Impairment(10, 0.3, 0.1, 0.3, 0.1, 0.2, 0.3, True, 5, 6)
-    assert rough.before(CLEAN) == rough == CLEAN.before(rough)
+    assert rough.combine(CLEAN) == rough == CLEAN.combine(rough)
 
 
 @pytest.mark.parametrize(

@@ -1,12 +1,12 @@
-from lab.fabric.layout import USUAL_PORTS
-from lab.netns.cuts import Cut, Rule, healed, rules, with_cut
+from lab.fabric.layout import DEFAULT_PORTS
+from lab.netns.cuts import Cut, Rule, rules, with_cut, without_covered
 from lab.netns.shaping import TCP, UDP
 
 WHOLE = Cut(host="n1", network="csv")
 
 
 def of(*cuts: Cut) -> tuple[Rule, ...]:
-    return rules(cuts, USUAL_PORTS, lambda host, network: f"{host}/{network}")
+    return rules(cuts, DEFAULT_PORTS, lambda host, network: f"{host}/{network}")
 
 
 def test_a_whole_cut_is_both_ways_and_hits_everything() -> None:
@@ -56,11 +56,11 @@ def test_a_cut_takes_the_place_of_those_that_it_covers_and_of_no_others() -> Non
 def test_healing_leaves_what_it_does_not_name() -> None:
     beats = Cut(host="n1", network="csv", kind="heartbeat")
     pages = Cut(host="n1", network="csv", kind="migration")
-    assert healed((beats, pages), beats) == (pages,)
-    assert healed((beats, pages), WHOLE) == ()
-    assert healed((WHOLE,), beats) == (WHOLE,)
-    assert healed((WHOLE,), Cut(host="n1", network="migration")) == (WHOLE,)
+    assert without_covered((beats, pages), beats) == (pages,)
+    assert without_covered((beats, pages), WHOLE) == ()
+    assert without_covered((WHOLE,), beats) == (WHOLE,)
+    assert without_covered((WHOLE,), Cut(host="n1", network="migration")) == (WHOLE,)
 
 
 def test_a_cut_is_read_back_from_its_words() -> None:
-    assert Cut.of({"host": "n1", "network": "csv"}) == WHOLE
+    assert Cut.from_dict({"host": "n1", "network": "csv"}) == WHOLE

@@ -1,5 +1,5 @@
 from lab.netns import naming
-from lab.netns.naming import Names, nic_name, numbers_of, port, port_index, tags
+from lab.netns.naming import Names, nic_name, parse_port, port, port_index, tags
 
 LINUX_MOST = 15
 
@@ -11,7 +11,7 @@ def test_no_interface_has_a_name_that_is_too_long() -> None:
 
 
 def test_a_port_tells_whose_it_is_and_on_which_network() -> None:
-    assert numbers_of(port(12, 3)) == (12, 3)
+    assert parse_port(port(12, 3)) == (12, 3)
 
 
 def test_both_ends_of_a_wire_have_different_numbers() -> None:
@@ -41,5 +41,5 @@ def test_a_lab_owns_what_has_its_tag_and_nothing_else() -> None:
 
 def test_every_tag_is_tried_once_and_homes_begin_at_different_ones() -> None:
     mine = list(tags("a home/demo"))
-    assert len(set(mine)) == naming.TAGS
+    assert len(set(mine)) == naming.TAG_COUNT
     assert mine[0] != next(tags("another home/demo"))

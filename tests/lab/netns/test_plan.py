@@ -2,10 +2,10 @@ import ipaddress
 
 import pytest
 
-from lab.fabric.layout import USUAL_PORTS
+from lab.fabric.layout import DEFAULT_PORTS
 from lab.netns.naming import OPERATORS, Names
-from lab.netns.plan import Plan, hosts, layout_of, plan, port_of, refusal
-from lab.topology.topology import Topology, builtin, builtins, parse_topology
+from lab.netns.plan import Plan, hosts, layout_of, plan, port_of, unsupported_reason
+from lab.topology.topology import Topology, builtin, builtin_names, parse_topology
 
 TINY = """
 name: tiny
@@ -22,10 +22,10 @@ def tiny(words: str = "", more: str = "") -> Topology:
 
 
 def planned(topology: Topology) -> Plan:
-    return plan(topology, Names("3f2a"), "hvlab:mark", "169.254.77", USUAL_PORTS)
+    return plan(topology, Names("3f2a"), "hvlab:mark", "169.254.77", DEFAULT_PORTS)
 
 
-@pytest.mark.parametrize("name", builtins())
+@pytest.mark.parametrize("name", builtin_names())
 def test_every_name_and_address_of_a_plan_is_there_once(name: str) -> None:
     made = planned(builtin(name))
     wires = (*made.nics, made.outside)
@@ -38,7 +38,7 @@ def test_every_name_and_address_of_a_plan_is_there_once(name: str) -> None:
 
 def test_addresses_are_those_of_the_topologys_own_subnets() -> None:
     topology = builtin("demo")
-    layout = layout_of(topology, planned(topology), USUAL_PORTS)
+    layout = layout_of(topology, planned(topology), DEFAULT_PORTS)
     for given in (*layout.nodes.values(), *layout.coordinators.values()):
         for network, address in given.items():
             assert ipaddress.ip_address(address) in topology.networks[network].subnet
@@ -47,7 +47,7 @@ def test_addresses_are_those_of_the_topologys_own_subnets() -> None:
 def test_everybody_has_a_namespace_and_only_coordinators_are_on_the_operators_wire() -> None:
     topology = builtin("san-two-nodes")
     made = planned(topology)
-    layout = layout_of(topology, made, USUAL_PORTS)
+    layout = layout_of(topology, made, DEFAULT_PORTS)
     assert set(layout.namespaces) == set(hosts(topology))
     reached = {one.host for one in made.nics if one.bridge == OPERATORS}
     assert reached == set(topology.all_coordinators)
@@ -85,13 +85,13 @@ def test_ports_are_found_by_names_without_a_plan() -> None:
 def test_what_this_fabric_cannot_do_is_refused_with_the_one_that_can(
     words: str, more: str, said: str
 ) -> None:
-    refused = refusal(tiny(words, more))
+    refused = unsupported_reason(tiny(words, more))
     assert refused is not None
     assert said in refused
     assert "loopback" in refused
 
 
-@pytest.mark.parametrize("name", builtins())
+@pytest.mark.parametrize("name", builtin_names())
 def test_nothing_is_said_against_what_it_can(name: str) -> None:
     if not any(one.duplex == "half" for one in builtin(name).networks.values()):
-        assert refusal(builtin(name)) is None
+        assert unsupported_reason(builtin(name)) is None

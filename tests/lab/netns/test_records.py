@@ -4,7 +4,7 @@ from lab.home import Home
 from lab.netns import records
 from lab.netns.cuts import Cut
 
-MADE = records.Made(
+MADE = records.Allocation(
     lab="tiny",
     tag="3f2a",
     boot_id="b",
@@ -21,9 +21,9 @@ def home_at(path: Path) -> Home:
 def test_what_was_made_is_found_by_the_labs_name_until_it_is_forgotten(tmp_path: Path) -> None:
     home = home_at(tmp_path)
     records.write(home, MADE)
-    assert records.of_lab(home, "tiny") == MADE
-    records.forget(home, MADE)
-    assert records.of_lab(home, "tiny") is None
+    assert records.find_by_lab(home, "tiny") == MADE
+    records.delete(home, MADE)
+    assert records.find_by_lab(home, "tiny") is None
 
 
 def test_a_record_that_names_what_is_not_ours_is_no_record(tmp_path: Path) -> None:
@@ -32,9 +32,9 @@ def test_a_record_that_names_what_is_not_ours_is_no_record(tmp_path: Path) -> No
     records.write(home, MADE)
     right = path.read_text()
     path.write_text(right.replace("hvlab-3f2a-n1", "somebodys"))
-    assert list(records.recorded(home)) == []
+    assert list(records.read_all(home)) == []
     path.write_text(right[: len(right) // 2])
-    assert list(records.recorded(home)) == []
+    assert list(records.read_all(home)) == []
 
 
 def test_labs_of_two_homes_have_different_marks_even_under_one_name(tmp_path: Path) -> None:

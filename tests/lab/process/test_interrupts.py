@@ -3,7 +3,7 @@ import signal
 
 import pytest
 
-from lab.process.interrupts import ending_as_by_ctrl_c, uninterrupted
+from lab.process.interrupts import interrupt_on_termination, uninterrupted
 
 
 def test_the_last_who_clears_away_lets_ctrl_c_through_again() -> None:
@@ -20,7 +20,7 @@ def test_the_last_who_clears_away_lets_ctrl_c_through_again() -> None:
 
 
 def test_whoever_ends_a_program_twice_at_once_lets_it_clear_away_all_the_same() -> None:
-    with ending_as_by_ctrl_c():
+    with interrupt_on_termination():
         with pytest.raises(KeyboardInterrupt):
             signal.raise_signal(signal.SIGTERM)
         signal.raise_signal(signal.SIGTERM)  # while it clears away

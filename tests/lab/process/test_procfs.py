@@ -10,11 +10,11 @@ from lab.process.procfs import (
     Process,
     boot_id,
     cpu_times,
-    family,
+    descendants,
+    is_running,
     machine_memory_bytes,
     newest_pid,
-    runs,
-    send,
+    send_signal,
     stat,
 )
 
@@ -26,8 +26,8 @@ def me() -> Process:
 
 
 def test_a_process_is_known_by_pid_and_start_time() -> None:
-    assert runs(me())
-    assert not runs(replace(me(), start_time=me().start_time - 1))
+    assert is_running(me())
+    assert not is_running(replace(me(), start_time=me().start_time - 1))
 
 
 def test_start_time_is_field_22_of_proc_stat_as_stored_in_lab_json():
@@ -35,9 +35,9 @@ def test_start_time_is_field_22_of_proc_stat_as_stored_in_lab_json():
         field = subprocess.check_output(["cut", "-d", " ", "-f22", f"/proc/{child.pid}/stat"])
         stored = Process(child.pid, int(field))
 
-        assert runs(stored)
-        assert stored in family(me())
-        assert send(stored, signal.SIGKILL)
+        assert is_running(stored)
+        assert stored in descendants(me())
+        assert send_signal(stored, signal.SIGKILL)
         assert child.wait() == -signal.SIGKILL
 
 
@@ -54,7 +54,7 @@ def test_steal_share_leaves_out_idle_time(tmp_path, monkeypatch):
 
 def test_a_signal_never_reaches_a_later_process_of_the_same_pid() -> None:
     earlier = replace(me(), start_time=me().start_time - 1)
-    assert not send(earlier, signal.SIGKILL)
+    assert not send_signal(earlier, signal.SIGKILL)
 
 
 @pytest.mark.live
@@ -65,23 +65,23 @@ def test_a_dead_process_and_a_pid_that_nobody_has_are_gone() -> None:
     os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
     zombie = stat(pid)
     assert zombie is not None
-    assert not runs(zombie.process)
-    assert not send(zombie.process, signal.SIGTERM)
+    assert not is_running(zombie.process)
+    assert not send_signal(zombie.process, signal.SIGTERM)
 
     os.waitpid(pid, 0)
     assert stat(pid) is None
-    assert not send(zombie.process, signal.SIGTERM)
+    assert not send_signal(zombie.process, signal.SIGTERM)
 
 
 @pytest.mark.live
 def test_nobody_is_the_family_of_a_process_whose_pid_is_somebody_elses_now() -> None:
-    before = {process.pid for process in family(me())}
+    before = {process.pid for process in descendants(me())}
     pid = os.fork()
     if pid == 0:
         signal.pause()
     try:
-        assert {process.pid for process in family(me())} - before == {pid}
-        assert family(replace(me(), start_time=me().start_time - 1)) == ()
+        assert {process.pid for process in descendants(me())} - before == {pid}
+        assert descendants(replace(me(), start_time=me().start_time - 1)) == ()
     finally:
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)

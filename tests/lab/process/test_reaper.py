@@ -4,7 +4,7 @@ import pytest
 
 from lab.fabric.loopback import Loopback
 from lab.home import Home
-from lab.process.reaper import Keeper
+from lab.process.reaper import Reaper
 from lab.topology.topology import parse_topology
 
 TOPOLOGY = parse_topology("name: lab\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {node1: {}}\n")
@@ -15,12 +15,12 @@ async def test_of_a_start_that_was_killed_between_networks_and_programs_nothing_
     tmp_path: Path,
 ) -> None:
     home = Home(tmp_path / "home")
-    home.private(home.folder("lab"))
-    Loopback().take(TOPOLOGY, home)
-    keeper = Keeper(home, tmp_path / "kept")
-    keeper.keep("lab")
+    home.make_private_dir(home.folder("lab"))
+    Loopback().allocate(TOPOLOGY, home)
+    keeper = Reaper(home, tmp_path / "kept")
+    keeper.register("lab")
 
-    await keeper.end()
+    await keeper.stop_all()
 
     assert not home.folder("lab").exists()
     assert not any((home.root / "octets").iterdir())

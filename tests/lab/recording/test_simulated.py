@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from lab.checker.blocks import reads_find_the_last_write
+from lab.checker.blocks import check_linearizability
 from lab.checker.finding import Verdict
-from lab.checker.judge import Judgement, judged
-from lab.checker.record import Access, Line, Record, as_text, read_record
+from lab.checker.invariants import CheckResult, check_record
+from lab.checker.record import Access, Line, Record, read_record, serialize_line
 from lab.recording.simulated import SimRecorder
 from lab.simulation.cluster import SimCluster
 from lab.simulation.invariants.checker import Checker
@@ -24,11 +24,11 @@ EARS = ("after_event", "guest_begins", "guest_paused", "agent_says", "coordinato
 """Where the simulation's own checker hears what happens, and objects."""
 
 
-def broken(judgement: Judgement) -> set[str]:
+def broken(judgement: CheckResult) -> set[str]:
     return {one.invariant.id for one in judgement.findings if one.verdict is Verdict.BROKEN}
 
 
-def kept(judgement: Judgement) -> set[str]:
+def kept(judgement: CheckResult) -> set[str]:
     return {one.invariant.id for one in judgement.findings if one.verdict is Verdict.KEPT}
 
 
@@ -50,7 +50,7 @@ def unchecked() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def recording() -> Iterator[Callable[[], Judgement]]:
+def recording() -> Iterator[Callable[[], CheckResult]]:
     """Every new cluster is recorded; what it yields ends that and judges the record."""
     lines: list[Line] = []
     recorders: list[SimRecorder] = []
@@ -62,9 +62,9 @@ def recording() -> Iterator[Callable[[], Judgement]]:
 
         return begun
 
-    def judge() -> Judgement:
+    def judge() -> CheckResult:
         recorders[0].end()
-        return judged(read_record(map(as_text, lines)))
+        return check_record(read_record(map(serialize_line, lines)))
 
     with instead(SimCluster, "__init__", with_recorder):
         yield judge
@@ -74,9 +74,9 @@ CAUGHT: list[tuple[Callable[[], AbstractContextManager[None]], Callable[[], SimC
     (mutants.resume_the_source_after_the_commit, drills.migration, "I9"),
     (mutants.let_a_worker_outlive_its_lease, drills.owner_cut_off, "I1"),
     (mutants.skip_the_epoch_check, drills.stale_start, "I1"),
-    (mutants.keep_the_throttle, drills.slowed_and_cancelled, "I10"),
+    (mutants.keep_the_throttle, drills.throttled_and_cancelled, "I10"),
     (mutants.admit_two_migrations, drills.two_migrations_of_one_node, "I12"),
-    (mutants.acknowledge_a_view_before_promises_ran_out, drills.promiser_loses_the_route, "I17"),
+    (mutants.acknowledge_a_view_before_promises_ran_out, drills.grantor_loses_the_route, "I17"),
     (mutants.count_the_witness_twice, vote_drills.holder_alone_with_the_coordinator, "I7"),
 ]
 
@@ -114,25 +114,25 @@ def test_the_same_story_passes_without_a_mutant(
 
 def test_a_seed_is_not_changed_by_its_record() -> None:
     with recording() as judge:
-        report = seeds.Player(407).play()
+        report = seeds.SeedRunner(407).run()
         found = judge()
 
-    assert report.fingerprint == seeds.Player(407).play().fingerprint
-    assert not found.doubt
+    assert report.fingerprint == seeds.SeedRunner(407).run().fingerprint
+    assert not found.inconclusive_reason
     assert not broken(found)
     assert kept(found) >= {"I1", "I2", "I6", "I7", "I8", "I17", "I18", "L3", "L4", "L6"}
 
 
 def test_a_seed_with_shared_disks_keeps_its_promises_and_no_lie_about_a_block_passes() -> None:
     with recording() as judge:
-        player = storage_seeds.StoragePlayer(3)
-        player.play()
+        player = storage_seeds.StorageRunner(3)
+        player.run()
         found = judge()
 
     assert not broken(found)
     assert kept(found) >= {"I3", "I4", "I11"}
     accesses = [*player.cluster.disk_history.lines()]
-    assert not [*reads_find_the_last_write(Record(accesses))]
+    assert not [*check_linearizability(Record(accesses))]
     read, (oldest, newest) = a_read_after_writes(accesses)
     older = replace(read, value=oldest.value)
     lies = {
@@ -146,7 +146,7 @@ def test_a_seed_with_shared_disks_keeps_its_promises_and_no_lie_about_a_block_pa
         ],
     }
     for lie, lines in lies.items():
-        assert [*reads_find_the_last_write(Record(lines))], lie
+        assert [*check_linearizability(Record(lines))], lie
 
 
 def a_read_after_writes(accesses: Sequence[Access]) -> tuple[Access, tuple[Access, Access]]:

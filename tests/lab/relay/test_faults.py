@@ -1,13 +1,21 @@
 from lab.fabric.layout import Ports
 from lab.links.impairment import Impairment
 from lab.netns.cuts import Cut
-from lab.relay.faults import Fault, Way, classes_of, dump, faults_of, hurts, load
-from lab.relay.plan import doors
+from lab.relay.faults import (
+    Fault,
+    NetworkPath,
+    classes_of,
+    dump,
+    faults_of,
+    impairments_by_path,
+    load,
+)
+from lab.relay.plan import network_listeners
 from lab.topology.networks import TrafficClass
 
 ADDRESSES = {"a": "127.9.1.1", "b": "127.9.1.2", "coordinator": "127.9.1.250"}
-DOORS = list(doors("lan", ADDRESSES, {"a", "b"}, Ports()))
-THERE, BACK = Way("lan", "a", "b"), Way("lan", "b", "a")
+DOORS = list(network_listeners("lan", ADDRESSES, {"a", "b"}, Ports()))
+THERE, BACK = NetworkPath("lan", "a", "b"), NetworkPath("lan", "b", "a")
 
 
 def test_a_port_means_every_class_that_travels_by_it() -> None:
@@ -23,7 +31,7 @@ def test_a_port_means_every_class_that_travels_by_it() -> None:
 def test_a_way_is_seen_from_whose_wire_it_is() -> None:
     for way, hit in (("both", {THERE, BACK}), ("out", {THERE}), ("in", {BACK})):
         cut = Cut(host="a", network="lan", way=way)  # type: ignore[arg-type]
-        assert set(hurts(faults_of(cut, DOORS), [THERE, BACK])) == hit
+        assert set(impairments_by_path(faults_of(cut, DOORS), [THERE, BACK])) == hit
 
 
 def test_faults_of_one_way_add_up_and_one_class_has_what_all_have_and_its_own() -> None:
@@ -33,9 +41,9 @@ def test_faults_of_one_way_add_up_and_one_class_has_what_all_have_and_its_own() 
         Cut(host="a", network="lan", way="out", share=0.1, kind="heartbeat"),
     ]
     faults = [fault for cut in cuts for fault in faults_of(cut, DOORS)]
-    hurt = hurts(faults, [THERE, BACK])[THERE]
+    hurt = impairments_by_path(faults, [THERE, BACK])[THERE]
     assert hurt.whole == Impairment(delay_s=0.03)
-    assert hurt.of_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
+    assert hurt.by_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
 
 
 def test_faults_are_read_as_they_were_written() -> None:

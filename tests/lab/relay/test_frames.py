@@ -2,7 +2,7 @@ import struct
 
 import pytest
 
-from lab.relay.frames import ABOUT, About, kind_of
+from lab.relay.frames import VNET_HEADER, VnetHeader, classify
 from lab.topology.networks import TrafficClass
 
 TOLD = {(17, 3343): TrafficClass.HEARTBEAT, (6, 6600): TrafficClass.MIGRATION}
@@ -27,13 +27,13 @@ def frame(transport: int, source: int, target: int, ethertype: int = 0x0800) -> 
 def test_a_frame_is_of_the_class_that_a_port_at_either_end_tells(
     content: bytes, kind: TrafficClass
 ) -> None:
-    assert kind_of(content, TOLD) is kind
+    assert classify(content, TOLD) is kind
 
 
 def test_a_long_frame_counts_as_the_pieces_that_a_wire_would_carry() -> None:
-    whole = About.of(ABOUT.pack(0, 0, 0, 0, 0, 0))
-    assert whole.more_bytes(1514) == 0
-    split = About.of(ABOUT.pack(1, 1, 66, 1448, 34, 16))
-    assert split.more_bytes(66 + 1448) == 0
-    assert split.more_bytes(66 + 10 * 1448) == 9 * 66
-    assert (whole.is_unsummed, split.is_unsummed) == (False, True)
+    whole = VnetHeader.parse(VNET_HEADER.pack(0, 0, 0, 0, 0, 0))
+    assert whole.overhead_bytes(1514) == 0
+    split = VnetHeader.parse(VNET_HEADER.pack(1, 1, 66, 1448, 34, 16))
+    assert split.overhead_bytes(66 + 1448) == 0
+    assert split.overhead_bytes(66 + 10 * 1448) == 9 * 66
+    assert (whole.needs_checksum, split.needs_checksum) == (False, True)

@@ -14,11 +14,11 @@ import pytest
 
 from agent.guests.service import ConnectionPages, Service
 from agent.network.proxy import ProxiedClients
-from agent.network.tcp_state import ECHO_PORT, PLACES
+from agent.network.tcp_state import CONNECTION_SLOTS, ECHO_PORT
 from lab.relay.ports import Port
 from protocol.codec import encode_frame
 from protocol.framing import FrameReader
-from protocol.messages import Carried, Message, PluggedIn, Rehomed
+from protocol.messages import Message, TunnelData, TunnelOpen, TunnelResumed
 from protocol.names import PAGE_BYTES, Epoch, Workload
 
 TEXTS = (b"one\ntwo\n", b"a longer line\nand half")
@@ -64,29 +64,29 @@ class Vm:
 
     def stand_and_go(self) -> None:
         """At the same node or another one: all that it takes lies in the pages."""
-        self.pages.store(self.adapter.packed(self.pages.room_bytes))
-        self.adapter = ProxiedClients(self.pages.stored())
+        self.pages.store(self.adapter.serialize(self.pages.room_bytes))
+        self.adapter = ProxiedClients(self.pages.load())
         self.guest = Service(Workload("service"), self.memory, self.adapter)
 
 
 class Client:
     def __init__(self, port: Port, text: bytes) -> None:
-        self.number, self.port = port.come(ECHO_PORT), port
+        self.number, self.port = port.add_client(ECHO_PORT), port
         self.end = port.ends[self.number]
         self.text, self.heard, self.is_over = text, b"", False
 
     def talk(self, most: int) -> None:
         said, self.text = self.text[:most], self.text[most:]
         if said:
-            self.end.say(said)
+            self.end.write(said)
         elif not self.text:
-            self.end.end()
-        while (data := self.end.hear(7)) is not None and not self.is_over:
+            self.end.write_eof()
+        while (data := self.end.read(7)) is not None and not self.is_over:
             self.heard += data
             if not data:
                 self.is_over = True
-                self.end.leave()
-        self.port.touch(self.number)
+                self.end.close()
+        self.port.mark_pending(self.number)
 
 
 def talk(
@@ -103,22 +103,22 @@ def talk(
                 cut(vm)
             length = next(lengths)
             cable = Cable(length)
-            plug = PluggedIn("", Epoch(vm.epoch), 2.0, vm.adapter.plugged_in())
-            assert not port.refusal(plug, 1.0)
+            plug = TunnelOpen("", Epoch(vm.epoch), 2.0, vm.adapter.on_tunnel_open())
+            assert not port.rejection_reason(plug, 1.0)
             answer, lost = port.plug(plug)
             assert not lost
             for one in cable.carry("down", [answer]):
-                assert isinstance(one, Rehomed)
-                vm.adapter.rehomed(one)
+                assert isinstance(one, TunnelResumed)
+                vm.adapter.on_resumed(one)
         for client in clients:
             client.talk(8)
-        for one in cable.carry("down", port.next()):
-            assert isinstance(one, Carried)
-            vm.adapter.arrived(one)
+        for one in cable.carry("down", port.pending_messages()):
+            assert isinstance(one, TunnelData)
+            vm.adapter.on_segment(one)
         vm.guest.step(100)
-        for one in cable.carry("up", vm.adapter.next()):
-            assert isinstance(one, Carried)
-            port.arrived(one)
+        for one in cable.carry("up", vm.adapter.outgoing()):
+            assert isinstance(one, TunnelData)
+            port.on_message(one)
         if all(client.is_over for client in clients) and not port.ends:
             return length - cable.left
     raise AssertionError(f"they never came to an end: {[client.heard for client in clients]}")
@@ -153,17 +153,17 @@ def test_cables_that_break_again_and_again_bring_everything_in_the_end(seed: int
 
 def plugged(port: Port, vm: Vm) -> tuple[int, ...]:
     """Who is lost when the VM is plugged in."""
-    answer, lost = port.plug(PluggedIn("", Epoch(vm.epoch), 2.0, vm.adapter.plugged_in()))
-    vm.adapter.rehomed(answer)
+    answer, lost = port.plug(TunnelOpen("", Epoch(vm.epoch), 2.0, vm.adapter.on_tunnel_open()))
+    vm.adapter.on_resumed(answer)
     return lost
 
 
 def exchange(port: Port, vm: Vm) -> None:
-    for one in tuple(port.next()):
-        vm.adapter.arrived(one)
+    for one in tuple(port.pending_messages()):
+        vm.adapter.on_segment(one)
     vm.guest.step(100)
-    for one in tuple(vm.adapter.next()):
-        port.arrived(one)
+    for one in tuple(vm.adapter.outgoing()):
+        port.on_message(one)
 
 
 def test_a_guest_that_was_booted_anew_knows_nobody_but_those_it_is_the_first_to_hear() -> None:
@@ -191,14 +191,14 @@ def test_who_hangs_up_while_the_vm_moves_is_gone_afterwards() -> None:
     client.talk(9)
     exchange(port, vm)
     port.unplug()
-    client.end.leave()
-    port.touch(client.number)
+    client.end.close()
+    port.mark_pending(client.number)
     vm.stand_and_go()
     assert plugged(port, vm) == ()
     for _ in range(3):
         exchange(port, vm)
     assert not port.ends
-    assert not vm.adapter.plugged_in()
+    assert not vm.adapter.on_tunnel_open()
 
 
 def test_whom_the_guest_has_no_place_for_is_sent_away_and_the_others_are_answered() -> None:
@@ -213,33 +213,35 @@ def test_whom_the_guest_has_no_place_for_is_sent_away_and_the_others_are_answere
         for client in clients:
             client.talk(9)
     answered = [client for client in clients if client.heard]
-    assert len(answered) == PLACES < len(clients)
+    assert len(answered) == CONNECTION_SLOTS < len(clients)
     assert {client.heard for client in answered} == {right_answers(b"one\n")}
 
 
 def test_an_adapter_of_an_older_epoch_or_without_a_lease_is_not_let_in() -> None:
     port = Port()
-    port.plug(PluggedIn("", Epoch(5), 10.0, ()))
-    assert "epoch 5" in port.refusal(PluggedIn("", Epoch(4), 10.0, ()), 1.0)
-    assert "lease has expired" in port.refusal(PluggedIn("", Epoch(6), 1.0, ()), 1.0)
-    assert not port.refusal(PluggedIn("", Epoch(5), 10.0, ()), 1.0)
-    assert not port.refusal(PluggedIn("", Epoch(4), 20.0, ()), 10.0)  # nobody is there any more
+    port.plug(TunnelOpen("", Epoch(5), 10.0, ()))
+    assert "epoch 5" in port.rejection_reason(TunnelOpen("", Epoch(4), 10.0, ()), 1.0)
+    assert "lease has expired" in port.rejection_reason(TunnelOpen("", Epoch(6), 1.0, ()), 1.0)
+    assert not port.rejection_reason(TunnelOpen("", Epoch(5), 10.0, ()), 1.0)
+    assert not port.rejection_reason(
+        TunnelOpen("", Epoch(4), 20.0, ()), 10.0
+    )  # nobody is there any more
 
 
 def test_what_a_frozen_guest_says_after_its_lease_does_not_count() -> None:
     port = Port()
-    port.plug(PluggedIn("", Epoch(1), 10.0, ()))
-    assert port.may_speak(9.0)
-    assert not port.may_speak(10.0)
+    port.plug(TunnelOpen("", Epoch(1), 10.0, ()))
+    assert port.has_valid_lease(9.0)
+    assert not port.has_valid_lease(10.0)
     port.renew(12.0)
-    assert port.may_speak(10.0)
+    assert port.has_valid_lease(10.0)
 
 
 def test_who_has_heard_a_guest_is_not_handed_to_one_that_does_not_know_that() -> None:
     port = Port()
-    port.plug(PluggedIn("", Epoch(1), 10.0, ()))
-    client = port.come(ECHO_PORT)
-    port.arrived(Carried(client, 0, 0, b"welcome"))
-    assert port.ends[client].hear(99) == b"welcome"
+    port.plug(TunnelOpen("", Epoch(1), 10.0, ()))
+    client = port.add_client(ECHO_PORT)
+    port.on_message(TunnelData(client, 0, 0, b"welcome"))
+    assert port.ends[client].read(99) == b"welcome"
     port.unplug()
-    assert port.plug(PluggedIn("", Epoch(2), 10.0, ()))[1] == (client,)
+    assert port.plug(TunnelOpen("", Epoch(2), 10.0, ()))[1] == (client,)

@@ -6,11 +6,11 @@ import pytest
 
 from lab.faults.clock_control import CLOCK_RATES
 from lab.scenarios.aliases import spellings, standard_form
-from lab.scenarios.history import healings, spells
+from lab.scenarios.history import find_fault_periods, undo_commands
 from lab.scenarios.live.lab import topology_for
 from lab.scenarios.script import parse
-from lab.scenarios.script_checks import mistake
-from lab.scenarios.simulated.runner import Story
+from lab.scenarios.script_checks import find_error
+from lab.scenarios.simulated.runner import SimScenarioRunner
 
 PAIRS = [
     ("freeze node1; thaw node1", "pause-agent node1; unpause node1"),
@@ -39,15 +39,15 @@ def script_of(commands):
 
 
 def outcome(script):
-    story = Story(script, is_coded=False)
-    log = [line for line in story.play().splitlines() if " # " not in line]
+    story = SimScenarioRunner(script, is_coded=False)
+    log = [line for line in story.run().splitlines() if " # " not in line]
     history = story.history()
-    return log, history.events, [replace(spell, words="") for spell in spells(history)]
+    return log, history.events, [replace(spell, text="") for spell in find_fault_periods(history)]
 
 
 @pytest.mark.parametrize(("old", "new"), PAIRS)
 def test_both_spellings_give_the_same_run_and_the_same_live_lab(old, new) -> None:
-    assert (mistake(script_of(old)), mistake(script_of(new))) == (None, None)
+    assert (find_error(script_of(old)), find_error(script_of(new))) == (None, None)
     assert outcome(script_of(old)) == outcome(script_of(new))
     assert topology_for(script_of(old)) == topology_for(script_of(new))
 
@@ -62,7 +62,11 @@ def test_every_spelling_translates_back_to_the_standard_form(command) -> None:
 
 
 def test_a_fault_is_healed_by_either_spelling() -> None:
-    assert healings("pause node1") == healings("freeze node1") == ("unpause node1", "thaw node1")
+    assert (
+        undo_commands("pause node1")
+        == undo_commands("freeze node1")
+        == ("unpause node1", "thaw node1")
+    )
 
 
 def test_clock_shorthands_use_the_limits_of_the_clock_rate() -> None:
@@ -75,4 +79,4 @@ def test_old_settings_mean_the_same_as_the_standard_ones() -> None:
     old = parse("with weather rough home node1\nanywhere sql01")
 
     assert old == parse("with noise on coordinator-host node1\nany-node sql01")
-    assert (old.made_of["noise"], old.anywhere) == ("on", {"sql01"})
+    assert (old.settings["noise"], old.any_node_vms) == ("on", {"sql01"})

@@ -4,21 +4,21 @@ from hypothesis import strategies as st
 
 from lab.scenarios.conditions import (
     COMPARE,
+    AttemptEnded,
     Comparison,
     Condition,
-    Ended,
-    Logged,
+    EventLogged,
+    Observation,
     RunsOn,
-    Sight,
     Unit,
-    bound_of,
-    holds,
-    read_conditions,
+    evaluate,
+    parse_bound,
+    parse_conditions,
 )
 
 FIGURES = {"rounds": Unit.COUNT, "blackout": Unit.TIME, "sent": Unit.SHARE}
 LOST = {"id": 1135, "text": "Node node1 was removed from the active membership."}
-SIGHT = Sight({"rounds": 3.0}, {"sql01": ("node2",)}, [LOST], {1: "completed", 2: None})
+SIGHT = Observation({"rounds": 3.0}, {"sql01": ("node2",)}, [LOST], {1: "completed", 2: None})
 
 
 @pytest.mark.parametrize(
@@ -26,19 +26,19 @@ SIGHT = Sight({"rounds": 3.0}, {"sql01": ("node2",)}, [LOST], {1: "completed", 2
     [
         ("blackout < 200ms", Comparison("blackout", "<", 0.2)),
         ("sent >= 40%", Comparison("sent", ">=", 0.4)),
-        ("event 1135", Logged(1135)),
+        ("event 1135", EventLogged(1135)),
         ("sql01 on node2", RunsOn("sql01", "node2")),
-        ("attempt 2 cancelled", Ended(2, "cancelled")),
+        ("attempt 2 cancelled", AttemptEnded(2, "cancelled")),
     ],
 )
 def test_each_condition_is_read_with_its_units(text: str, condition: Condition) -> None:
-    assert read_conditions(text.split(), FIGURES) == ((condition,), len(text.split()))
+    assert parse_conditions(text.split(), FIGURES) == ((condition,), len(text.split()))
 
 
 def test_several_are_joined_by_and_and_what_follows_is_left_to_others() -> None:
     words = ["rounds", "=", "3", "and", "event", "1135", "every", "2"]
 
-    found, taken = read_conditions(words, FIGURES)
+    found, taken = parse_conditions(words, FIGURES)
 
     assert (len(found), words[taken:]) == (2, ["every", "2"])
 
@@ -57,7 +57,7 @@ def test_several_are_joined_by_and_and_what_follows_is_left_to_others() -> None:
 )
 def test_what_is_none_is_named_with_what_would_be_right(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=said.replace("(", r"\(")):
-        read_conditions(text.split(), FIGURES)
+        parse_conditions(text.split(), FIGURES)
 
 
 @pytest.mark.parametrize(
@@ -66,24 +66,24 @@ def test_what_is_none_is_named_with_what_would_be_right(text: str, said: str) ->
         (Comparison("rounds", "=", 3), True),
         (Comparison("rounds", "<", 3), False),
         (Comparison("blackout", "<", 3), None),
-        (Logged(1135), True),
-        (Logged("REMOVED from"), True),
-        (Logged(1177), False),
+        (EventLogged(1135), True),
+        (EventLogged("REMOVED from"), True),
+        (EventLogged(1177), False),
         (RunsOn("sql01", "node2"), True),
         (RunsOn("web01", "node2"), False),
-        (Ended(1, "completed"), True),
-        (Ended(2, "completed"), False),
+        (AttemptEnded(1, "completed"), True),
+        (AttemptEnded(2, "completed"), False),
     ],
 )
 def test_what_nobody_measured_is_neither_true_nor_false(
     condition: Condition, held: bool | None
 ) -> None:
-    assert holds(condition, SIGHT) is held
+    assert evaluate(condition, SIGHT) is held
 
 
 @given(st.integers(0, 10**6), st.sampled_from(list(COMPARE)))
 def test_a_bound_in_seconds_is_the_same_in_milliseconds(millis: int, how: str) -> None:
-    one, other = (bound_of(text, Unit.TIME) for text in (f"{millis}ms", f"{millis / 1000:.3f}s"))
+    one, other = (parse_bound(text, Unit.TIME) for text in (f"{millis}ms", f"{millis / 1000:.3f}s"))
 
     assert one == pytest.approx(other)
     assert COMPARE[how](one, one) is (how not in "<>")

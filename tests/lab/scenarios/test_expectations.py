@@ -1,10 +1,10 @@
 import pytest
 
-from lab.scenarios.conditions import Sight
-from lab.scenarios.expectations import Verdict, judge, read_expectation
+from lab.scenarios.conditions import Observation
+from lab.scenarios.expectations import Verdict, check_expectation, parse_expectation
 
 LOST = {"id": 1135, "text": "Node node1 was removed."}
-SIGHT = Sight({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST], {1: "failed"})
+SIGHT = Observation({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST], {1: "failed"})
 
 
 @pytest.mark.parametrize(
@@ -24,13 +24,13 @@ SIGHT = Sight({"gap": 0.25, "false-downs": 0.0}, {"a": ("node2",)}, [LOST], {1: 
     ],
 )
 def test_a_verdict_comes_with_what_was_found(text: str, verdict: Verdict, found: str) -> None:
-    judged = judge(read_expectation(text.split(), text, 1), SIGHT)
+    judged = check_expectation(parse_expectation(text.split(), text, 1), SIGHT)
 
-    assert (judged.words, judged.verdict) == (text, verdict)
-    assert found in judged.found
+    assert (judged.text, judged.verdict) == (text, verdict)
+    assert found in judged.observed
 
 
 @pytest.mark.parametrize("text", ["gap < 1s and event 1", "gap < 1s often", "no gap < 1s at all"])
 def test_each_expectation_has_a_line_to_itself(text: str) -> None:
     with pytest.raises(ValueError, match="one expectation per line"):
-        read_expectation(text.split(), text, 1)
+        parse_expectation(text.split(), text, 1)

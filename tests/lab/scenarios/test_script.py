@@ -11,7 +11,7 @@ def test_a_script_says_what_the_lab_is_made_of_and_what_is_done_when() -> None:
 
     assert script.nodes == ("node1", "node2")
     assert script.spares == ("node3",)
-    assert script.made_of["grace"] == "6"
+    assert script.settings["grace"] == "6"
     assert script.lines == (Line(0.5, "migrate a to node2", 3), Line(Step("S6"), "add node3", 4))
 
 

@@ -3,7 +3,7 @@ from pathlib import Path
 import pytest
 
 from lab.scenarios.script import parse
-from lab.scenarios.script_checks import COMMANDS, mistake
+from lab.scenarios.script_checks import COMMANDS, find_error
 
 LANGUAGE = Path(__file__).parents[3] / "docs/reference/scenarios.md"
 
@@ -40,7 +40,7 @@ LANGUAGE = Path(__file__).parents[3] / "docs/reference/scenarios.md"
     ],
 )
 def test_the_first_thing_that_is_off_is_named(text: str, said: str) -> None:
-    assert said in str(mistake(parse(text)))
+    assert said in str(find_error(parse(text)))
 
 
 def test_what_can_be_played_has_no_mistake() -> None:
@@ -55,7 +55,7 @@ def test_what_can_be_played_has_no_mistake() -> None:
         11 witness down
         S6 kill coordinator
     """
-    assert mistake(parse(script)) is None
+    assert find_error(parse(script)) is None
 
 
 @pytest.mark.parametrize("text", ["kill", "soon kill node1", "with nodes"])

@@ -2,13 +2,13 @@ from dataclasses import replace
 from typing import Any
 
 from lab.bench.report import Machine
-from lab.scenarios.expectations import Judged, Verdict
-from lab.scenarios.history import Deed, History, Span
-from lab.scenarios.played import Played
-from lab.scenarios.report import report
+from lab.scenarios.expectations import ExpectationResult, Verdict
+from lab.scenarios.history import ExecutedCommand, History, Span
+from lab.scenarios.lab_state import LabState
+from lab.scenarios.report import render_report
+from lab.scenarios.results import ScenarioResult
 from lab.scenarios.script import parse
-from lab.scenarios.standing import Standing
-from lab.scenarios.time_line import lanes_of, time_line
+from lab.scenarios.time_line import build_lanes, render_time_line
 from tests.support.parsed_html import MARKUP, ParsedHtml
 
 
@@ -33,12 +33,12 @@ MOVED = {"id": 20418, "at": 7.2, "node": "node2", "text": "moved", "vm": "a", "e
 HISTORY = History(
     30.0,
     (Span("a", "node1", "1", 1, 0.0, 7.0), Span("a", "node2", "2", 2, 7.25, 30.0)),
-    (Deed(5.0, "migrate a to node2"), Deed(15.0, "kill node1")),
+    (ExecutedCommand(5.0, "migrate a to node2"), ExecutedCommand(15.0, "kill node1")),
     (JOINED, ONLINE, LEAVES, MOVED, REMOVED),
     (ATTEMPT,),
-    Standing({}, {}),
+    LabState({}, {}),
 )
-LANES = {name: [(bar.at_s, bar.lasts_s) for bar in bars] for name, bars in lanes_of(HISTORY)}
+LANES = {name: [(bar.at_s, bar.lasts_s) for bar in bars] for name, bars in build_lanes(HISTORY)}
 
 
 def test_there_is_a_lane_for_each_thing_that_lasts() -> None:
@@ -55,7 +55,7 @@ def test_rounds_end_where_the_guest_was_paused_and_the_blackout_follows() -> Non
 
 
 def test_words_of_others_are_no_html() -> None:
-    drawn = time_line(HISTORY)
+    drawn = render_time_line(HISTORY)
 
     assert "completed: &lt;b&gt;" in drawn
     assert "<b>:" not in drawn
@@ -66,14 +66,14 @@ def test_text_from_a_scenario_stays_text_in_the_report():
         history = replace(
             HISTORY,
             spans=tuple(replace(span, vm=text, node=text) for span in HISTORY.spans),
-            deeds=(Deed(5.0, f"migrate {text}"),),
+            commands=(ExecutedCommand(5.0, f"migrate {text}"),),
             events=({**JOINED, "node": text, "text": text}, {**ONLINE, "vm": text, "text": text}),
             attempts=({**ATTEMPT, "vm": text, "reason": text},),
         )
         script = parse(f"# {text}\n0 vm a on node1\n")
-        judged = (Judged(text, Verdict.PASS, text),)
-        played = Played(text, script, "simulated", judged, history, "", 1.0)
-        return ParsedHtml(report(Machine("", (0, 0, 0)), text, [played]))
+        judged = (ExpectationResult(text, Verdict.PASS, text),)
+        played = ScenarioResult(text, script, "simulated", judged, history, "", 1.0)
+        return ParsedHtml(render_report(Machine("", (0, 0, 0)), text, [played]))
 
     plain, marked_up = report_with("harmless"), report_with(MARKUP)
 

@@ -3,21 +3,21 @@ from collections.abc import Iterable
 
 import pytest
 
-from lab.scenarios.conditions import Sight
-from lab.scenarios.triggers import Watch, read_trigger
+from lab.scenarios.conditions import Observation
+from lab.scenarios.triggers import TriggerMonitor, parse_trigger
 
-NOTHING = Sight({}, {}, [], {})
-LOST = Sight({}, {}, [{"id": 1135, "text": "lost"}], {})
-
-
-def members(count: int) -> Sight:
-    return Sight({"members": float(count)}, {}, [], {})
+NOTHING = Observation({}, {}, [], {})
+LOST = Observation({}, {}, [{"id": 1135, "text": "lost"}], {})
 
 
-def moments(text: str, sights: Iterable[Sight], draws: Iterable[float] = ()) -> list[bool]:
+def members(count: int) -> Observation:
+    return Observation({"members": float(count)}, {}, [], {})
+
+
+def moments(text: str, sights: Iterable[Observation], draws: Iterable[float] = ()) -> list[bool]:
     draw = iter(draws)
-    watch = Watch(read_trigger(text.split()), lambda: next(draw, 0.0))
-    return [watch.comes(sight) for sight in sights]
+    watch = TriggerMonitor(parse_trigger(text.split()), lambda: next(draw, 0.0))
+    return [watch.should_fire(sight) for sight in sights]
 
 
 def test_a_state_counts_when_it_begins_and_not_for_as_long_as_it_lasts() -> None:
@@ -45,14 +45,14 @@ def test_chance_decides_only_when_the_moment_has_come() -> None:
 
 
 def test_all_conditions_must_hold_at_one_look() -> None:
-    both = Sight({"round": 3.0, "sent": 0.5}, {}, [], {})
-    shares = [Sight({"round": 2.0, "sent": 0.5}, {}, [], {}), NOTHING, both]
+    both = Observation({"round": 3.0, "sent": 0.5}, {}, [], {})
+    shares = [Observation({"round": 2.0, "sent": 0.5}, {}, [], {}), NOTHING, both]
 
     assert moments("round = 3 and sent > 40%", shares) == [False, False, True]
 
 
 def test_what_is_done_once_and_without_chance_is_plain() -> None:
-    plain = [read_trigger(f"event 1{more}".split()).is_plain for more in ("", " times 2")]
+    plain = [parse_trigger(f"event 1{more}".split()).is_one_shot for more in ("", " times 2")]
 
     assert plain == [True, False]
 
@@ -69,7 +69,7 @@ def test_what_is_done_once_and_without_chance_is_plain() -> None:
 )
 def test_words_that_are_off_are_named(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=said):
-        read_trigger(text.split())
+        parse_trigger(text.split())
 
 
 def test_no_draw_is_made_for_what_is_certain() -> None:

@@ -22,7 +22,7 @@ def killed_after(cluster: SimCluster, events: int) -> None:
         if world.events >= last:
             world.after_event = looked
             cluster.coordinators["c1"].kill()
-            world.after(1.0, cluster.start_a_coordinator, "c1")
+            world.after(1.0, cluster.ensure_coordinator, "c1")
 
     world.after_event = look
 
@@ -31,7 +31,7 @@ def asked_until(cluster: SimCluster, request: Request, is_done: Callable[[], boo
     give_up_at = cluster.world.now + WITHIN_S
     while not is_done():
         assert cluster.world.now < give_up_at, f"not done: {request}"
-        cluster.ask(request)
+        cluster.submit(request)
         cluster.run(1.0)
 
 
@@ -43,12 +43,12 @@ def test_a_cluster_is_removed_and_formed_anew_though_its_coordinator_dies(events
     cluster.run(10.0)
 
     killed_after(cluster, events)
-    asked_until(cluster, REMOVE, lambda: cluster.truth.get(CLUSTER).value is None)
-    assert cluster.truth.get(VIEW).value is None
-    assert cluster.unjoined() == [*nodes]
+    asked_until(cluster, REMOVE, lambda: cluster.store.get(CLUSTER).value is None)
+    assert cluster.store.get(VIEW).value is None
+    assert cluster.unjoined_nodes() == [*nodes]
 
     killed_after(cluster, events)
-    form = FormCluster("again", nodes, cluster.setting.timing)
-    asked_until(cluster, form, lambda: cluster.truth.get(CLUSTER).value is not None)
-    assert cluster.unjoined() == []
+    form = FormCluster("again", nodes, cluster.config.timing)
+    asked_until(cluster, form, lambda: cluster.store.get(CLUSTER).value is not None)
+    assert cluster.unjoined_nodes() == []
     assert cluster.settle(WITHIN_S) == []

@@ -4,7 +4,7 @@ import pytest
 
 from coordinator.requests import CreateVm
 from coordinator.store.interface import TERM_KEY
-from lab.simulation.cluster import DISK, SHARE, Setting, SimCluster
+from lab.simulation.cluster import DISK_WITNESS, SHARE_WITNESS, SimCluster, SimConfig
 from protocol.names import Fill, NodeName, QuorumMode, VmName, VmSpec, Workload
 
 SQL = VmName("sql01")
@@ -12,9 +12,9 @@ SPEC = VmSpec(64 * 4096, Workload("wave"), Fill.RANDOM, 1)
 
 
 def lab(seed: int, mode: QuorumMode) -> SimCluster:
-    cluster = SimCluster(seed, Setting(nodes=("node1", "node2"), mode=mode, is_coded=True))
+    cluster = SimCluster(seed, SimConfig(nodes=("node1", "node2"), mode=mode, use_codec=True))
     cluster.start()
-    cluster.ask(CreateVm(SQL, SPEC, NodeName("node1"), True))
+    cluster.submit(CreateVm(SQL, SPEC, NodeName("node1"), True))
     cluster.run(20.0)
     return cluster
 
@@ -24,9 +24,9 @@ def lose_rows(cluster: SimCluster) -> None:
     with the coordinator alone.
     """
     cluster.coordinators["c1"].kill()
-    for key in list(cluster.truth._kept):
+    for key in list(cluster.store._rows):
         if key != TERM_KEY:
-            del cluster.truth._kept[key]
+            del cluster.store._rows[key]
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -35,15 +35,15 @@ def test_what_the_disk_keeps_comes_back_and_the_guest_never_stops(
     seed: int, mode: QuorumMode
 ) -> None:
     cluster = lab(seed, mode)
-    before = cluster.truth.get(f"vm/{SQL}").value
-    assert cluster.witnesses[DISK.path].copy is not None
+    before = cluster.store.get(f"vm/{SQL}").value
+    assert cluster.witnesses[DISK_WITNESS.path].copy is not None
     lose_rows(cluster)
     cluster.run(10.0)
     cluster.coordinators["c1"].start()
     cluster.run(20.0)
 
     assert cluster.settle(60.0) == []
-    after = cluster.truth.get(f"vm/{SQL}").value
+    after = cluster.store.get(f"vm/{SQL}").value
     assert before is not None
     assert after is not None
     assert (after["epoch"], after["owner_incarnation"]) == (
@@ -58,19 +58,19 @@ def test_while_a_node_is_away_nothing_comes_back() -> None:
     cluster.machines[NodeName("node1")].kill()
     cluster.coordinators["c1"].start()
     cluster.run(60.0)
-    assert cluster.truth.get(f"vm/{SQL}").value is None
+    assert cluster.store.get(f"vm/{SQL}").value is None
 
     cluster.machines[NodeName("node1")].start()
 
     assert cluster.settle(90.0) == []
-    assert cluster.truth.get(f"vm/{SQL}").value is not None
+    assert cluster.store.get(f"vm/{SQL}").value is not None
 
 
 def test_a_share_has_nothing_to_give_back() -> None:
     cluster = lab(0, QuorumMode.NODE_AND_SHARE)
-    assert cluster.witnesses[SHARE.path].copy is None
+    assert cluster.witnesses[SHARE_WITNESS.path].copy is None
     lose_rows(cluster)
     cluster.coordinators["c1"].start()
     cluster.run(60.0)
 
-    assert cluster.truth.get("cluster").value is None
+    assert cluster.store.get("cluster").value is None

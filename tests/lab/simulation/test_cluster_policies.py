@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from coordinator.requests import CancelAttempt, CreateVm, MigrateVm
-from lab.simulation.cluster import Setting, SimCluster
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.faults.catalog import cut_between
 from lab.simulation.guest import SimWorker
 from lab.simulation.operators import wave_vm
@@ -20,9 +20,9 @@ FAST = wave_vm(60, pages=64)
 
 
 def lab() -> SimCluster:
-    cluster = SimCluster(3, Setting())
+    cluster = SimCluster(3, SimConfig())
     cluster.start()
-    cluster.ask(CreateVm(VM, FAST, ONE, start=True))
+    cluster.submit(CreateVm(VM, FAST, ONE, start=True))
     cluster.run(8.0)
     assert not cluster.settle(10.0)
     return cluster
@@ -30,7 +30,7 @@ def lab() -> SimCluster:
 
 def move(cluster: SimCluster, policy: str, **travel: int) -> AttemptId:
     order = MigrateVm(VM, TWO, policy, Verify.FULL, tuple(travel.items()))
-    assert cluster.ask(order)
+    assert cluster.submit(order)
     cluster.world.run_while(lambda: not cluster.checker.attempts, cluster.world.now + 5.0, 0.01)
     return AttemptId(max(cluster.checker.attempts))
 
@@ -87,16 +87,16 @@ def test_whatever_ends_the_attempt_the_guest_has_its_time_back(hurt: str) -> Non
 
     cut = None
     if hurt == "cancelled":
-        cluster.ask(CancelAttempt(attempt))
+        cluster.submit(CancelAttempt(attempt))
     elif hurt == "cut off":
         cut = cut_between(cluster, ONE, TWO)
-        cut.begin()
+        cut.inject()
     else:
         cluster.machines[ONE].kill()
         cluster.machines[ONE].start()
     cluster.run(60.0)
     if cut is not None:
-        cut.end()
+        cut.heal()
 
     assert cluster.settle(90.0) == []
     assert not throttled(cluster)
@@ -116,7 +116,7 @@ def test_a_throttled_guest_makes_so_many_steps_fewer() -> None:
     cluster = lab()
     (worker,) = [worker for worker in workers(cluster) if worker.vm == VM]
     for share, steps in ((0.0, 600), (0.25, 450), (0.99, 6)):
-        worker.slow(share)
+        worker.set_throttle(share)
         before = worker.steps
         cluster.world.run(cluster.world.now + 10.0)
         worker.advance()

@@ -7,8 +7,8 @@ import pytest
 from agent.events import Connected
 from agent.migration.reconnect_events import Reconnected
 from coordinator.requests import CreateVm, MigrateVm
-from lab.matrix.playing import SOURCE, TARGET, TIMING, VM
-from lab.simulation.cluster import Setting, SimCluster
+from lab.matrix.cell_runner import SOURCE, TARGET, TIMING, VM
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.operators import wave_vm
 from protocol.names import AttemptId, NodeName, Step, Verify
 
@@ -25,7 +25,7 @@ class Play:
     side: str = ""
     cluster: SimCluster = field(
         default_factory=lambda: SimCluster(
-            3, Setting(timing=TIMING, networks=("migration", "lan"), pages_per_s=20.0)
+            3, SimConfig(timing=TIMING, networks=("migration", "lan"), pages_per_s=20.0)
         )
     )
     network: str = ""
@@ -35,7 +35,7 @@ class Play:
     def run(self) -> str:
         cluster = self.cluster
         cluster.start()
-        cluster.ask(CreateVm(VM, wave_vm(10), SOURCE, start=True))
+        cluster.submit(CreateVm(VM, wave_vm(10), SOURCE, start=True))
         cluster.run(4.0)
         source = cluster.machines[SOURCE].agent
         assert source is not None
@@ -50,7 +50,7 @@ class Play:
 
         source.feed = heard  # type: ignore[method-assign]
         cluster.on_step.append(self._reached)
-        cluster.ask(MigrateVm(VM, TARGET, "2008r2", Verify.FULL))
+        cluster.submit(MigrateVm(VM, TARGET, "2008r2", Verify.FULL))
         cluster.run(60.0)
         assert cluster.settle(45.0) == []
         assert cluster.checker.vms[VM]["owner"] in NODES
@@ -65,7 +65,7 @@ class Play:
         if self.side:
             agent = self.cluster.machines[NodeName(self.side)].agent
             assert agent is not None
-            agent.streams[AttemptId(1)].broken("it was reset")
+            agent.streams[AttemptId(1)].on_broken("it was reset")
             return
         ways = [(self.network, *pair) for pair in (NODES, NODES[::-1])]
         for way in ways:
@@ -92,7 +92,7 @@ def test_a_reset_is_lived_through_on_the_same_network(
     step: Step, side: str, delay_s: float
 ) -> None:
     play = Play(step, 0.0, delay_s, side=side)
-    play.cluster = SimCluster(3, Setting(timing=TIMING, networks=("lan",), pages_per_s=20.0))
+    play.cluster = SimCluster(3, SimConfig(timing=TIMING, networks=("lan",), pages_per_s=20.0))
 
     assert play.run() == "committed"
     assert play.resumed == ["lan"]

@@ -18,7 +18,7 @@ from coordinator.requests import (
     SetProperties,
     StartVm,
 )
-from lab.simulation.cluster import Setting, SimCluster
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.runners.storage_seeds import ledger_vm
 from protocol.names import NodeName, Timing, VmName, VolumeName
 
@@ -31,9 +31,9 @@ class Savers:
 
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
-        self.cluster = SimCluster(seed, Setting(timing=Timing(1.0, 3), luns=1))
+        self.cluster = SimCluster(seed, SimConfig(timing=Timing(1.0, 3), luns=1))
         self.went_on = 0
-        self.cluster.checker.on_move = self._moved
+        self.cluster.checker.on_log = self._moved
 
     def _moved(self, words: str) -> None:
         self.went_on += " resumes on " in words
@@ -51,10 +51,10 @@ class Savers:
         ]
         for order in orders:
             cluster.run(5.0)
-            cluster.ask(order)
+            cluster.submit(order)
         cluster.run(15.0)
         for number, vm in enumerate(VMS, start=1):
-            cluster.ask(CreateVm(vm, ledger_vm(vm, volume, number), None, start=True))
+            cluster.submit(CreateVm(vm, ledger_vm(vm, volume, number), None, start=True))
         cluster.run(10.0)
         assert set(cluster.checker.vms) == set(VMS)
 
@@ -65,7 +65,7 @@ class Savers:
             vm = random.choice(VMS)
             is_off = cluster.checker.vms[vm]["wish"] == "off"
             order = StartVm(vm) if is_off else random.choice([SaveVm(vm), MoveGroup(vm, None)])
-            cluster.ask(order)
+            cluster.submit(order)
             cluster.run(random.uniform(0.05, 4.0))
             if random.random() < 0.15:
                 machine = cluster.machines[NodeName(random.choice(sorted(cluster.machines)))]
@@ -77,7 +77,7 @@ class Savers:
         for _ in range(20):
             for vm, row in self.cluster.checker.vms.items():
                 if row["wish"] == "off" or row["failed"]:
-                    self.cluster.ask(StartVm(VmName(vm)))
+                    self.cluster.submit(StartVm(VmName(vm)))
             self.cluster.run(5.0)
         return self.cluster.settle(60.0)
 
@@ -90,5 +90,5 @@ def test_saved_ledgers_run_once_and_lose_nothing(seed: int) -> None:
     savers.work()
 
     assert savers.settle() == []
-    savers.cluster.storage_checks.all_there()
+    savers.cluster.storage_checks.check_durability()
     assert savers.went_on >= 3, "guests went on from what was saved of them"

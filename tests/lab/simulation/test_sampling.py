@@ -1,7 +1,7 @@
 """The question what a guest writes goes through a simulated cluster as through a real one."""
 
 from coordinator.requests import Accepted, CreateVm, EstimateDrain, EstimateVm, Response
-from lab.simulation.cluster import Setting, SimCluster
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.operators import wave_vm
 from protocol.names import PAGE_BYTES, NodeName, VmName
 
@@ -10,9 +10,9 @@ VM = VmName("vm1")
 
 
 def lab() -> SimCluster:
-    cluster = SimCluster(5, Setting())
+    cluster = SimCluster(5, SimConfig())
     cluster.start()
-    cluster.ask(CreateVm(VM, wave_vm(60, pages=64), ONE, start=True))
+    cluster.submit(CreateVm(VM, wave_vm(60, pages=64), ONE, start=True))
     cluster.run(8.0)
     return cluster
 
@@ -20,7 +20,7 @@ def lab() -> SimCluster:
 def test_an_estimate_sees_what_a_wave_writes() -> None:
     cluster, answers = lab(), list[Response]()
 
-    assert cluster.ask(EstimateVm(VM, TWO, "2008r2"), answers.append)
+    assert cluster.submit(EstimateVm(VM, TWO, "2008r2"), answers.append)
     cluster.run(5.0)
 
     (told,) = answers
@@ -34,7 +34,7 @@ def test_an_estimate_sees_what_a_wave_writes() -> None:
 def test_a_drain_is_foretold_there_too() -> None:
     cluster, answers = lab(), list[Response]()
 
-    assert cluster.ask(EstimateDrain(ONE), answers.append)
+    assert cluster.submit(EstimateDrain(ONE), answers.append)
     cluster.run(5.0)
 
     (told,) = answers

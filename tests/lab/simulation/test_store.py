@@ -19,9 +19,9 @@ from coordinator.store.interface import (
     StaleTerm,
     Txn,
 )
-from lab.simulation.store import Fate, MemoryStore, SimStore, Trouble
+from lab.simulation.store import MemoryStore, Outcome, RequestNoise, SimStore
 
-ALL_TROUBLE = Trouble(answer_lost=0.2, request_lost=0.2, request_late=0.2, late_s=(0.0, 5.0))
+ALL_TROUBLE = RequestNoise(answer_lost=0.2, request_lost=0.2, request_late=0.2, late_s=(0.0, 5.0))
 
 
 class Clock:
@@ -42,7 +42,7 @@ class Clock:
             call()
 
 
-def a_store(trouble: Trouble, seed: int = 1) -> tuple[Clock, SimStore]:
+def a_store(trouble: RequestNoise, seed: int = 1) -> tuple[Clock, SimStore]:
     clock, truth = Clock(), MemoryStore()
     truth.take_term(0, "c1")
     return clock, SimStore(truth, Random(seed), clock.after, trouble)
@@ -52,7 +52,7 @@ CHANGE = Txn(1, (Compare("vm/a", 0),), (Put("vm/a", {"n": 1}),))
 
 
 def test_an_honest_store_answers_once_and_in_time() -> None:
-    clock, store = a_store(Trouble(delay_s=(0.1, 0.2)))
+    clock, store = a_store(RequestNoise(delay_s=(0.1, 0.2)))
     answers: list[tuple[float, Result]] = []
     store.submit(CHANGE, lambda result: answers.append((clock.now, result)))
     assert answers == []
@@ -67,53 +67,55 @@ def test_an_honest_store_answers_once_and_in_time() -> None:
 @pytest.mark.parametrize(
     ("fate", "there_at_the_answer", "there_in_the_end"),
     [
-        (Fate.ANSWER_LOST, True, True),
-        (Fate.REQUEST_LOST, False, False),
-        (Fate.REQUEST_LATE, False, True),
+        (Outcome.ANSWER_LOST, True, True),
+        (Outcome.REQUEST_LOST, False, False),
+        (Outcome.REQUEST_LATE, False, True),
     ],
 )
 def test_an_indefinite_answer_may_mean_any_of_three_things(
-    fate: Fate, there_at_the_answer: bool, there_in_the_end: bool
+    fate: Outcome, there_at_the_answer: bool, there_in_the_end: bool
 ) -> None:
-    clock, store = a_store(Trouble(late_s=(1.0, 1.0)))
-    store.decree = lambda _txn: fate
+    clock, store = a_store(RequestNoise(late_s=(1.0, 1.0)))
+    store.override = lambda _txn: fate
     seen: list[tuple[Result, bool]] = []
-    store.submit(CHANGE, lambda result: seen.append((result, store.truth.get("vm/a").revision > 0)))
+    store.submit(
+        CHANGE, lambda result: seen.append((result, store.backend.get("vm/a").revision > 0))
+    )
 
     clock.run()
 
     ((result, there),) = seen
     assert isinstance(result, Indefinite)
     assert there is there_at_the_answer
-    assert (store.truth.get("vm/a").revision > 0) is there_in_the_end
-    assert store.fates == {fate: 1}
+    assert (store.backend.get("vm/a").revision > 0) is there_in_the_end
+    assert store.outcomes == {fate: 1}
 
 
 def test_a_late_request_loses_against_the_same_sent_again() -> None:
-    clock, store = a_store(Trouble(late_s=(1.0, 1.0)))
+    clock, store = a_store(RequestNoise(late_s=(1.0, 1.0)))
     answers: list[Result] = []
-    store.decree = lambda _txn: Fate.REQUEST_LATE
+    store.override = lambda _txn: Outcome.REQUEST_LATE
     store.submit(CHANGE, answers.append)
     clock.run(until_s=2.0)
-    store.decree = lambda _txn: None
+    store.override = lambda _txn: None
     store.submit(CHANGE, answers.append)
     clock.run()
     assert answers[1:] == [Applied(2)]
-    assert store.truth.revision == 2, "it happened once"
+    assert store.backend.revision == 2, "it happened once"
 
 
 def test_a_late_request_of_an_old_term_changes_nothing() -> None:
-    clock, store = a_store(Trouble(late_s=(1.0, 1.0)))
-    store.decree = lambda _txn: Fate.REQUEST_LATE
+    clock, store = a_store(RequestNoise(late_s=(1.0, 1.0)))
+    store.override = lambda _txn: Outcome.REQUEST_LATE
     store.submit(CHANGE, lambda _: None)
     clock.run(until_s=2.0)
-    store.truth.take_term(0, "c2")
+    store.backend.take_term(0, "c2")
     clock.run()
-    assert store.truth.get("vm/a") == Row("vm/a", None, 0)
+    assert store.backend.get("vm/a") == Row("vm/a", None, 0)
 
 
 def test_an_outage_loses_requests_and_answers_until_it_ends() -> None:
-    clock, store = a_store(Trouble(delay_s=(0.1, 0.1)))
+    clock, store = a_store(RequestNoise(delay_s=(0.1, 0.1)))
     answers: dict[str, Any] = {}
     clock.after(0.00, lambda: store.submit(CHANGE, lambda r: answers.update(answer_cut=r)))
     clock.after(0.15, lambda: store.outage(lasting_s=1.0))
@@ -125,7 +127,7 @@ def test_an_outage_loses_requests_and_answers_until_it_ends() -> None:
     assert isinstance(answers["answer_cut"], Indefinite)
     assert isinstance(answers["request_cut"], Indefinite)
     assert answers["healed"] == Row("vm/a", {"n": 1}, 2)
-    assert store.fates == {Fate.CUT_OFF: 2, Fate.ANSWERED: 1}
+    assert store.outcomes == {Outcome.CUT_OFF: 2, Outcome.ANSWERED: 1}
 
 
 def test_two_coordinators_share_one_truth_and_one_leads() -> None:
@@ -147,12 +149,12 @@ def test_two_coordinators_share_one_truth_and_one_leads() -> None:
 
 
 def test_what_was_sent_does_not_change_under_way() -> None:
-    clock, store = a_store(Trouble())
+    clock, store = a_store(RequestNoise())
     value = {"owner": "node1"}
     store.submit(Txn(1, puts=(Put("vm/a", value),)), lambda _: None)
     value["owner"] = "node2"
     clock.run()
-    assert store.truth.get("vm/a").value == {"owner": "node1"}
+    assert store.backend.get("vm/a").value == {"owner": "node1"}
 
 
 class Marker:
@@ -193,24 +195,24 @@ def test_who_asks_before_repeating_loses_nothing_and_repeats_nothing(seed: int) 
     clock.run(until_s=10_000)
 
     assert all(marker.done for marker in markers)
-    row = store.truth.get("marks")
+    row = store.backend.get("marks")
     assert row.value is not None
     assert sorted(row.value["marks"]) == [*range(6)]
 
 
 def test_a_seed_tells_the_same_story_and_every_trouble_comes() -> None:
-    def story() -> tuple[list[tuple[float, Result]], dict[Fate, int]]:
+    def story() -> tuple[list[tuple[float, Result]], dict[Outcome, int]]:
         clock, store = a_store(ALL_TROUBLE, seed=7)
         answers: list[tuple[float, Result]] = []
         for _ in range(200):
             store.submit(CHANGE, lambda result: answers.append((clock.now, result)))
         clock.run()
-        return answers, dict(store.fates)
+        return answers, dict(store.outcomes)
 
     answers, fates = story()
     assert (answers, fates) == story()
     assert len(answers) == 200
-    assert fates.keys() == set(Fate) - {Fate.CUT_OFF}
+    assert fates.keys() == set(Outcome) - {Outcome.CUT_OFF}
     assert sum(result == Applied(2) for _, result in answers) <= 1
 
 
@@ -224,4 +226,4 @@ def test_a_seed_tells_the_same_story_and_every_trouble_comes() -> None:
 )
 def test_trouble_that_cannot_be_is_refused(wrong: dict[str, Any], words: str) -> None:
     with pytest.raises(ValueError, match=words):
-        Trouble(**wrong)
+        RequestNoise(**wrong)

@@ -18,7 +18,7 @@ def a_lab() -> tuple[SimCluster, SimAgent, list[Any]]:
     """A calm lab whose node1 has a running VM, and what its agent hears of VMs from now on."""
     cluster = SimCluster(5)
     cluster.start()
-    cluster.ask(CreateVm(VM, wave_vm(10), ONE, start=True))
+    cluster.submit(CreateVm(VM, wave_vm(10), ONE, start=True))
     cluster.run(8.0)
     agent = cluster.machines[ONE].agent
     assert agent is not None
@@ -65,8 +65,8 @@ def test_words_keep_their_order_while_the_worker_sleeps() -> None:
 def test_a_dead_worker_is_told_of_once_and_the_vm_starts_anew() -> None:
     cluster, agent, heard = a_lab()
 
-    assert agent.vms.lose(VM)
-    assert not agent.vms.lose(VM)
+    assert agent.vms.crash_worker(VM)
+    assert not agent.vms.crash_worker(VM)
     assert heard == []
     cluster.run(10.0)
 
@@ -78,7 +78,7 @@ def test_a_dead_worker_is_told_of_once_and_the_vm_starts_anew() -> None:
 def test_what_is_destroyed_while_its_worker_is_buried_is_only_told_as_destroyed() -> None:
     cluster, agent, heard = a_lab()
 
-    agent.vms.lose(VM)
+    agent.vms.crash_worker(VM)
     agent.vms.destroy(VM)
     cluster.run(1.0)
 
@@ -88,7 +88,7 @@ def test_what_is_destroyed_while_its_worker_is_buried_is_only_told_as_destroyed(
 def test_a_fork_under_way_is_waited_for_when_its_vm_is_destroyed() -> None:
     cluster, agent, heard = a_lab()
 
-    agent.vms.make(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))
+    agent.vms.create(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))
     agent.vms.destroy(OTHER)
     cluster.run(0.015)
     assert heard == []
@@ -101,7 +101,7 @@ def test_a_fork_under_way_is_waited_for_when_its_vm_is_destroyed() -> None:
 def test_a_fork_under_way_when_the_agent_dies_leaves_a_worker_for_a_moment_only() -> None:
     cluster, agent, _ = a_lab()
     machine = cluster.machines[ONE]
-    agent.vms.make(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))
+    agent.vms.create(actions.CreateVm(OTHER, Epoch(1), wave_vm(10), Hold.ATTEMPT))
     machine.kill()
 
     seen = []

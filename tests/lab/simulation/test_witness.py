@@ -5,8 +5,8 @@ node.
 from typing import Any
 
 from lab.simulation.net import Network
-from lab.simulation.store import Trouble
-from lab.simulation.witness import Failed, Seen, SimWitness, way_to
+from lab.simulation.store import RequestNoise
+from lab.simulation.witness import Failed, ReadResult, SimWitness, witness_path
 from lab.simulation.world import World
 
 
@@ -43,19 +43,19 @@ def test_of_two_who_read_the_same_version_one_writes() -> None:
 
 def test_a_witness_that_only_one_side_sees_answers_only_that_side() -> None:
     place = Place()
-    place.net.cut(way_to("node2"))
+    place.net.cut(witness_path("node2"))
     place.read("node1")
     place.read("node2")
 
     seen, failed = place.run()
 
-    assert seen == Seen(0, None)
+    assert seen == ReadResult(0, None)
     assert isinstance(failed, Failed)
 
 
 def test_a_write_that_nobody_is_told_of_is_done_all_the_same() -> None:
     place = Place()
-    place.witness.trouble = Trouble(answer_lost=1.0)
+    place.witness.noise = RequestNoise(answer_lost=1.0)
     place.write(0, "mine")
 
     assert isinstance(place.run()[0], Failed)
@@ -64,9 +64,9 @@ def test_a_write_that_nobody_is_told_of_is_done_all_the_same() -> None:
 
 def test_a_late_write_loses_to_whoever_wrote_meanwhile() -> None:
     place = Place()
-    place.witness.trouble = Trouble(request_late=1.0, late_s=(5.0, 5.0))
+    place.witness.noise = RequestNoise(request_late=1.0, late_s=(5.0, 5.0))
     place.write(0, "late")
-    place.witness.trouble = SimWitness.CALM
+    place.witness.noise = SimWitness.RELIABLE
     place.run(3.0)
     place.write(0, "early")
 
@@ -78,10 +78,10 @@ def test_what_was_kept_comes_back_under_a_higher_version() -> None:
     place = Place()
     place.write(0, "old")
     place.run()
-    place.witness.keep()
+    place.witness.take_backup()
     place.write(1, "new")
     place.run()
 
-    place.witness.put_back()
+    place.witness.restore_backup()
 
     assert (place.witness.version, place.witness.record) == (3, "old")

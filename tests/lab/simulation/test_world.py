@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from lab.simulation.net import End, Link, Network, Weather
+from lab.simulation.net import Link, LinkEnd, Network, NetworkNoise
 from lab.simulation.world import Clock, World
 
 
@@ -55,7 +55,7 @@ def test_a_clock_tells_when_its_time_comes_in_the_world(rate: float) -> None:
     clock = Clock(world, rate, 1234.5)
     world.run(100.0)
 
-    assert clock.in_world(clock.now) == pytest.approx(100.0)
+    assert clock.to_world_time(clock.now) == pytest.approx(100.0)
     assert clock.now == pytest.approx(1234.5 + rate * 100.0)
 
 
@@ -64,15 +64,15 @@ class Pair:
 
     def __init__(self) -> None:
         self.world = World(1)
-        self.net = Network(self.world, Weather(timeout_s=5.0))
+        self.net = Network(self.world, NetworkNoise(timeout_s=5.0))
         self.heard: dict[str, list[Any]] = {"a": [], "b": []}
         self.ends = {
-            name: End(name, self.heard[name].append, self.heard[name].append) for name in "ab"
+            name: LinkEnd(name, self.heard[name].append, self.heard[name].append) for name in "ab"
         }
         self.link = Link(self.net, "lan", self.ends["a"], self.ends["b"])
 
-    def say(self, *words: str) -> None:
-        for word in words:
+    def say(self, *text: str) -> None:
+        for word in text:
             self.link.send(self.ends["a"], word)
 
 
@@ -172,7 +172,7 @@ def test_cuts_nest_and_count_what_they_hold_up() -> None:
 
 def test_datagrams_are_lost_and_doubled_as_the_weather_says() -> None:
     world = World(1)
-    net, heard = Network(world, Weather(loss=0.2, duplicates=0.3)), list[Any]()
+    net, heard = Network(world, NetworkNoise(loss=0.2, duplicates=0.3)), list[Any]()
     net.listen("b", lambda _, message: heard.append(message))
     for number in range(1000):
         net.send("lan", "a", "b", number)

@@ -4,11 +4,11 @@ import sys
 
 import pytest
 
-from agent.__main__ import options
+from agent.__main__ import parse_args
 from lab.errors import TopologyError
 from lab.topology.installation import agent_options
 from lab.topology.topology import builtin, dump_topology, parse_topology
-from protocol.installation import READY, Edition, Installation, Management
+from protocol.installation import DEFAULT_INSTALLATION, Edition, Installation, Management
 
 LAB = """\
 name: lab
@@ -31,7 +31,7 @@ def test_nodes_are_set_up_as_the_file_says_and_the_others_are_ready() -> None:
     )
     assert nodes["node2"].installation == Installation(Edition.STANDARD, False)
     assert nodes["node3"].installation == Installation(clustering=False)
-    assert nodes["node4"].installation == READY
+    assert nodes["node4"].installation == DEFAULT_INSTALLATION
 
 
 def test_the_cluster_is_formed_of_nodes_that_have_the_feature() -> None:
@@ -49,7 +49,7 @@ def test_bare_nodes_are_of_no_cluster_and_run_no_vms() -> None:
 @pytest.mark.parametrize(
     "installation",
     [
-        READY,
+        DEFAULT_INSTALLATION,
         Installation(Edition.ENTERPRISE, False, (Management.MMC,)),
         Installation(managed_by=()),
     ],
@@ -59,7 +59,7 @@ def test_an_agent_is_told_how_it_is_set_up(
 ) -> None:
     monkeypatch.setattr(sys, "argv", [*AGENT, *agent_options(installation)])
 
-    chosen = options()
+    chosen = parse_args()
 
     told = Installation(Edition(chosen.edition), not chosen.without_clustering, chosen.managed_by)
     assert told == installation

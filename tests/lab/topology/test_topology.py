@@ -8,12 +8,12 @@ from lab.errors import TopologyError
 from lab.topology.checks import check_machine
 from lab.topology.topology import (
     builtin,
-    builtins,
+    builtin_names,
+    builtin_text,
     dump_topology,
     find_topology,
     load_topology,
     parse_topology,
-    text_of,
     topology_schema,
 )
 from protocol.names import Timing, Workload
@@ -203,11 +203,11 @@ def test_of_several_mistakes_the_first_in_the_file_is_named() -> None:
 
 
 def test_the_builtin_topologies_are_whole() -> None:
-    assert builtins() == (
+    assert builtin_names() == (
         *("demo", "four-adapters", "four-nodes", "one-wire", "san-four-nodes", "san-two-nodes"),
         *("sixteen-nodes", "stretched", "two-nodes", "two-nodes-witness"),
     )
-    assert all(builtin(name).name == name for name in builtins())
+    assert all(builtin(name).name == name for name in builtin_names())
     demo = builtin("demo")
     assert list(demo.nodes) == ["node1", "node2", "node3", "node4"]
     by_metric = sorted(demo.networks, key=demo.metrics().__getitem__)
@@ -215,7 +215,7 @@ def test_the_builtin_topologies_are_whole() -> None:
     assert len(builtin("two-nodes").nodes) == 2
 
 
-@pytest.mark.parametrize("text", [WHOLE, SMALL, *map(text_of, builtins())])
+@pytest.mark.parametrize("text", [WHOLE, SMALL, *map(builtin_text, builtin_names())])
 def test_a_topology_survives_being_written_and_read(text: str) -> None:
     topology = parse_topology(text)
     assert parse_topology(dump_topology(topology)) == topology
@@ -253,9 +253,9 @@ def test_a_file_that_is_not_text_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_lab_can_be_called_otherwise_but_not_anyhow() -> None:
-    assert builtin("demo").called("demo-2").name == "demo-2"
+    assert builtin("demo").with_name("demo-2").name == "demo-2"
     with pytest.raises(TopologyError, match="invalid name"):
-        builtin("demo").called("../demo")
+        builtin("demo").with_name("../demo")
 
 
 def test_a_lab_larger_than_the_machine_is_refused() -> None:

@@ -7,7 +7,7 @@ from lab.errors import LabError
 from lab.home import LabRecord, NodeRecord
 from lab.links.impairment import Impairment
 from lab.topology.networks import TrafficClass
-from lab.wires.probe import probes
+from lab.wires.probe import select_probes
 
 TOPOLOGY = """
 name: tiny
@@ -40,23 +40,23 @@ def lab(tmp_path: Path) -> LabRecord:
 
 
 def test_ways_between_nodes_on_which_something_is_set_are_measured(lab: LabRecord) -> None:
-    found = probes(lab, None, None)
+    found = select_probes(lab, None, None)
     ways = [(way.network, way.sender, way.receiver) for way, _, _ in found]
     assert ways == [("csv", "n1", "n2"), ("csv", "n2", "n1")]
-    assert {probe.was_set for _, _, probe in found} == {Impairment(loss=0.01)}
+    assert {probe.impairment for _, _, probe in found} == {Impairment(loss=0.01)}
 
 
 def test_of_a_network_that_is_named_all_ways_are_measured_as_the_class_that_is_named(
     lab: LabRecord,
 ) -> None:
-    found = probes(lab, "lan", "heartbeat")
+    found = select_probes(lab, "lan", "heartbeat")
     assert [kind for _, kind, _ in found] == [TrafficClass.HEARTBEAT] * 2
 
 
 def test_words_that_mean_nothing_are_refused_with_those_that_do(lab: LabRecord) -> None:
     with pytest.raises(LabError, match="lan"):
-        probes(lab, "lam", None)
+        select_probes(lab, "lam", None)
     with pytest.raises(LabError, match="heartbeat"):
-        probes(lab, None, "heartbeats")
+        select_probes(lab, None, "heartbeats")
     with pytest.raises(LabError, match="only unclassified traffic"):
-        probes(replace(lab, fabric="netns"), None, "heartbeat")
+        select_probes(replace(lab, fabric="netns"), None, "heartbeat")

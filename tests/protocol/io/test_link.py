@@ -9,8 +9,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 import pytest
 
 from protocol.errors import FrameTooBig, PeerUnreachable, ProtocolError, Refused
-from protocol.io.link import MESSAGES_PER_TURN, Link, LinkServer, open_link, serve_links
-from protocol.messages import Message, Ping, TurnedAway
+from protocol.io.link import MESSAGES_PER_YIELD, Link, LinkServer, open_link, serve_links
+from protocol.messages import HelloRejected, Message, Ping
 from protocol.names import ClusterId, Term
 
 
@@ -62,11 +62,11 @@ async def test_what_was_sent_before_close_arrives() -> None:
         got.put_nowait(None)
 
     async with linked(collect) as link:
-        await link.send(TurnedAway("enough"))
+        await link.send(HelloRejected("enough"))
         await link.close()
         await link.close()
 
-        assert await got.get() == TurnedAway("enough")
+        assert await got.get() == HelloRejected("enough")
         assert await got.get() is None
 
 
@@ -130,7 +130,7 @@ async def test_a_peer_that_does_not_read_makes_the_sender_wait_and_then_fail() -
         await open_link("127.0.0.1", server.port, send_timeout_s=0.1) as link,
     ):
         with pytest.raises(PeerUnreachable, match="in time"):
-            await send_until_it_fails(link, TurnedAway("x" * 4000))
+            await send_until_it_fails(link, HelloRejected("x" * 4000))
         with pytest.raises(PeerUnreachable, match="closed"):
             await link.send(ping(1))
 
@@ -148,7 +148,7 @@ async def test_a_talkative_peer_leaves_turns_to_other_tasks() -> None:
         counting = asyncio.create_task(count())
         for seq in range(1000):
             await link.send(ping(seq))
-        assert turns >= 1000 // MESSAGES_PER_TURN - 2
+        assert turns >= 1000 // MESSAGES_PER_YIELD - 2
         counting.cancel()
 
 
@@ -285,7 +285,7 @@ async def test_a_silent_peer_is_noticed_by_the_kernel() -> None:
     ]
 
     async def tell(link: Link) -> None:
-        await link.send(TurnedAway(repr([option(link, *which) for which in options])))
+        await link.send(HelloRejected(repr([option(link, *which) for which in options])))
 
     def option(link: Link, level: int, name: int) -> int:
         descriptor = link._writer.get_extra_info("socket").fileno()
@@ -294,7 +294,7 @@ async def test_a_silent_peer_is_noticed_by_the_kernel() -> None:
 
     async with linked(tell) as link:
         assert [option(link, *which) for which in options] == [1, 10_000, 2]
-        assert await link.receive() == TurnedAway("[1, 10000, 2]")
+        assert await link.receive() == HelloRejected("[1, 10000, 2]")
 
 
 @pytest.mark.parametrize("turns", range(6))

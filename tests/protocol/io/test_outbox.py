@@ -37,7 +37,7 @@ async def sending(got: "asyncio.Queue[Message]") -> AsyncIterator[tuple[Link, Ou
 async def test_a_word_goes_without_anybody_who_sends_what_waits() -> None:
     got: asyncio.Queue[Message] = asyncio.Queue()
     async with sending(got) as (_, outbox):
-        outbox.say(ping(1))
+        outbox.put(ping(1))
 
         assert await asyncio.wait_for(got.get(), PATIENCE_S) == ping(1)
         assert len(outbox) == 0
@@ -49,11 +49,11 @@ async def test_what_comes_behind_words_that_wait_waits_too() -> None:
         many: list[Ping] = []
         while len(outbox) < 3:
             many.append(ping(len(many), 4000))
-            outbox.say(many[-1])
+            outbox.put(many[-1])
 
-        sent = asyncio.create_task(outbox.sent())
-        outbox.say(ping(-1 & 0xFFFF))
-        outbox.end()
+        sent = asyncio.create_task(outbox.run())
+        outbox.put(ping(-1 & 0xFFFF))
+        outbox.close()
         await asyncio.wait_for(sent, PATIENCE_S)
 
         async with asyncio.timeout(PATIENCE_S):
@@ -62,16 +62,16 @@ async def test_what_comes_behind_words_that_wait_waits_too() -> None:
 
 async def test_what_no_frame_can_hold_is_told_by_who_sends() -> None:
     async with sending(asyncio.Queue()) as (_, outbox):
-        outbox.say(ping(1, 5000))
+        outbox.put(ping(1, 5000))
 
         with pytest.raises(ProtocolError):
-            await asyncio.wait_for(outbox.sent(), PATIENCE_S)
+            await asyncio.wait_for(outbox.run(), PATIENCE_S)
 
 
 async def test_a_link_that_has_ended_is_told_by_who_sends() -> None:
     async with sending(asyncio.Queue()) as (link, outbox):
         await link.close()
-        outbox.say(ping(1))
+        outbox.put(ping(1))
 
         with pytest.raises(PeerUnreachable):
-            await asyncio.wait_for(outbox.sent(), PATIENCE_S)
+            await asyncio.wait_for(outbox.run(), PATIENCE_S)

@@ -9,23 +9,23 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from protocol.io.realtime import THIS_THREAD, Haste, Precedence, ease, hasten, may_hasten
+from protocol.io.realtime import THIS_THREAD, BoostPriority, ProcessBoost, boost, can_boost, unboost
 from protocol.io.threads import WorkThread
 
-pytestmark = pytest.mark.skipif(not may_hasten(), reason="real-time priority is not allowed here")
+pytestmark = pytest.mark.skipif(not can_boost(), reason="real-time priority is not allowed here")
 
 USUAL, PATIENCE_S = 0, 10.0
 UNPRIVILEGED = """
 import asyncio, os, resource
-from protocol.io.realtime import Haste, may_hasten
+from protocol.io.realtime import ProcessBoost, can_boost
 
 async def main():
     resource.setrlimit(resource.RLIMIT_RTPRIO, (0, 0))
     if os.getuid() == 0:
         os.setuid(65534)
-    haste = Haste()
+    haste = ProcessBoost()
     haste.follow(True)
-    print(may_hasten(), os.sched_getparam(0).sched_priority)
+    print(can_boost(), os.sched_getparam(0).sched_priority)
     haste.follow(False)
 
 import concurrent.futures.thread
@@ -43,24 +43,24 @@ async def thread() -> AsyncIterator[WorkThread]:
     made = WorkThread("test")
     await made.run(precedence)
     yield made
-    await made.end()
+    await made.close()
 
 
 @pytest.fixture
-async def haste() -> AsyncIterator[Haste]:
-    made = Haste(PATIENCE_S)
+async def haste() -> AsyncIterator[ProcessBoost]:
+    made = ProcessBoost(PATIENCE_S)
     yield made
-    made.follow(False)
+    made.set_active(False)
 
 
 async def test_the_loop_and_its_threads_come_first_while_a_guest_waits_and_no_longer(
-    thread: WorkThread, haste: Haste
+    thread: WorkThread, haste: ProcessBoost
 ) -> None:
     for _ in range(2):
-        haste.follow(True)
+        haste.set_active(True)
         assert precedence() > await thread.run(precedence) > USUAL
 
-        haste.follow(False)
+        haste.set_active(False)
         assert precedence() == await thread.run(precedence) == USUAL
 
 
@@ -71,30 +71,30 @@ async def test_it_ends_by_itself_also_under_busy_threads_and_does_not_begin_agai
         while precedence() != USUAL and not stop.is_set():
             pass
 
-    haste, stop = Haste(0.001), threading.Event()
-    haste.follow(True)
+    haste, stop = ProcessBoost(0.001), threading.Event()
+    haste.set_active(True)
     try:
         await asyncio.wait_for(thread.run(work_while_in_haste), PATIENCE_S)
-        haste.follow(True)
+        haste.set_active(True)
         assert precedence() == USUAL
     finally:
         stop.set()
-        haste.follow(False)
+        haste.set_active(False)
 
 
-async def test_what_is_started_in_haste_has_none_of_it(haste: Haste) -> None:
-    haste.follow(True)
+async def test_what_is_started_in_haste_has_none_of_it(haste: ProcessBoost) -> None:
+    haste.set_active(True)
     thread = WorkThread("late")
 
     assert await thread.run(precedence) == USUAL
-    await thread.end()
+    await thread.close()
 
 
 async def test_a_policy_that_somebody_has_chosen_stays(thread: WorkThread) -> None:
     def chosen() -> tuple[bool, int]:
         os.sched_setscheduler(THIS_THREAD, os.SCHED_BATCH, os.sched_param(0))
-        is_hasty = hasten(THIS_THREAD, Precedence.WORKER)
-        ease(THIS_THREAD)
+        is_hasty = boost(THIS_THREAD, BoostPriority.WORKER)
+        unboost(THIS_THREAD)
         return is_hasty, os.sched_getscheduler(THIS_THREAD)
 
     assert await thread.run(chosen) == (False, os.SCHED_BATCH)

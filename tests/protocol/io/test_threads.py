@@ -16,7 +16,7 @@ from protocol.io.threads import WorkThread
 async def thread() -> AsyncIterator[WorkThread]:
     made = WorkThread("test")
     yield made
-    await made.end()
+    await made.close()
 
 
 async def test_work_is_done_in_its_order_and_what_it_raises_goes_to_who_asked(
@@ -35,7 +35,7 @@ async def test_the_loop_goes_on_while_the_thread_is_busy_and_the_work_is_done_la
     thread: WorkThread,
 ) -> None:
     free = threading.Event()
-    first, second = thread.ahead(free.wait), thread.ahead(partial(pow, 2, 5))
+    first, second = thread.run_eagerly(free.wait), thread.run_eagerly(partial(pow, 2, 5))
     assert not second.done()
 
     free.set()
@@ -49,7 +49,7 @@ async def test_what_is_cancelled_before_its_turn_is_not_done(thread: WorkThread)
     thread.run(touched.set).cancel()
 
     free.set()
-    await thread.end()
+    await thread.close()
 
     assert not touched.is_set()
 
@@ -66,7 +66,7 @@ async def test_its_end_waits_for_work_that_nobody_else_waits_for(thread: WorkThr
     await asyncio.to_thread(begun.wait)
     job.cancel()
     asyncio.get_running_loop().call_soon(free.set)
-    await thread.end()
+    await thread.close()
 
     assert over.is_set()
 
@@ -74,7 +74,7 @@ async def test_its_end_waits_for_work_that_nobody_else_waits_for(thread: WorkThr
 async def test_once_it_has_ended_there_is_no_thread(thread: WorkThread) -> None:
     real = await thread.run(threading.current_thread)
 
-    await thread.end()
+    await thread.close()
 
     real.join(10)
     assert not real.is_alive()

@@ -5,8 +5,8 @@ import pytest
 from protocol.iscsi.chap import (
     Challenge,
     Credentials,
-    answer,
     check,
+    compute_response,
     prove,
     read_binary,
     read_challenge,
@@ -19,7 +19,7 @@ CHALLENGE = Challenge(7, bytes(range(16)))
 
 def test_the_sum_is_that_of_the_standard() -> None:
     # MD5 over identifier, secret and challenge (RFC 1994), by another program.
-    assert answer(Challenge(0, b"c"), b"s").hex() == "112bfbfaae11984500cb965b070e1693"
+    assert compute_response(Challenge(0, b"c"), b"s").hex() == "112bfbfaae11984500cb965b070e1693"
 
 
 def test_who_knows_the_secret_is_believed() -> None:

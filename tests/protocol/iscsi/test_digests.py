@@ -2,7 +2,7 @@
 
 import pytest
 
-from protocol.iscsi.digests import digest_of, is_digest_of
+from protocol.iscsi.digests import compute_digest, digest_matches
 
 
 @pytest.mark.parametrize(
@@ -15,6 +15,6 @@ from protocol.iscsi.digests import digest_of, is_digest_of
     ],
 )
 def test_the_examples_of_the_standard(data: bytes, digest: str) -> None:
-    assert digest_of(data).hex() == digest
-    assert digest_of(data[:5], data[5:]).hex() == digest
-    assert is_digest_of(bytes.fromhex(digest), [data])
+    assert compute_digest(data).hex() == digest
+    assert compute_digest(data[:5], data[5:]).hex() == digest
+    assert digest_matches(bytes.fromhex(digest), [data])

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.iscsi.errors import BadName
-from protocol.iscsi.names import checked_name, lun_field, lun_number
+from protocol.iscsi.names import lun_field, lun_number, normalize_name
 from protocol.scsi.capacity import LUN_MAX
 
 
@@ -19,7 +19,7 @@ from protocol.scsi.capacity import LUN_MAX
     ],
 )
 def test_names_of_the_standard_are_names(name: str) -> None:
-    assert checked_name(name) == name.lower()
+    assert normalize_name(name) == name.lower()
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_names_of_the_standard_are_names(name: str) -> None:
 )
 def test_others_are_none(name: str) -> None:
     with pytest.raises(BadName):
-        checked_name(name)
+        normalize_name(name)
 
 
 @given(st.integers(0, LUN_MAX))

@@ -5,14 +5,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from protocol.iscsi.errors import BadNegotiation, BadText
-from protocol.iscsi.negotiation import Agreed, Negotiation, Wishes
+from protocol.iscsi.negotiation import Negotiation, Preferences, SessionParameters
 
 DIGESTS = st.sampled_from(
     [("None",), ("None", "CRC32C"), ("CRC32C", "None"), ("CRC32C", "Other", "None")]
 )
 SIZES = st.integers(512, (1 << 24) - 1)
 WISHES = st.builds(
-    Wishes,
+    Preferences,
     DIGESTS,
     DIGESTS,
     st.booleans(),
@@ -26,7 +26,9 @@ WISHES = st.builds(
 )
 
 
-def negotiated(initiator: Negotiation, target: Negotiation) -> tuple[Agreed, Agreed]:
+def negotiated(
+    initiator: Negotiation, target: Negotiation
+) -> tuple[SessionParameters, SessionParameters]:
     replies = target.take(initiator.offer()) + target.declare()
     assert initiator.take(replies) == []
     assert not initiator.awaited
@@ -34,14 +36,14 @@ def negotiated(initiator: Negotiation, target: Negotiation) -> tuple[Agreed, Agr
 
 
 @given(WISHES, WISHES)
-def test_both_ends_agree(one: Wishes, other: Wishes) -> None:
+def test_both_ends_agree(one: Preferences, other: Preferences) -> None:
     here, there = negotiated(Negotiation(one), Negotiation(other))
 
     assert (here.send_bytes_max, here.receive_bytes_max) == (
         there.receive_bytes_max,
         there.send_bytes_max,
     )
-    same = [name for name in Agreed.__slots__ if not name.endswith("e_bytes_max")]
+    same = [name for name in SessionParameters.__slots__ if not name.endswith("e_bytes_max")]
     for name in set(same) - {"send_bytes_max", "receive_bytes_max"}:
         assert getattr(here, name) == getattr(there, name), name
     assert here.first_burst_bytes_max <= here.burst_bytes_max
@@ -50,17 +52,19 @@ def test_both_ends_agree(one: Wishes, other: Wishes) -> None:
 
 
 def test_what_nobody_speaks_of_has_the_defaults_of_the_standard() -> None:
-    assert Negotiation(Wishes()).agreed == Agreed(receive_bytes_max=Wishes().receive_bytes_max)
+    assert Negotiation(Preferences()).agreed == SessionParameters(
+        receive_bytes_max=Preferences().receive_bytes_max
+    )
 
 
 def test_the_first_digest_of_the_offerer_wins() -> None:
-    target = Negotiation(Wishes(header_digest=("None", "CRC32C")))
+    target = Negotiation(Preferences(header_digest=("None", "CRC32C")))
 
     assert target.take([("HeaderDigest", "CRC32C,None")]) == [("HeaderDigest", "CRC32C")]
 
 
 def test_unknown_keys_and_lists_without_a_common_value_are_answered() -> None:
-    target = Negotiation(Wishes())
+    target = Negotiation(Preferences())
 
     assert target.take([("X-com.example", "1"), ("DataDigest", "MD5"), ("OFMarker", "Yes")]) == [
         ("X-com.example", "NotUnderstood"),
@@ -81,14 +85,14 @@ def test_unknown_keys_and_lists_without_a_common_value_are_answered() -> None:
 )
 def test_values_that_a_key_does_not_allow_are_refused(key: str, value: str) -> None:
     with pytest.raises(BadText):
-        Negotiation(Wishes()).take([(key, value)])
+        Negotiation(Preferences()).take([(key, value)])
 
 
 @pytest.mark.parametrize(
     "answer", [("MaxBurstLength", "2097152"), ("HeaderDigest", "Reject"), ("InitialR2T", "Maybe")]
 )
 def test_an_answer_that_fits_no_offer_is_refused(answer: tuple[str, str]) -> None:
-    initiator = Negotiation(Wishes(header_digest=("CRC32C",)))
+    initiator = Negotiation(Preferences(header_digest=("CRC32C",)))
     initiator.offer()
 
     with pytest.raises((BadNegotiation, BadText)):
@@ -97,4 +101,4 @@ def test_an_answer_that_fits_no_offer_is_refused(answer: tuple[str, str]) -> Non
 
 def test_a_key_is_negotiated_once() -> None:
     with pytest.raises(BadNegotiation, match="twice"):
-        Negotiation(Wishes()).take([("MaxConnections", "1"), ("MaxConnections", "1")])
+        Negotiation(Preferences()).take([("MaxConnections", "1"), ("MaxConnections", "1")])

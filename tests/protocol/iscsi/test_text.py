@@ -9,8 +9,8 @@ from protocol.iscsi.text import (
     TEXT_BYTES_MAX,
     TextCollector,
     read_number,
-    read_once,
     read_text,
+    unique_pairs,
     write_text,
 )
 
@@ -51,7 +51,7 @@ def test_bad_text_is_refused(data: bytes) -> None:
 
 def test_a_key_twice_is_refused_where_it_may_come_once() -> None:
     with pytest.raises(BadText, match="twice"):
-        read_once([("A", "1"), ("A", "1")])
+        unique_pairs([("A", "1"), ("A", "1")])
 
 
 @pytest.mark.parametrize("text", ["", "-1", "0x", "1e3", "9" * 21, "5", "2048"])

@@ -3,7 +3,7 @@
 import asyncio
 from dataclasses import dataclass, field
 
-from protocol.iscsi.negotiation import Negotiation, Wishes
+from protocol.iscsi.negotiation import Negotiation, Preferences
 from protocol.iscsi.parser import PduParser
 from protocol.iscsi.pdus import Pdu, frame
 from protocol.iscsi.requests import LoginRequest, ScsiCommand
@@ -37,7 +37,7 @@ class Talk:
 
     async def log_in(self, name: str, digests: bool = False) -> None:
         kinds = ("CRC32C",) if digests else ("None",)
-        mine = Negotiation(Wishes(header_digest=kinds, data_digest=kinds))
+        mine = Negotiation(Preferences(header_digest=kinds, data_digest=kinds))
         pairs = [("InitiatorName", name), ("TargetName", TARGET), *mine.offer()]
         await self.say(
             LoginRequest(b"\x80\0\0\0\0\1", 0, 1, 0, 1, 0, 1, 3, True, data=write_text(pairs))

@@ -49,7 +49,7 @@ def test_where_python_has_no_flags_for_writes_the_file_is_flushed(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     flushed = list[int]()
-    monkeypatch.setattr(lun_file, "HAS_FLAGS", False)
+    monkeypatch.setattr(lun_file, "HAS_RWF_FLAGS", False)
     monkeypatch.setattr(os, "fdatasync", flushed.append)
     with LunFile.open(path) as file:
         file.write(0, [b"a" * 512])

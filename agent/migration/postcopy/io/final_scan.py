@@ -4,12 +4,12 @@ from dataclasses import dataclass
 
 from agent.memory.page_runs import Runs
 from agent.migration.io.dirty_pages import DirtyPages
-from agent.migration.postcopy.wire import LatePages, late_of
+from agent.migration.postcopy.wire import LatePages, split_late_pages
 from protocol.names import VmSpec
 
 
 @dataclass(frozen=True, slots=True)
-class LastLook:
+class FinalScan:
     """The inputs of the scan.
 
     `discarded`: the pages that the target was already told to discard.
@@ -18,10 +18,10 @@ class LastLook:
     round: int
     dirty: DirtyPages
     spec: VmSpec
-    named: Runs
+    discarded: Runs
     most_pages: int
 
-    def late(self) -> LatePages:
+    def run(self) -> LatePages:
         """Scan the paused guest's memory. Blocks, so call it in a thread."""
         unsent = self.dirty.begin(self.round, is_last=True)
-        return late_of(unsent, self.named, self.spec, self.most_pages)
+        return split_late_pages(unsent, self.discarded, self.spec, self.most_pages)

@@ -18,18 +18,18 @@ import numpy as np
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import NO_PAGES, Pages, Runs, batches, union
 from agent.migration.postcopy import wire
-from agent.migration.postcopy.io.final_scan import LastLook
-from agent.migration.postcopy.scheduler import PullOrder
-from agent.migration.stream.io.pages import gather, room_for, zeros_of
+from agent.migration.postcopy.io.final_scan import FinalScan
+from agent.migration.postcopy.scheduler import PageScheduler
+from agent.migration.stream.io.pages import allocate_buffer, find_zeros, gather
 from agent.migration.stream.token_bucket import TokenBucket, batch_pages
 from protocol.errors import BadBatch, ClusterError
 from protocol.framing import FrameReader
 from protocol.messages import (
     Abandoned,
     Message,
+    OutstandingPages,
+    PageRequest,
     PagesComplete,
-    PagesLacking,
-    PagesWanted,
     RoundRecord,
 )
 from protocol.names import PAGE_BYTES, AttemptId
@@ -37,10 +37,10 @@ from protocol.names import PAGE_BYTES, AttemptId
 PUSH_PAGES = 128
 """Pages per background batch, which bounds how long a faulted page waits."""
 
-_LOOK_MS = 200
+_IDLE_POLL_MS = 200
 
 
-class Ending(enum.Enum):
+class CloseReason(enum.Enum):
     """Why a connection ended."""
 
     COMPLETE = "the target has all pages"
@@ -55,76 +55,78 @@ class PageServer:
     """
 
     def __init__(
-        self, attempt: AttemptId, memory: VmMemory, is_unwanted: Callable[[], bool]
+        self, attempt: AttemptId, memory: VmMemory, is_vm_gone: Callable[[], bool]
     ) -> None:
         self._attempt = attempt
         self._array = memory.array
-        self._is_unwanted = is_unwanted
+        self._is_vm_gone = is_vm_gone
         self._bucket = TokenBucket(0, time.monotonic())
-        self._order = PullOrder(memory.pages, PUSH_PAGES)
-        self._room = room_for(wire.PAGES_MAX)
+        self._scheduler = PageScheduler(memory.pages, PUSH_PAGES)
+        self._buffer = allocate_buffer(wire.PAGES_MAX)
         self._began_s: float | None = None
         self._sent = self._zero = self._wire_bytes = 0
         self._cpu_s = 0.0
         self._waits = 0, 0.0, 0.0
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         self._sock: socket.socket | None = None
         self._late: wire.LatePages | None = None
 
-    def send_late(self, look: LastLook) -> Runs:
+    def send_late_pages(self, scan: FinalScan) -> Runs:
         """Run the final scan and send the late pages, now and first on each later connection.
         Blocks.
 
         Return all pages that the target will be missing. Raises `OSError` if dirty tracking fails.
         """
-        late = look.late()
-        with self._turn:
+        late = scan.run()
+        with self._lock:
             self._late = late
             if self._sock is not None:
                 with contextlib.suppress(OSError):  # the serving thread notices and reconnects
-                    self._say_late(self._sock, late)
-        return union(look.named, late.absent)
+                    self._write_late_pages(self._sock, late)
+        return union(scan.discarded, late.absent)
 
     def serve(
         self, sock: socket.socket, stop: threading.Event, rate_bytes_per_s: int = 0
-    ) -> tuple[Ending, str]:
+    ) -> tuple[CloseReason, str]:
         """Serve until the connection ends, `stop` is set or the socket is shut down."""
-        self._order.begin_anew()
-        self._order.push_pages = batch_pages(rate_bytes_per_s, PAGE_BYTES, PUSH_PAGES)
+        self._scheduler.reset()
+        self._scheduler.push_pages = batch_pages(rate_bytes_per_s, PAGE_BYTES, PUSH_PAGES)
         self._bucket = TokenBucket(rate_bytes_per_s, time.monotonic())
         began_s = time.thread_time()
         try:
             return self._serve(sock, stop)
         finally:
-            with self._turn:
+            with self._lock:
                 self._sock = None
             self._cpu_s += time.thread_time() - began_s
 
-    def _serve(self, sock: socket.socket, stop: threading.Event) -> tuple[Ending, str]:
+    def _serve(self, sock: socket.socket, stop: threading.Event) -> tuple[CloseReason, str]:
         reader, poll = FrameReader(), select.poll()
         poll.register(sock, select.POLLIN)
         try:
-            with self._turn:
+            with self._lock:
                 self._sock = sock
                 if self._late is not None:
-                    self._say_late(sock, self._late)
+                    self._write_late_pages(sock, self._late)
             while not stop.is_set():
-                if poll.poll(self._patience_ms()):
+                if poll.poll(self._poll_timeout_ms()):
                     data = sock.recv(64 * 1024)
                     if not data:
-                        return Ending.BROKEN, "the target closed the connection."
+                        return CloseReason.BROKEN, "the target closed the connection."
                     for message in reader.feed(data):
-                        if (ending := self._hear(message)) is not None:
-                            return ending
-                elif self._began_s is None and self._is_unwanted():
-                    return Ending.OVER, "the VM no longer exists on the source."
+                        if (result := self._on_message(message)) is not None:
+                            return result
+                elif self._began_s is None and self._is_vm_gone():
+                    return CloseReason.OVER, "the VM no longer exists on the source."
                 self._send_next(sock)
         except (OSError, ClusterError) as error:
-            broke = f"the post-copy connection broke: {error}."
-            return self._last_word(sock, reader) or (Ending.BROKEN, broke)
-        return Ending.OVER, "the source ended the transfer."
+            description = f"the post-copy connection broke: {error}."
+            return self._read_final_message(sock, reader) or (CloseReason.BROKEN, description)
+        return CloseReason.OVER, "the source ended the transfer."
 
-    def _last_word(self, sock: socket.socket, reader: FrameReader) -> tuple[Ending, str] | None:
+    def _read_final_message(
+        self, sock: socket.socket, reader: FrameReader
+    ) -> tuple[CloseReason, str] | None:
         """Look for the target's final message after an error.
 
         A target that aborts sends a message and disconnects, and a sender sees the disconnect
@@ -133,8 +135,8 @@ class PageServer:
         with contextlib.suppress(OSError, ClusterError):
             while data := sock.recv(64 * 1024, socket.MSG_DONTWAIT):
                 for message in reader.feed(data):
-                    if (ending := self._hear(message)) is not None:
-                        return ending
+                    if (result := self._on_message(message)) is not None:
+                        return result
         return None
 
     def record(self, number: int) -> RoundRecord:
@@ -155,19 +157,19 @@ class PageServer:
 
     # ---- Requests
 
-    def _hear(self, message: Message) -> tuple[Ending, str] | None:
+    def _on_message(self, message: Message) -> tuple[CloseReason, str] | None:
         match message:
-            case PagesLacking(_, first, bitmap, is_last):
-                self._order.told(first, bitmap, is_last)
+            case OutstandingPages(_, first, bitmap, is_last):
+                self._scheduler.add_bitmap(first, bitmap, is_last)
                 if is_last:
                     self._began_s = self._began_s or time.monotonic()
-            case PagesWanted(_, pages):
-                self._order.wanted(pages)
+            case PageRequest(_, pages):
+                self._scheduler.add_faults(pages)
             case PagesComplete(_, awaited_pages, median_wait_s, p99_wait_s):
                 self._waits = awaited_pages, median_wait_s, p99_wait_s
-                return Ending.COMPLETE, "the target has all pages."
+                return CloseReason.COMPLETE, "the target has all pages."
             case Abandoned(_, reason):
-                return Ending.OVER, f"the target aborted: {reason}"
+                return CloseReason.OVER, f"the target aborted: {reason}"
             case _:
                 raise BadBatch(
                     f"unexpected message {type(message).__name__} on the post-copy connection"
@@ -176,33 +178,33 @@ class PageServer:
 
     # ---- Sending
 
-    def _say_late(self, sock: socket.socket, late: wire.LatePages) -> None:
-        for numbers in (part.numbers() for part in batches(late.travel, wire.PAGES_MAX)):
-            content = gather(self._array, numbers, self._room)
+    def _write_late_pages(self, sock: socket.socket, late: wire.LatePages) -> None:
+        for numbers in (part.numbers() for part in batches(late.to_send, wire.PAGES_MAX)):
+            content = gather(self._array, numbers, self._buffer)
             self._send_batch(sock, wire.Kind.LATE, numbers, content)
         for part in batches(late.absent, wire.PAGES_MAX):
             self._send_batch(sock, wire.Kind.ABSENT, part.numbers())
         self._send_batch(sock, wire.Kind.LATE_ENDED, NO_PAGES)
-        self._sent += late.travel.pages
+        self._sent += late.to_send.pages
 
-    def _patience_ms(self) -> float:
-        if not self._order.left:
-            return _LOOK_MS
-        return 0 if self._order.is_waited_for else self._owed_s() * 1000
+    def _poll_timeout_ms(self) -> float:
+        if not self._scheduler.remaining:
+            return _IDLE_POLL_MS
+        return 0 if self._scheduler.has_faults else self._rate_wait_s() * 1000
 
-    def _owed_s(self) -> float:
+    def _rate_wait_s(self) -> float:
         return self._bucket.wait_s(time.monotonic())
 
     def _send_next(self, sock: socket.socket) -> None:
-        if self._order.is_waited_for or self._owed_s() == 0:
-            numbers = self._order.take()
+        if self._scheduler.has_faults or self._rate_wait_s() == 0:
+            numbers = self._scheduler.take()
             if len(numbers):
                 self._send(sock, numbers)
 
     def _send(self, sock: socket.socket, numbers: Pages) -> None:
         self._sent += len(numbers)
-        content = gather(self._array, numbers, self._room)
-        is_zero = zeros_of(content)
+        content = gather(self._array, numbers, self._buffer)
+        is_zero = find_zeros(content)
         if is_zero is not None:
             self._zero += int(np.count_nonzero(is_zero))
             self._send_batch(sock, wire.Kind.ZEROS, numbers[is_zero])
@@ -215,7 +217,7 @@ class PageServer:
         sock: socket.socket,
         kind: wire.Kind,
         numbers: Pages,
-        payload: wire.Content = wire.NOTHING,
+        payload: wire.Content = wire.NO_PAYLOAD,
     ) -> None:
         head = wire.encode(self._attempt, kind, numbers, payload)
         sock.sendall(head, socket.MSG_MORE if len(payload) else 0)

@@ -9,11 +9,11 @@ import socket
 from protocol.errors import PeerUnreachable
 
 BUFFER_BYTES = 512 * 1024
-_SILENCE_S = 5
+_PEER_TIMEOUT_S = 5
 """How long sent data or keepalive probes may go unacknowledged."""
 
 
-def tuned(sock: socket.socket) -> None:
+def configure_socket(sock: socket.socket) -> None:
     """Set the socket options. Call this before connecting, or right after accepting."""
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_BYTES)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_BYTES)
@@ -22,8 +22,8 @@ def tuned(sock: socket.socket) -> None:
         (socket.TCP_NODELAY, 1),
         (socket.TCP_KEEPIDLE, 1),
         (socket.TCP_KEEPINTVL, 1),
-        (socket.TCP_KEEPCNT, _SILENCE_S - 1),
-        (socket.TCP_USER_TIMEOUT, _SILENCE_S * 1000),
+        (socket.TCP_KEEPCNT, _PEER_TIMEOUT_S - 1),
+        (socket.TCP_USER_TIMEOUT, _PEER_TIMEOUT_S * 1000),
     ):
         sock.setsockopt(socket.IPPROTO_TCP, option, value)
 

@@ -13,24 +13,24 @@ from functools import partial
 from agent.actions import Connect
 from agent.events import Event, MemoryDigested, PeerLost
 from agent.io.clock import boottime
-from agent.memory.io.dirty_tracker import why_untracked
+from agent.memory.io.dirty_tracker import describe_tracking_error
 from agent.memory.page_runs import Runs
 from agent.migration.io import handshake
-from agent.migration.postcopy.events import PullBroke, PullJoined, PullServed
-from agent.migration.postcopy.io.final_scan import LastLook
-from agent.migration.postcopy.io.page_server import Ending, PageServer
-from agent.migration.postcopy.io.socket_options import tuned
-from agent.vm.io.instance import Vm
+from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
+from agent.migration.postcopy.io.final_scan import FinalScan
+from agent.migration.postcopy.io.page_server import CloseReason, PageServer
+from agent.migration.postcopy.io.socket_options import configure_socket
+from agent.vm.io.instance import VmInstance
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.io.threads import WorkThread
-from protocol.messages import PullGreeting
+from protocol.messages import PostcopyHello
 from protocol.names import NetworkName, Verify
 
-CONNECT_WITHIN_S = 3.0
-AGAIN_S = 0.1
+CONNECT_TIMEOUT_S = 3.0
+RETRY_INTERVAL_S = 0.1
 
 
-class Serving:
+class PostcopySource:
     """The post-copy connection of one attempt. It reconnects until it is closed."""
 
     def __init__(
@@ -38,62 +38,62 @@ class Serving:
         order: Connect,
         rates: Iterable[tuple[NetworkName, int]],
         addresses: Mapping[NetworkName, str],
-        vm: Vm,
+        vm: VmInstance,
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
-        trust: ssl.SSLContext | None = None,
+        tls: ssl.SSLContext | None = None,
     ) -> None:
         assert vm.memory is not None, "the VM has no memory"
         self.attempt = order.attempt
         self._order = order
         self._rates = dict(rates)
         self._addresses = addresses
-        self._trust = trust
+        self._tls = tls
         self._vm = vm
         self._feed = feed
         self._spawn = spawn
         self._server = PageServer(order.attempt, vm.memory, lambda: vm.is_ending)
         self._stop = threading.Event()
-        self._first = asyncio.Event()
+        self._first_connected = asyncio.Event()
         self._sock: socket.socket | None = None
-        self._why_not = "not attempted yet"
-        self._look: asyncio.Future[Runs] | None = None
-        self._job = spawn(self._keep())
+        self._last_error = "not attempted yet"
+        self._scan: asyncio.Future[Runs] | None = None
+        self._job = spawn(self._run())
         self.round = 0
         """The round number under which the served pages are recorded."""
 
-    async def joined(self) -> None:
+    async def wait_connected(self) -> None:
         """Wait for the first connection. Raises `PeerUnreachable` on timeout."""
         try:
-            async with asyncio.timeout(CONNECT_WITHIN_S):
-                await self._first.wait()
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                await self._first_connected.wait()
         except TimeoutError:
-            why = f"cannot open the post-copy connection ({self._why_not})."
-            raise PeerUnreachable(why) from None
+            message = f"cannot open the post-copy connection ({self._last_error})."
+            raise PeerUnreachable(message) from None
 
-    def tell(self) -> None:
+    def report_state(self) -> None:
         """Emit an event with the connection's current state."""
-        asyncio.get_running_loop().call_soon(self._told_now)
+        asyncio.get_running_loop().call_soon(self._emit_state)
 
-    def _told_now(self) -> None:
+    def _emit_state(self) -> None:
         if not self._stop.is_set():
             attempt = self._order.attempt
-            broken = PullBroke(attempt, self._why_not)
-            self._feed(broken if self._sock is None else PullJoined(attempt))
+            broken = PostcopyDisconnected(attempt, self._last_error)
+            self._feed(broken if self._sock is None else PostcopyConnected(attempt))
 
-    def send_late(self, look: LastLook, thread: WorkThread) -> None:
+    def send_late_pages(self, scan: FinalScan, thread: WorkThread) -> None:
         """Start the final scan and send the late pages.
 
         This starts at once, because the paused guest may be waiting for it. The worker is kept
         alive until the scan is done.
         """
-        self.round = look.round
-        work = thread.run(partial(self._server.send_late, look))
+        self.round = scan.round
+        work = thread.run(partial(self._server.send_late_pages, scan))
         self._vm.use(work)
-        self._vm.look = self._look = work
-        work.add_done_callback(self._looked)
+        self._vm.final_scan = self._scan = work
+        work.add_done_callback(self._on_scan_done)
 
-    def _looked(self, work: asyncio.Future[Runs]) -> None:
+    def _on_scan_done(self, work: asyncio.Future[Runs]) -> None:
         """Close the connection if the scan failed, so that the target notices the loss of its
         source.
         """
@@ -105,12 +105,12 @@ class Serving:
 
         Completes with `MemoryDigested` or `PeerLost`.
         """
-        if self._look is None:
+        if self._scan is None:
             return  # the VM's loss is reported separately
         try:
-            missing = await asyncio.shield(self._look)
+            missing = await asyncio.shield(self._scan)
         except OSError as error:
-            self._feed(PeerLost(self.attempt, why_untracked(error)))
+            self._feed(PeerLost(self.attempt, describe_tracking_error(error)))
             return
         if not self._vm.is_ending:
             began_s = boottime()
@@ -125,34 +125,36 @@ class Serving:
                 self._sock.shutdown(socket.SHUT_RDWR)
         else:
             self._job.cancel()
-        jobs = (self._job,) if self._look is None else (self._job, self._look)
+        jobs = (self._job,) if self._scan is None else (self._job, self._scan)
         await asyncio.gather(*jobs, return_exceptions=True)
 
-    async def _keep(self) -> None:
+    async def _run(self) -> None:
         attempt = self._order.attempt
         while not self._stop.is_set():
             try:
                 self._sock, rate = await self._connect()
             except ClusterError as error:
-                self._why_not = str(error)
-                await asyncio.sleep(AGAIN_S)
+                self._last_error = str(error)
+                await asyncio.sleep(RETRY_INTERVAL_S)
                 continue
             with self._sock:
-                self._first.set()
-                self._feed(PullJoined(attempt))
+                self._first_connected.set()
+                self._feed(PostcopyConnected(attempt))
                 job = asyncio.create_task(
                     asyncio.to_thread(self._server.serve, self._sock, self._stop, rate)
                 )
                 self._vm.use(job)
-                ending, self._why_not = await asyncio.shield(job)
+                close_reason, self._last_error = await asyncio.shield(job)
             self._sock = None
             if self._stop.is_set():
                 return
-            if ending is Ending.COMPLETE:
-                self._feed(PullServed(attempt, self._server.record(self.round)))
+            if close_reason is CloseReason.COMPLETE:
+                self._feed(PostcopyServed(attempt, self._server.record(self.round)))
                 return
-            self._feed(PullBroke(attempt, self._why_not, ending is Ending.OVER))
-            if ending is Ending.OVER:
+            self._feed(
+                PostcopyDisconnected(attempt, self._last_error, close_reason is CloseReason.OVER)
+            )
+            if close_reason is CloseReason.OVER:
                 return
 
     async def _connect(self) -> tuple[socket.socket, int]:
@@ -161,29 +163,31 @@ class Serving:
         Return the socket and that network's rate limit.
         """
         order, failures = self._order, []
-        there = dict(order.target.endpoint.addresses)
+        remote = dict(order.target.endpoint.addresses)
         for network in order.networks:
-            if network not in there or network not in self._addresses:
+            if network not in remote or network not in self._addresses:
                 continue
             try:
-                async with asyncio.timeout(CONNECT_WITHIN_S):
-                    sock = await self._try(network, there[network])
+                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                    sock = await self._connect_on(network, remote[network])
                     return sock, self._rates.get(network, 0)
             except (ClusterError, TimeoutError) as error:
                 failures.append(f"{network}: {str(error) or 'timed out'}")
         raise PeerUnreachable("; ".join(failures) or "no network to try")
 
-    async def _try(self, network: NetworkName, address: str) -> socket.socket:
+    async def _connect_on(self, network: NetworkName, address: str) -> socket.socket:
         order = self._order
-        there = (address, order.target.endpoint.migration_port)
-        here, words = self._addresses[network], _greeting(order)
-        sock, _ = await handshake.knock(here, order.target.node, there, words, tuned, self._trust)
+        remote = (address, order.target.endpoint.migration_port)
+        local, greeting = self._addresses[network], _build_greeting(order)
+        sock, _ = await handshake.connect(
+            local, order.target.node, remote, greeting, configure_socket, self._tls
+        )
         sock.setblocking(True)
         return sock
 
 
-def _greeting(order: Connect) -> PullGreeting:
-    return PullGreeting(
+def _build_greeting(order: Connect) -> PostcopyHello:
+    return PostcopyHello(
         order.cluster,
         order.attempt,
         order.vm,

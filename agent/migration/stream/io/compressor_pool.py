@@ -8,12 +8,12 @@ import queue
 from collections.abc import Iterator, Sequence
 
 from agent.memory.page_runs import Content
-from agent.migration.stream.compression import Packer
+from agent.migration.stream.compression import Compressor
 
 THREADS_MAX = 4
 
 
-class Packers:
+class CompressorPool:
     """Compressors shared by a sender's streams.
 
     Each stream's thread works alongside the helpers.
@@ -24,9 +24,9 @@ class Packers:
         self._helpers = max(0, min(THREADS_MAX, processors) - streams)
         # Pooled instead of per-thread: rounds run on any free thread, and each would keep its own
         # tables.
-        self._free: queue.LifoQueue[Packer] = queue.LifoQueue()
+        self._free: queue.LifoQueue[Compressor] = queue.LifoQueue()
         for _ in range(processors):
-            self._free.put(Packer())
+            self._free.put(Compressor())
         self._pool: concurrent.futures.ThreadPoolExecutor | None = None
         if self._helpers:
             # The threads start on demand and exit when the pool is garbage-collected.
@@ -37,16 +37,16 @@ class Packers:
         """How many threads can work on one batch."""
         return self._helpers + 1
 
-    def pack(self, pieces: Sequence[Content], level: int) -> list[bytes | None]:
+    def compress(self, pieces: Sequence[Content], level: int) -> list[bytes | None]:
         """Return a frame for each piece, or None where compression would save almost nothing."""
-        found: list[bytes | None] = [None] * len(pieces)
-        left = collections.deque(range(len(pieces)))
+        frames: list[bytes | None] = [None] * len(pieces)
+        pending = collections.deque(range(len(pieces)))
 
         def work() -> None:
-            with self._packer() as packer, contextlib.suppress(IndexError):
+            with self._borrow() as compressor, contextlib.suppress(IndexError):
                 while True:
-                    place = left.popleft()
-                    found[place] = packer.pack(pieces[place], level)
+                    index = pending.popleft()
+                    frames[index] = compressor.compress(pieces[index], level)
 
         jobs = []
         if self._pool is not None:
@@ -55,12 +55,12 @@ class Packers:
         for job in jobs:
             if not job.cancel():  # a job that never started has no work left
                 job.result()
-        return found
+        return frames
 
     @contextlib.contextmanager
-    def _packer(self) -> Iterator[Packer]:
-        packer = self._free.get()
+    def _borrow(self) -> Iterator[Compressor]:
+        compressor = self._free.get()
         try:
-            yield packer
+            yield compressor
         finally:
-            self._free.put(packer)
+            self._free.put(compressor)

@@ -32,7 +32,7 @@ Vectors = NDArray[np.void]
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-class _Message(ctypes.Structure):
+class _MsgHdr(ctypes.Structure):
     """`struct msghdr`."""
 
     _fields_ = (
@@ -64,14 +64,14 @@ class Stream:
         self._sock = sock
         self._closing = False
         self._lock = threading.Lock()
-        _tune(sock, progress_timeout_s)
+        _configure_socket(sock, progress_timeout_s)
 
     def send(self, data: bytes | memoryview, *, more: bool = False) -> None:
         """Send all of `data`.
 
         `more` sets MSG_MORE, so that the pages that follow share its segment.
         """
-        with self._errors():
+        with self._translate_errors():
             self._sock.sendall(data, socket.MSG_MORE if more else 0)
 
     def send_vectors(self, vectors: Vectors) -> None:
@@ -83,21 +83,21 @@ class Stream:
 
         The peer may see writes made before it reads the data.
         """
-        with self._errors():
+        with self._translate_errors():
             end = offset + count
             while offset < end:
                 offset += os.sendfile(self._sock.fileno(), fd, offset, end - offset)
 
-    def await_bytes(self) -> None:
+    def wait_readable(self) -> None:
         """Wait without a timeout for data or end of stream."""
-        with self._errors():
+        with self._translate_errors():
             poll = select.poll()
             poll.register(self._sock, select.POLLIN)
             poll.poll()
 
     def receive_into(self, target: memoryview) -> None:
         """Fill `target` completely, or raise."""
-        with self._errors():
+        with self._translate_errors():
             got = 0
             while got < len(target):
                 count = self._sock.recv_into(target[got:], 0, socket.MSG_WAITALL)
@@ -123,14 +123,16 @@ class Stream:
             self._sock.close()
 
     def _transfer(self, call: "ctypes._NamedFuncPointer", vectors: Vectors, flags: int) -> None:
-        with self._errors():
+        with self._translate_errors():
             for first in range(0, len(vectors), VECTORS_MAX):
-                left = vectors[first : first + VECTORS_MAX]
-                while len(left):
-                    left = rest_of(left, _move(call, self._sock.fileno(), left, flags))
+                remaining = vectors[first : first + VECTORS_MAX]
+                while len(remaining):
+                    remaining = advance_vectors(
+                        remaining, _call_msg(call, self._sock.fileno(), remaining, flags)
+                    )
 
     @contextlib.contextmanager
-    def _errors(self) -> Iterator[None]:
+    def _translate_errors(self) -> Iterator[None]:
         """Translate socket errors into `StreamClosed` or `PeerUnreachable`."""
         try:
             yield
@@ -138,12 +140,12 @@ class Stream:
             if self._closing:
                 raise StreamClosed("the stream was closed locally") from exc
             if isinstance(exc, BlockingIOError):
-                silence = f"a page stream made no progress for {self.progress_timeout_s:g} s"
-                raise PeerUnreachable(silence) from exc
+                message = f"a page stream made no progress for {self.progress_timeout_s:g} s"
+                raise PeerUnreachable(message) from exc
             raise PeerUnreachable(f"a page stream broke: {exc}") from exc
 
 
-def rest_of(vectors: Vectors, moved_bytes: int) -> Vectors:
+def advance_vectors(vectors: Vectors, moved_bytes: int) -> Vectors:
     """Return the vectors that remain after `moved_bytes`, without modifying the input."""
     ends = np.cumsum(vectors["bytes"])
     first = int(np.searchsorted(ends, moved_bytes, side="right"))
@@ -156,8 +158,8 @@ def rest_of(vectors: Vectors, moved_bytes: int) -> Vectors:
     return rest
 
 
-def _move(call: "ctypes._NamedFuncPointer", fd: int, vectors: Vectors, flags: int) -> int:
-    message = _Message(vectors=vectors.ctypes.data, vector_count=len(vectors))
+def _call_msg(call: "ctypes._NamedFuncPointer", fd: int, vectors: Vectors, flags: int) -> int:
+    message = _MsgHdr(vectors=vectors.ctypes.data, vector_count=len(vectors))
     while True:
         moved: int = call(fd, ctypes.byref(message), flags)
         if moved > 0:
@@ -169,13 +171,13 @@ def _move(call: "ctypes._NamedFuncPointer", fd: int, vectors: Vectors, flags: in
             raise OSError(code, os.strerror(code))
 
 
-def _tune(sock: socket.socket, progress_timeout_s: float) -> None:
+def _configure_socket(sock: socket.socket, progress_timeout_s: float) -> None:
     """Set blocking mode, timeouts and TCP_NODELAY. Buffer sizes are left to kernel autotuning."""
     sock.setblocking(True)
     seconds = int(progress_timeout_s)
-    patience = struct.pack("@ll", seconds, max(1, int((progress_timeout_s - seconds) * 1e6)))
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, patience)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, patience)
+    timeval = struct.pack("@ll", seconds, max(1, int((progress_timeout_s - seconds) * 1e6)))
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, timeval)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, timeval)
     if sock.family in (socket.AF_INET, socket.AF_INET6):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # The host may forbid this algorithm, which only makes the stream slower.

@@ -5,11 +5,11 @@ import time
 
 from agent.migration.stream.token_bucket import TokenBucket
 
-SLICE_S = 0.05
+POLL_INTERVAL_S = 0.05
 """The longest that a waiting thread takes to notice `release`."""
 
 
-class Pace:
+class Pacer:
     """A thread-safe token bucket."""
 
     def __init__(self, rate_bytes_per_s: int) -> None:
@@ -25,7 +25,7 @@ class Pace:
         while not self._released:
             with self._lock:
                 left_s = self._bucket.wait_s(time.monotonic())
-            if left_s <= 0 or stop.wait(min(left_s, SLICE_S)):
+            if left_s <= 0 or stop.wait(min(left_s, POLL_INTERVAL_S)):
                 return
 
     def spend(self, sent_bytes: int) -> None:

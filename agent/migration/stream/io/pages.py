@@ -8,7 +8,7 @@ import xxhash
 from numpy.typing import NDArray
 
 from agent.memory.page_runs import Content, PageMap, Pages, Runs, batches
-from agent.migration.stream.batches import PIECE_PAGES, checksum_of
+from agent.migration.stream.batches import PIECE_PAGES, page_checksum
 from agent.migration.stream.encoding import pages_at
 from agent.migration.stream.io.connection import IOVEC, Vectors
 from protocol.names import PAGE_BYTES
@@ -29,7 +29,7 @@ class PageStore(Protocol):
     def fd(self) -> int: ...
 
 
-def vectors_of(runs: Runs, array: NDArray[np.uint64]) -> Vectors:
+def build_iovecs(runs: Runs, array: NDArray[np.uint64]) -> Vectors:
     """Return the iovec array for these runs. `array` must outlive it."""
     vectors = np.empty(len(runs), dtype=IOVEC)
     vectors["base"] = array.ctypes.data + runs.starts * PAGE_BYTES
@@ -37,38 +37,38 @@ def vectors_of(runs: Runs, array: NDArray[np.uint64]) -> Vectors:
     return vectors
 
 
-def sums_in(array: NDArray[np.uint64], runs: Runs) -> list[int]:
+def piece_checksums(array: NDArray[np.uint64], runs: Runs) -> list[int]:
     """Return the checksum of each piece of a batch, computed in place."""
     if len(runs) > 1:
-        return [checksum_in(array, piece) for piece in batches(runs, PIECE_PAGES)]
-    first, behind = int(runs.starts[0]), int(runs.ends[0])
-    places = range(first, behind, PIECE_PAGES)
-    return [checksum_of(array[at : min(at + PIECE_PAGES, behind)]) for at in places]
+        return [checksum_in_place(array, piece) for piece in batches(runs, PIECE_PAGES)]
+    first, end = int(runs.starts[0]), int(runs.ends[0])
+    starts = range(first, end, PIECE_PAGES)
+    return [page_checksum(array[at : min(at + PIECE_PAGES, end)]) for at in starts]
 
 
-def checksum_in(array: NDArray[np.uint64], runs: Runs) -> int:
+def checksum_in_place(array: NDArray[np.uint64], runs: Runs) -> int:
     """Return the checksum of these pages, computed in place.
 
     It equals that of a contiguous copy.
     """
-    stretches = zip(runs.starts.tolist(), runs.ends.tolist(), strict=True)
+    ranges = zip(runs.starts.tolist(), runs.ends.tolist(), strict=True)
     if len(runs) == 1:
-        ((first, behind),) = stretches
-        return checksum_of(array[first:behind])
+        ((first, end),) = ranges
+        return page_checksum(array[first:end])
     hashed = xxhash.xxh3_64()
-    for first, behind in stretches:
-        hashed.update(array[first:behind].data)
+    for first, end in ranges:
+        hashed.update(array[first:end].data)
     return hashed.intdigest() or 1
 
 
-def room_for(pages: int) -> Content:
+def allocate_buffer(pages: int) -> Content:
     """Allocate a pre-faulted buffer, so that its first use does not prolong a guest's pause."""
     return np.ones((pages, PAGE_BYTES // 8), np.uint64)
 
 
-def gather(array: NDArray[np.uint64], numbers: Pages, room: Content) -> Content:
+def gather(array: NDArray[np.uint64], numbers: Pages, buffer: Content) -> Content:
     """Copy these pages, which must lie inside the VM, to the start of `buffer`."""
-    content = room[: len(numbers)]
+    content = buffer[: len(numbers)]
     if len(numbers) and numbers[-1] - numbers[0] == len(numbers) - 1:
         content[:] = array[numbers[0] : numbers[-1] + 1]
         return content
@@ -77,26 +77,28 @@ def gather(array: NDArray[np.uint64], numbers: Pages, room: Content) -> Content:
     return content
 
 
-def zeros_of(content: Content) -> PageMap | None:
+def find_zeros(content: Content) -> PageMap | None:
     """Return a mask of the all-zero pages, or None in the common case that there are none."""
-    return _zeros(content[:, 0], lambda which: pages_at(content, which))
+    return _zero_mask(content[:, 0], lambda indexes: pages_at(content, indexes))
 
 
-def zeros_in(array: NDArray[np.uint64], runs: Runs) -> PageMap | None:
+def find_zeros_in_place(array: NDArray[np.uint64], runs: Runs) -> PageMap | None:
     """Like `find_zeros`, but in place. Only the few candidate pages are read in full."""
     if len(runs) == 1:
-        return zeros_of(array[int(runs.starts[0]) : int(runs.ends[0])])
+        return find_zeros(array[int(runs.starts[0]) : int(runs.ends[0])])
     numbers = runs.numbers()
-    return _zeros(array[numbers, 0], lambda which: pages_at(array, numbers[which]))
+    return _zero_mask(array[numbers, 0], lambda indexes: pages_at(array, numbers[indexes]))
 
 
-def _zeros(firsts: NDArray[np.uint64], whole: Callable[[Pages], Content]) -> PageMap | None:
+def _zero_mask(
+    first_words: NDArray[np.uint64], read_pages: Callable[[Pages], Content]
+) -> PageMap | None:
     """Test the first word of each page, which rules out nearly all used pages, then the rest."""
-    if firsts.all():
+    if first_words.all():
         return None
-    zero: PageMap = firsts == 0
-    maybe = np.flatnonzero(zero)
-    for first in range(0, len(maybe), PIECE_PAGES):  # in pieces, as scattered pages are copied
-        which = maybe[first : first + PIECE_PAGES]
-        zero[which] = np.bitwise_or.reduce(whole(which), axis=1) == 0
+    zero: PageMap = first_words == 0
+    candidates = np.flatnonzero(zero)
+    for first in range(0, len(candidates), PIECE_PAGES):  # in pieces, as scattered pages are copied
+        indexes = candidates[first : first + PIECE_PAGES]
+        zero[indexes] = np.bitwise_or.reduce(read_pages(indexes), axis=1) == 0
     return zero if zero.any() else None

@@ -13,22 +13,28 @@ from agent.memory import page_runs
 from agent.memory.page_runs import Content, PageMap, Pages, Runs
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
-    DECODED,
+    ENCODED_KINDS,
     PIECE_PAGES,
     STAGED_PAGES_MAX,
-    SUMS_BEHIND,
-    UNANSWERED_MAX,
+    TRAILER_KINDS,
+    UNACKED_MAX,
     Header,
     Kind,
-    checksum_of,
-    decode_sums,
-    encode_answer,
-    sums_bytes,
+    decode_checksums,
+    encode_reply,
+    page_checksum,
+    trailer_bytes,
 )
 from agent.migration.stream.encoding import Decoder
 from agent.migration.stream.io.connection import StreamClosed
-from agent.migration.stream.io.pages import PageStore, checksum_in, gather, sums_in, vectors_of
-from agent.migration.stream.io.tls_connection import stream_over
+from agent.migration.stream.io.pages import (
+    PageStore,
+    build_iovecs,
+    checksum_in_place,
+    gather,
+    piece_checksums,
+)
+from agent.migration.stream.io.tls_connection import create_stream
 from protocol.errors import BadBatch, ClusterError
 from protocol.names import AttemptId
 from protocol.units import plural
@@ -53,17 +59,17 @@ class StreamFailed:
     error: ClusterError
 
 
-Arrival = RoundReceived | StreamFailed
+StreamEvent = RoundReceived | StreamFailed
 
 
 @dataclass(slots=True)
-class _Tally:
+class _RoundCounters:
     """Counters for one stream in one round."""
 
     pages: int = 0
     zero_pages: int = 0
     wire_bytes: int = 0
-    doubted_pages: int = 0
+    mismatched_pages: int = 0
     """Pages that failed their checksum and will be sent again."""
 
 
@@ -82,7 +88,7 @@ class PageReceiver:
         store: PageStore,
         attempt: AttemptId,
         *,
-        on_arrival: Callable[[Arrival], None],
+        on_arrival: Callable[[StreamEvent], None],
         fresh: PageMap,
         stream_no: int = 1,
         first_round: int = 0,
@@ -90,7 +96,7 @@ class PageReceiver:
         progress_timeout_s: float = 10.0,
     ) -> None:
         assert len(fresh) == store.pages, "fresh needs one entry per page"
-        self._stream = stream_over(sock, progress_timeout_s)
+        self._stream = create_stream(sock, progress_timeout_s)
         self._array = store.array
         self._attempt = attempt
         self._on_arrival = on_arrival
@@ -99,9 +105,9 @@ class PageReceiver:
         self._decoder = decoder
         self._header = memoryview(bytearray(batches.HEADER_BYTES))
         self._runs = memoryview(bytearray(batches.RUNS_MAX * batches.RUN_BYTES))
-        self._room: Content = np.empty((0, 512), np.uint64)
+        self._buffer: Content = np.empty((0, 512), np.uint64)
         self._rounds, self._batches = first_round, 0
-        self._live: collections.deque[int | None] = collections.deque(maxlen=UNANSWERED_MAX + 1)
+        self._live: collections.deque[int | None] = collections.deque(maxlen=UNACKED_MAX + 1)
         """For each of the round's latest LIVE batches: its index if it had a mismatch, otherwise
         None.
         """
@@ -115,10 +121,10 @@ class PageReceiver:
         return self._thread.is_alive()
 
     @property
-    def landed(self) -> tuple[int, int]:
+    def position(self) -> tuple[int, int]:
         """The complete rounds received, and the batches of the next. Valid after `close`."""
-        doubted = [before for before in self._live if before is not None]
-        return self._rounds, min(doubted, default=self._batches)
+        mismatched = [before for before in self._live if before is not None]
+        return self._rounds, min(mismatched, default=self._batches)
 
     def start(self) -> None:
         self._thread.start()
@@ -146,30 +152,34 @@ class PageReceiver:
             self._stream.close()
 
     def _receive_round(self, round_no: int) -> RoundReceived:
-        tally = _Tally()
+        counters = _RoundCounters()
         # No timeout between rounds, where the source may be waiting for a coordinator. The control
         # stream detects a dead source.
-        self._stream.await_bytes()
+        self._stream.wait_readable()
         while True:
             header = self._receive_header(round_no)
-            tally.wire_bytes += batches.HEADER_BYTES + header.runs_bytes + header.payload_bytes
+            counters.wire_bytes += batches.HEADER_BYTES + header.runs_bytes + header.payload_bytes
             if header.kind is Kind.END:
                 return RoundReceived(
-                    self._stream_no, round_no, tally.pages, tally.zero_pages, tally.wire_bytes
+                    self._stream_no,
+                    round_no,
+                    counters.pages,
+                    counters.zero_pages,
+                    counters.wire_bytes,
                 )
             runs = self._receive_runs(header)
-            tally.pages += runs.pages
-            if tally.pages > len(self._array):
+            counters.pages += runs.pages
+            if counters.pages > len(self._array):
                 raise BadBatch(f"round {round_no} has more pages than the VM")
-            if header.kind in SUMS_BEHIND:
-                self._fill_summed(header, runs, tally)
+            if header.kind in TRAILER_KINDS:
+                self._receive_with_trailer(header, runs, counters)
             elif header.kind is Kind.ZERO:
-                tally.zero_pages += runs.pages
+                counters.zero_pages += runs.pages
                 self._clear(runs)
-            elif header.kind in DECODED:
+            elif header.kind in ENCODED_KINDS:
                 self._decode(header, runs)
             else:
-                self._fill(header, runs)
+                self._receive_raw(header, runs)
             self._batches += 1
 
     def _receive_header(self, round_no: int) -> Header:
@@ -194,56 +204,60 @@ class PageReceiver:
         numbers = runs.numbers()
         self._array[numbers[~self._fresh[numbers]]] = 0
 
-    def _fill(self, header: Header, runs: Runs) -> None:
+    def _receive_raw(self, header: Header, runs: Runs) -> None:
         """Receive raw pages into memory. `runs` has been checked against the VM's size."""
-        self._touched(runs)
+        self._mark_written(runs)
         if header.checksum == 0:
             self._receive_memory(runs)
             return
         if len(runs) == 1:
             self._receive_memory(runs)
-            checksum = checksum_in(self._array, runs)
+            checksum = checksum_in_place(self._array, runs)
         else:
             checksum = self._scatter(runs.numbers())
-        _refuse_if_changed(header, runs, checksum, header.checksum)
+        _verify_checksum(header, runs, checksum, header.checksum)
 
-    def _fill_summed(self, header: Header, runs: Runs, tally: _Tally) -> None:
+    def _receive_with_trailer(self, header: Header, runs: Runs, counters: _RoundCounters) -> None:
         """Receive raw pages with a checksum trailer.
 
         Pages that the guest wrote in flight do not match, so for a LIVE batch the reply lists the
         pieces to resend.
         """
-        self._touched(runs)
+        self._mark_written(runs)
         self._receive_memory(runs)
-        sums = sums_in(self._array, runs)
-        trailer = memoryview(bytearray(sums_bytes(runs.pages)))
+        checksums = piece_checksums(self._array, runs)
+        trailer = memoryview(bytearray(trailer_bytes(runs.pages)))
         self._stream.receive_into(trailer)
-        tally.wire_bytes += len(trailer)
-        doubted = [
+        counters.wire_bytes += len(trailer)
+        mismatched = [
             number
-            for number, (here, there) in enumerate(zip(sums, decode_sums(trailer), strict=True))
-            if here != there
+            for number, (actual, expected) in enumerate(
+                zip(checksums, decode_checksums(trailer), strict=True)
+            )
+            if actual != expected
         ]
-        pieces = page_runs.batches(runs, PIECE_PAGES) if doubted else []
+        pieces = page_runs.batches(runs, PIECE_PAGES) if mismatched else []
         if header.kind is Kind.LIVE:
-            self._stream.send(encode_answer(doubted))
-            self._doubt([pieces[number] for number in doubted], header, tally)
-        elif doubted:
-            raise _changed(header, pieces[doubted[0]])
+            self._stream.send(encode_reply(mismatched))
+            self._record_mismatches([pieces[number] for number in mismatched], header, counters)
+        elif mismatched:
+            raise _checksum_error(header, pieces[mismatched[0]])
 
-    def _doubt(self, pieces: Sequence[Runs], header: Header, tally: _Tally) -> None:
+    def _record_mismatches(
+        self, pieces: Sequence[Runs], header: Header, counters: _RoundCounters
+    ) -> None:
         pages = sum(piece.pages for piece in pieces)
-        tally.pages -= pages
-        tally.doubted_pages += pages
+        counters.pages -= pages
+        counters.mismatched_pages += pages
         self._live.append(self._batches if pages else None)
-        if tally.doubted_pages > len(self._array):
+        if counters.mismatched_pages > len(self._array):
             raise BadBatch(
                 f"round {header.round_no} has more checksum mismatches than the VM has pages"
             )
 
     def _receive_memory(self, runs: Runs) -> None:
         if len(runs) > 1:
-            self._stream.receive_vectors(vectors_of(runs, self._array))
+            self._stream.receive_vectors(build_iovecs(runs, self._array))
             return
         first = int(runs.starts[0])
         content = self._array[first : first + int(runs.counts[0])]
@@ -254,16 +268,16 @@ class PageReceiver:
 
         That is cheaper than one iovec per page.
         """
-        hashed, room = xxhash.xxh3_64(), self._staging()
+        hashed, buffer = xxhash.xxh3_64(), self._staging()
         for first in range(0, len(numbers), STAGED_PAGES_MAX):
             part = numbers[first : first + STAGED_PAGES_MAX]
-            content = room[: len(part)]
+            content = buffer[: len(part)]
             self._stream.receive_into(content.data.cast("B"))
             hashed.update(content.data)
             self._array[part] = content
         return hashed.intdigest() or 1
 
-    def _touched(self, runs: Runs) -> None:
+    def _mark_written(self, runs: Runs) -> None:
         """Mark these pages as no longer fresh."""
         if len(runs) == 1:
             start = int(runs.starts[0])
@@ -277,28 +291,28 @@ class PageReceiver:
             raise BadBatch(f"no decoder for a batch of kind {header.kind.name}")
         payload = np.empty(header.payload_bytes, np.uint8).data
         self._stream.receive_into(payload)
-        numbers, room = runs.numbers(), self._staging()
-        content = room[: len(numbers)]
+        numbers, buffer = runs.numbers(), self._staging()
+        content = buffer[: len(numbers)]
         if header.kind is Kind.DELTA:
-            gather(self._array, numbers, room)
+            gather(self._array, numbers, buffer)
         content = self._decoder.decode(header.kind, numbers, payload.toreadonly(), content)
         if header.checksum:
-            _refuse_if_changed(header, runs, checksum_of(content), header.checksum)
+            _verify_checksum(header, runs, page_checksum(content), header.checksum)
         self._fresh[numbers] = False
         self._array[numbers] = content
 
     def _staging(self) -> Content:
-        if len(self._room) == 0:
-            self._room = np.empty((STAGED_PAGES_MAX, 512), np.uint64)
-        return self._room
+        if len(self._buffer) == 0:
+            self._buffer = np.empty((STAGED_PAGES_MAX, 512), np.uint64)
+        return self._buffer
 
 
-def _refuse_if_changed(header: Header, runs: Runs, here: int, there: int) -> None:
-    if here != there:
-        raise _changed(header, runs)
+def _verify_checksum(header: Header, runs: Runs, actual: int, expected: int) -> None:
+    if actual != expected:
+        raise _checksum_error(header, runs)
 
 
-def _changed(header: Header, runs: Runs) -> BadBatch:
+def _checksum_error(header: Header, runs: Runs) -> BadBatch:
     return BadBatch(
         f"checksum mismatch in {plural(runs.pages, 'page')} starting at page "
         f"{int(runs.starts[0])} in round {header.round_no}"

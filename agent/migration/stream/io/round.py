@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from agent.memory.page_runs import Runs
 from agent.migration.stream.batches import Kind
-from agent.migration.stream.io.pacer import Pace
+from agent.migration.stream.io.pacer import Pacer
 from protocol.errors import ClusterError
 
 
@@ -14,10 +14,10 @@ class RoundStopped(ClusterError):
     """The round was cancelled before all its pages were sent."""
 
 
-Ready = Callable[[Runs], Runs]
+BatchFilter = Callable[[Runs], Runs]
 """Called just before a batch is read; returns the pages to send now. Must be thread-safe."""
 
-Written = Callable[[Runs], Runs]
+WriteCheck = Callable[[Runs], Runs]
 """Called for pages that failed their checksum; returns those that may have been written since,
 possibly with some neighbours. Must be thread-safe.
 """
@@ -29,19 +29,19 @@ class Round:
 
     number: int
     zero_check: bool
-    is_still: bool
+    is_paused: bool
     stop: threading.Event
-    ready: Ready | None
-    written: Written | None
-    pace: Pace
+    batch_filter: BatchFilter | None
+    write_check: WriteCheck | None
+    pacer: Pacer
 
-    def refuse_if_stopped(self) -> None:
+    def raise_if_stopped(self) -> None:
         if self.stop.is_set():
             raise RoundStopped(f"round {self.number} was stopped before all its pages were sent")
 
 
 @dataclass(slots=True)
-class Tally:
+class StreamCounters:
     """Counters for one stream in one round. `left_pages` were deferred to the next round."""
 
     pages: int = 0

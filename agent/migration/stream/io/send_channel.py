@@ -25,30 +25,30 @@ from agent.memory.page_runs import (
 )
 from agent.migration.stream import batches
 from agent.migration.stream.batches import (
-    ANSWER_BYTES,
-    BARE,
-    DECODED,
+    ENCODED_KINDS,
     PAGES_MAX,
     PIECE_PAGES,
+    RAW_KINDS,
+    REPLY_BYTES,
     STAGED_PAGES_MAX,
-    UNANSWERED_MAX,
+    UNACKED_MAX,
     Kind,
-    checksum_of,
-    decode_answer,
-    encode_sums,
-    to_send_again,
+    decode_reply,
+    encode_checksums,
+    page_checksum,
+    pages_to_resend,
 )
-from agent.migration.stream.encoding import Encoder, Packed, pages_at
+from agent.migration.stream.encoding import EncodedPart, Encoder, pages_at
 from agent.migration.stream.io.connection import Stream
 from agent.migration.stream.io.pages import (
     PageStore,
+    build_iovecs,
+    find_zeros,
+    find_zeros_in_place,
     gather,
-    sums_in,
-    vectors_of,
-    zeros_in,
-    zeros_of,
+    piece_checksums,
 )
-from agent.migration.stream.io.round import Round, Tally
+from agent.migration.stream.io.round import Round, StreamCounters
 from agent.migration.stream.token_bucket import batch_pages
 from protocol.names import PAGE_BYTES, AttemptId
 
@@ -59,7 +59,7 @@ FILE_RUN_PAGES = 16
 """Batches with shorter runs on average use sendmsg, which is cheaper than one sendfile per run."""
 
 
-class Lane:
+class SendChannel:
     """Sends its share of a round over `stream` and updates `counters`. One thread at a time.
 
     `encode_pages_max`: the maximum number of pages passed to the encoder at once.
@@ -73,24 +73,24 @@ class Lane:
         *,
         checked: bool,
         encoder: Encoder | None,
-        packed_pages: int,
+        encode_pages_max: int,
     ) -> None:
         self.stream = stream
-        self.tally = Tally()
+        self.counters = StreamCounters()
         self._array = store.array
         # Duplicate the descriptor: if the owner closed it, its number could be reused for another
         # file.
         self._fd = os.dup(store.fd)
-        self._unanswered: collections.deque[Runs] = collections.deque()
+        self._unacked: collections.deque[Runs] = collections.deque()
         self._attempt = attempt
         self._checked = checked
         self._encoder = encoder
-        self._packed_pages = packed_pages
-        self._room: Content = np.empty((0, 512), np.uint64)
+        self._encode_pages_max = encode_pages_max
+        self._buffer: Content = np.empty((0, 512), np.uint64)
         self._wire_s = 0.0
         self._share = no_runs()
         self._batches = 0
-        self._marks: list[tuple[int, int]] = []
+        self._checkpoints: list[tuple[int, int]] = []
         """Checkpoints for resuming: (batches sent, pages of the share that they cover)."""
 
     def close(self) -> None:
@@ -100,16 +100,21 @@ class Lane:
             os.close(self._fd)
             self._fd = -1
 
-    def begins(self, share: Runs) -> None:
+    def start_round(self, share: Runs) -> None:
         """Reset the counters and checkpoints for a new round."""
-        self.tally, self._share, self._batches, self._marks = Tally(), share, 0, []
+        self.counters, self._share, self._batches, self._checkpoints = (
+            StreamCounters(),
+            share,
+            0,
+            [],
+        )
 
-    def rest(self, landed_batches: int) -> Runs:
+    def remaining_after(self, received_batches: int) -> Runs:
         """Return the pages of the share that the first `received_batches` batches do not cover.
 
         Pages deferred to the next round count as covered.
         """
-        done = [pages for batches, pages in self._marks if batches <= landed_batches]
+        done = [pages for batches, pages in self._checkpoints if batches <= received_batches]
         return without_first(self._share, done[-1]) if done else self._share
 
     def send_share(self, job: Round, runs: Runs) -> None:
@@ -119,86 +124,88 @@ class Lane:
             if self._encoder is not None:
                 self._encoder.begin(job.number)
             done_pages = 0
-            for batch in self._batches_of(job, runs):
+            for batch in self._iter_batches(job, runs):
                 self._send_batch(job, batch)
                 done_pages += batch.pages
-                self._marks.append((self._batches, done_pages))
-            before_bytes = self.tally.wire_bytes
-            while self._unanswered:
-                self._hear_answer(job)
-            job.pace.spend(self.tally.wire_bytes - before_bytes)
+                self._checkpoints.append((self._batches, done_pages))
+            before_bytes = self.counters.wire_bytes
+            while self._unacked:
+                self._process_reply(job)
+            job.pacer.spend(self.counters.wire_bytes - before_bytes)
             # Wait out the rate limit for the last bytes too, so that the round's duration is
             # accurate.
-            job.pace.wait(job.stop)
-            job.refuse_if_stopped()
+            job.pacer.wait(job.stop)
+            job.raise_if_stopped()
             self._send_header(job, Kind.END, no_runs())
         finally:
-            self.tally.cpu_s += time.thread_time() - began_s
+            self.counters.cpu_s += time.thread_time() - began_s
 
     @property
-    def _packs(self) -> bool:
-        return self._encoder is not None and self._encoder.wants
+    def _is_encoding(self) -> bool:
+        return self._encoder is not None and self._encoder.is_active
 
-    def _batches_of(self, job: Round, runs: Runs) -> Iterator[Runs]:
+    def _iter_batches(self, job: Round, runs: Runs) -> Iterator[Runs]:
         """Yield batches lazily, because encoding can be switched on or off within a round."""
-        most = batch_pages(job.pace.rate_bytes_per_s, PAGE_BYTES, self._most_pages(job))
-        for batch in page_runs.batches(runs, most):
-            yield from page_runs.batches(batch, self._packed_pages) if self._packs else [batch]
+        pages_max = batch_pages(job.pacer.rate_bytes_per_s, PAGE_BYTES, self._batch_pages_max(job))
+        for batch in page_runs.batches(runs, pages_max):
+            yield from (
+                page_runs.batches(batch, self._encode_pages_max) if self._is_encoding else [batch]
+            )
 
-    def _most_pages(self, job: Round) -> int:
+    def _batch_pages_max(self, job: Round) -> int:
         if self._encoder is not None:
             return STAGED_PAGES_MAX
-        return PAGES_MAX if not self._checked or _sums_in_place(job) else STAGED_PAGES_MAX
+        return PAGES_MAX if not self._checked or _can_checksum_in_place(job) else STAGED_PAGES_MAX
 
     def _send_batch(self, job: Round, batch: Runs) -> None:
         waits_from_s = time.monotonic()
-        job.pace.wait(job.stop)
+        job.pacer.wait(job.stop)
         self._wire_s = time.monotonic() - waits_from_s
-        job.refuse_if_stopped()
-        runs = batch if job.ready is None else job.ready(batch)
-        self.tally.left_pages += batch.pages - runs.pages
+        job.raise_if_stopped()
+        runs = batch if job.batch_filter is None else job.batch_filter(batch)
+        self.counters.left_pages += batch.pages - runs.pages
         if len(runs) == 0:
             return
-        before_bytes = self.tally.wire_bytes
-        if job.zero_check and self._was_never_used(runs):
+        before_bytes = self.counters.wire_bytes
+        if job.zero_check and self._is_unallocated(runs):
             self._send_zeros(job, runs.numbers())
-        elif self._packs:
-            self._send_gathered(job, runs, packs=True)
+        elif self._is_encoding:
+            self._send_gathered(job, runs, encode=True)
         elif not self._checked:
-            self._send_straight(job, runs)
-        elif _sums_in_place(job) and len(runs) * IN_PLACE_RUN_PAGES <= runs.pages:
+            self._send_unchecked(job, runs)
+        elif _can_checksum_in_place(job) and len(runs) * IN_PLACE_RUN_PAGES <= runs.pages:
             self._send_in_place(job, runs)
         else:
             for part in page_runs.batches(runs, STAGED_PAGES_MAX):
-                self._send_gathered(job, part, packs=False)
-        sent_bytes = self.tally.wire_bytes - before_bytes
-        job.pace.spend(sent_bytes)
+                self._send_gathered(job, part, encode=False)
+        sent_bytes = self.counters.wire_bytes - before_bytes
+        job.pacer.spend(sent_bytes)
         if self._encoder is not None:
-            self._encoder.sent(sent_bytes, self._wire_s)
+            self._encoder.on_sent(sent_bytes, self._wire_s)
 
     # ---- Zero-copy, without checksums
 
-    def _was_never_used(self, runs: Runs) -> bool:
-        first, behind = int(runs.starts[0]), int(runs.ends[-1])
-        return is_hole(self._fd, first * PAGE_BYTES, (behind - first) * PAGE_BYTES)
+    def _is_unallocated(self, runs: Runs) -> bool:
+        first, end = int(runs.starts[0]), int(runs.ends[-1])
+        return is_hole(self._fd, first * PAGE_BYTES, (end - first) * PAGE_BYTES)
 
-    def _send_straight(self, job: Round, runs: Runs) -> None:
-        runs = self._part_zero_pages(job, runs)
+    def _send_unchecked(self, job: Round, runs: Runs) -> None:
+        runs = self._split_zero_pages(job, runs)
         if len(runs) == 0:
             return
         self._send_header(job, Kind.PAGES, runs)
         self._send_memory(runs)
-        self.tally.count(Kind.PAGES, runs.pages)
+        self.counters.count(Kind.PAGES, runs.pages)
 
-    def _part_zero_pages(self, job: Round, runs: Runs) -> Runs:
+    def _split_zero_pages(self, job: Round, runs: Runs) -> Runs:
         """Send the zero pages among `runs` and return the others."""
-        zero = zeros_in(self._array, runs) if job.zero_check else None
+        zero = find_zeros_in_place(self._array, runs) if job.zero_check else None
         if zero is not None:
             numbers = runs.numbers()
             self._send_zeros(job, numbers[zero])
             runs = runs_from_numbers(numbers[~zero])
         if self._encoder is not None and len(runs):
-            self._encoder.passed(runs.numbers())
+            self._encoder.on_raw_pages(runs.numbers())
         return runs
 
     def _send_memory(self, runs: Runs) -> None:
@@ -207,9 +214,9 @@ class Lane:
             for first, count in zip(runs.starts.tolist(), runs.counts.tolist(), strict=True):
                 self.stream.send_file(self._fd, first * PAGE_BYTES, count * PAGE_BYTES)
         else:
-            self.stream.send_vectors(vectors_of(runs, self._array))
+            self.stream.send_vectors(build_iovecs(runs, self._array))
         self._wire_s += time.monotonic() - began_s
-        self.tally.wire_bytes += runs.pages * PAGE_BYTES
+        self.counters.wire_bytes += runs.pages * PAGE_BYTES
 
     # ---- Zero-copy, with checksums computed in place
 
@@ -218,46 +225,46 @@ class Lane:
 
         The target reports mismatches caused by concurrent writes.
         """
-        runs = self._part_zero_pages(job, runs)
+        runs = self._split_zero_pages(job, runs)
         if len(runs) == 0:
             return
-        if len(self._unanswered) > UNANSWERED_MAX:
-            self._hear_answer(job)
-        self._send_header(job, Kind.SUMMED if job.is_still else Kind.LIVE, runs)
-        sums = encode_sums(sums_in(self._array, runs))
+        if len(self._unacked) > UNACKED_MAX:
+            self._process_reply(job)
+        self._send_header(job, Kind.SUMMED if job.is_paused else Kind.LIVE, runs)
+        trailer = encode_checksums(piece_checksums(self._array, runs))
         self._send_memory(runs)
-        self.stream.send(sums)
-        self.tally.wire_bytes += len(sums)
-        self.tally.count(Kind.SUMMED, runs.pages)
-        if not job.is_still:
-            self._unanswered.append(runs)
+        self.stream.send(trailer)
+        self.counters.wire_bytes += len(trailer)
+        self.counters.count(Kind.SUMMED, runs.pages)
+        if not job.is_paused:
+            self._unacked.append(runs)
 
-    def _hear_answer(self, job: Round) -> None:
+    def _process_reply(self, job: Round) -> None:
         """Process the oldest reply.
 
         In mismatched pieces, defer the written pages and resend the others.
         """
-        assert job.written is not None, "LIVE batches require a write check"
-        runs, answer = self._unanswered.popleft(), memoryview(bytearray(ANSWER_BYTES))
-        self.stream.receive_into(answer)
-        doubted = decode_answer(answer, runs.pages)
-        pieces = page_runs.batches(runs, PIECE_PAGES) if doubted else []
-        for piece in (pieces[number] for number in doubted):
-            again = to_send_again(piece, job.written(piece))
-            self.tally.pages -= piece.pages
-            self.tally.left_pages += piece.pages - again.pages
-            if len(again):
-                self._send_gathered(job, again, packs=False)
+        assert job.write_check is not None, "LIVE batches require a write check"
+        runs, reply = self._unacked.popleft(), memoryview(bytearray(REPLY_BYTES))
+        self.stream.receive_into(reply)
+        mismatched = decode_reply(reply, runs.pages)
+        pieces = page_runs.batches(runs, PIECE_PAGES) if mismatched else []
+        for piece in (pieces[number] for number in mismatched):
+            resend = pages_to_resend(piece, job.write_check(piece))
+            self.counters.pages -= piece.pages
+            self.counters.left_pages += piece.pages - resend.pages
+            if len(resend):
+                self._send_gathered(job, resend, encode=False)
 
     # ---- Through the staging buffer
 
-    def _send_gathered(self, job: Round, runs: Runs, packs: bool) -> None:
-        if len(self._room) == 0:
-            self._room = np.empty((STAGED_PAGES_MAX, 512), np.uint64)
+    def _send_gathered(self, job: Round, runs: Runs, encode: bool) -> None:
+        if len(self._buffer) == 0:
+            self._buffer = np.empty((STAGED_PAGES_MAX, 512), np.uint64)
         numbers = runs.numbers()
-        content = gather(self._array, numbers, self._room)
+        content = gather(self._array, numbers, self._buffer)
         if job.zero_check:
-            zero = zeros_of(content)
+            zero = find_zeros(content)
             if zero is not None:
                 self._send_zeros(job, numbers[zero])
                 numbers = numbers[~zero]
@@ -267,49 +274,49 @@ class Lane:
                 content = content[~zero]
         if self._encoder is None:
             self._send_content(job, runs, content)
-        elif not packs:
-            self._encoder.passed(numbers)
+        elif not encode:
+            self._encoder.on_raw_pages(numbers)
             self._send_content(job, runs, content)
         else:
             parts = self._encoder.encode(numbers, content)
-            assert sum(len(part.which) for part in parts) == len(numbers), (
+            assert sum(len(part.indexes) for part in parts) == len(numbers), (
                 "each page must be encoded once"
             )
             for part in parts:
                 self._send_part(job, part, numbers, content)
 
-    def _send_part(self, job: Round, part: Packed, numbers: Pages, content: Content) -> None:
-        runs = runs_from_numbers(numbers[part.which])
-        content = pages_at(content, part.which)
+    def _send_part(self, job: Round, part: EncodedPart, numbers: Pages, content: Content) -> None:
+        runs = runs_from_numbers(numbers[part.indexes])
+        content = pages_at(content, part.indexes)
         if part.kind is Kind.PAGES:
             self._send_content(job, runs, content)
             return
-        assert part.kind in DECODED, "an encoder returns only PAGES or an encoded kind"
-        checksum = checksum_of(content) if self._checked or part.kind is Kind.KEPT else 0
+        assert part.kind in ENCODED_KINDS, "an encoder returns only PAGES or an encoded kind"
+        checksum = page_checksum(content) if self._checked or part.kind is Kind.KEPT else 0
         self._send_header(job, part.kind, runs, len(part.payload), checksum)
         if len(part.payload):
             self._send_payload(part.payload)
-        self.tally.count(part.kind, runs.pages)
+        self.counters.count(part.kind, runs.pages)
 
     def _send_content(self, job: Round, runs: Runs, content: Content) -> None:
-        checksum = checksum_of(content) if self._checked else 0
+        checksum = page_checksum(content) if self._checked else 0
         self._send_header(job, Kind.PAGES, runs, content.nbytes, checksum)
         self._send_payload(content.data.cast("B"))
-        self.tally.count(Kind.PAGES, runs.pages)
+        self.counters.count(Kind.PAGES, runs.pages)
 
     # ---- Writing to the socket
 
     def _send_zeros(self, job: Round, numbers: Pages = NO_PAGES) -> None:
         if self._encoder is not None:
-            self._encoder.zeroed(numbers)
+            self._encoder.on_zero_pages(numbers)
         self._send_header(job, Kind.ZERO, runs_from_numbers(numbers))
-        self.tally.count(Kind.ZERO, len(numbers))
+        self.counters.count(Kind.ZERO, len(numbers))
 
     def _send_payload(self, payload: bytes | memoryview) -> None:
         began_s = time.monotonic()
         self.stream.send(payload)
         self._wire_s += time.monotonic() - began_s
-        self.tally.wire_bytes += len(payload)
+        self.counters.wire_bytes += len(payload)
 
     def _send_header(
         self, job: Round, kind: Kind, runs: Runs, payload_bytes: int = 0, checksum: int = 0
@@ -317,11 +324,11 @@ class Lane:
         data = batches.encode(
             kind, self._attempt, job.number, runs, payload_bytes=payload_bytes, checksum=checksum
         )
-        self.stream.send(data, more=kind in BARE or payload_bytes > 0)
-        self.tally.wire_bytes += len(data)
+        self.stream.send(data, more=kind in RAW_KINDS or payload_bytes > 0)
+        self.counters.wire_bytes += len(data)
         self._batches += kind is not Kind.END
 
 
-def _sums_in_place(job: Round) -> bool:
+def _can_checksum_in_place(job: Round) -> bool:
     """Return whether a checksum mismatch caused by a guest write can be told from corruption."""
-    return job.is_still or job.written is not None
+    return job.is_paused or job.write_check is not None

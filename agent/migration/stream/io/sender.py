@@ -16,18 +16,18 @@ from agent.memory.page_runs import Runs, stripes, union
 from agent.migration.stream.batches import STAGED_PAGES_MAX
 from agent.migration.stream.encoding import Encoder
 from agent.migration.stream.io.connection import StreamClosed
-from agent.migration.stream.io.pacer import Pace
+from agent.migration.stream.io.pacer import Pacer
 from agent.migration.stream.io.pages import PageStore
-from agent.migration.stream.io.round import Ready, Round, Written
-from agent.migration.stream.io.send_channel import Lane
-from agent.migration.stream.io.tls_connection import stream_over
+from agent.migration.stream.io.round import BatchFilter, Round, WriteCheck
+from agent.migration.stream.io.send_channel import SendChannel
+from agent.migration.stream.io.tls_connection import create_stream
 from protocol.errors import ClusterError
 from protocol.names import AttemptId
 
 STRIPE_PAGES = 4096
 """With several streams, this many consecutive pages go to the same one."""
 
-PACKED_PAGES = 128
+ENCODE_PAGES_MAX = 128
 """Pages per encoded batch when there are several streams.
 
 Each side holds about three copies of a batch; halving this makes compression a third slower.
@@ -35,7 +35,7 @@ Each side holds about three copies of a batch; halving this makes compression a 
 
 
 @dataclass(frozen=True, slots=True)
-class RoundSent:
+class RoundStats:
     """The sender's statistics for one round.
 
     `left_pages` were deferred and are not included in `pages`. Zero and cached pages have no
@@ -75,20 +75,20 @@ class PageSender:
         assert socks, "at least one socket is required"
         assert len(encoders) in (0, len(socks)), "expected one encoder per stream, or none"
         self._pages = store.pages
-        self._lanes = [
-            Lane(
-                stream_over(sock, progress_timeout_s),
+        self._channels = [
+            SendChannel(
+                create_stream(sock, progress_timeout_s),
                 store,
                 attempt,
                 checked=checked,
                 encoder=encoders[number] if encoders else None,
-                packed_pages=PACKED_PAGES if len(socks) > 1 else STAGED_PAGES_MAX,
+                encode_pages_max=ENCODE_PAGES_MAX if len(socks) > 1 else STAGED_PAGES_MAX,
             )
             for number, sock in enumerate(socks)
         ]
         self._busy = threading.Lock()
         self._failed: ClusterError | OSError | None = None
-        self._pace = Pace(0)
+        self._pacer = Pacer(0)
         self._closing = False
         self.round_no = -1
         """The number of the most recently started round."""
@@ -102,10 +102,10 @@ class PageSender:
         zero_check: bool,
         stop: threading.Event,
         rate_bytes_per_s: int = 0,
-        is_still: bool = False,
-        ready: Ready | None = None,
-        written: Written | None = None,
-    ) -> RoundSent:
+        is_paused: bool = False,
+        ready: BatchFilter | None = None,
+        written: WriteCheck | None = None,
+    ) -> RoundStats:
         """Send the current contents of these pages and end the round on every stream.
 
         `batch_filter` selects which pages of each batch to send; the others are deferred.
@@ -121,70 +121,72 @@ class PageSender:
             if self._closing:
                 raise StreamClosed("the streams were closed locally")
             began = time.monotonic()
-            self._pace = Pace(rate_bytes_per_s)
+            self._pacer = Pacer(rate_bytes_per_s)
             if self._closing:
-                self._pace.release()
-            job = Round(round_no, zero_check, is_still, stop, ready, written, self._pace)
-            shares = stripes(runs, len(self._lanes), STRIPE_PAGES)
-            work = list(zip(self._lanes, shares, strict=True))
-            for lane, share in work:
-                lane.begins(share)
+                self._pacer.release()
+            job = Round(round_no, zero_check, is_paused, stop, ready, written, self._pacer)
+            shares = stripes(runs, len(self._channels), STRIPE_PAGES)
+            work = list(zip(self._channels, shares, strict=True))
+            for channel, share in work:
+                channel.start_round(share)
             self.round_no = round_no
             jobs = [self._pool.submit(self._send_share, job, *part) for part in work[1:]]
             self._send_share(job, *work[0])
-            for one in jobs:
-                one.result()
+            for future in jobs:
+                future.result()
             if self._failed is not None:
                 raise self._failed
-            return self._sent(round_no, time.monotonic() - began)
+            return self._collect_stats(round_no, time.monotonic() - began)
 
     @property
     def moved_pages(self) -> int:
         """The pages sent so far in the current round. Safe to read from another thread."""
-        return sum(lane.tally.pages for lane in self._lanes)
+        return sum(channel.counters.pages for channel in self._channels)
 
-    def broken_off(self, landed: Sequence[int], seconds: float) -> tuple[RoundSent, Runs]:
+    def split_interrupted(self, received: Sequence[int], seconds: float) -> tuple[RoundStats, Runs]:
         """After `close`, return the last round's statistics and the pages that did not arrive.
 
         `received` is the number of batches that the target got on each stream.
         """
-        parts = zip(self._lanes, landed, strict=True)
-        rest = functools.reduce(union, (lane.rest(batches) for lane, batches in parts))
-        return self._sent(self.round_no, seconds), rest
+        parts = zip(self._channels, received, strict=True)
+        rest = functools.reduce(
+            union, (channel.remaining_after(batches) for channel, batches in parts)
+        )
+        return self._collect_stats(self.round_no, seconds), rest
 
     def close(self) -> None:
         """Close all streams immediately, interrupting any round in progress."""
         self._closing = True
-        self._pace.release()
-        for lane in self._lanes:
-            lane.stream.interrupt()
+        self._pacer.release()
+        for channel in self._channels:
+            channel.stream.interrupt()
         with self._busy:
             self._pool.shutdown()
-            for lane in self._lanes:
-                lane.close()
+            for channel in self._channels:
+                channel.close()
 
-    def _send_share(self, job: Round, lane: Lane, runs: Runs) -> None:
+    def _send_share(self, job: Round, channel: SendChannel, runs: Runs) -> None:
         """Send one stream's share. The first failure is recorded and interrupts all streams."""
         try:
-            lane.send_share(job, runs)
+            channel.send_share(job, runs)
         except (ClusterError, OSError) as error:
             if self._failed is None:
                 self._failed = error
-            self._pace.release()
-            for other in self._lanes:
+            self._pacer.release()
+            for other in self._channels:
                 other.stream.interrupt()
 
-    def _sent(self, round_no: int, seconds: float) -> RoundSent:
-        tallies = [lane.tally for lane in self._lanes]
-        return RoundSent(
+    def _collect_stats(self, round_no: int, seconds: float) -> RoundStats:
+        all_counters = [channel.counters for channel in self._channels]
+        return RoundStats(
             round_no,
-            sum(tally.pages for tally in tallies),
-            sum(tally.zero_pages for tally in tallies),
-            sum(tally.wire_bytes for tally in tallies),
+            sum(counters.pages for counters in all_counters),
+            sum(counters.zero_pages for counters in all_counters),
+            sum(counters.wire_bytes for counters in all_counters),
             seconds,
-            sum(tally.packed_pages for tally in tallies),
-            sum(tally.delta_pages for tally in tallies),
-            sum(tally.kept_pages for tally in tallies),
-            sum(tally.left_pages for tally in tallies),
-            sum(tally.cpu_s for tally in tallies),
+            sum(counters.packed_pages for counters in all_counters),
+            sum(counters.delta_pages for counters in all_counters),
+            sum(counters.kept_pages for counters in all_counters),
+            sum(counters.left_pages for counters in all_counters),
+            sum(counters.cpu_s for counters in all_counters),
         )

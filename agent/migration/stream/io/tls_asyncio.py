@@ -11,48 +11,48 @@ from collections.abc import Iterable, Iterator
 from typing import SupportsIndex
 
 from agent.migration.stream.io.tls_socket import (
-    PIECE_BYTES,
+    CHUNK_BYTES,
     RECORD_BYTES_MAX,
-    RECORD_HEAD,
+    RECORD_HEADER,
     Buffer,
     EncryptedSocket,
-    Session,
+    TlsSession,
 )
 from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError
 from protocol.units import plural
 
-HANDSHAKE = b"\x16\x03"
+TLS_PREFIX = b"\x16\x03"
 """The first bytes of a TLS connection. Read as a frame length they would mean 369 MB."""
 
-_KINDS = range(20, 25)
+_RECORD_TYPES = range(20, 25)
 
 
 class NotTrusted(PeerUnreachable):
     """The peer failed to authenticate."""
 
 
-async def encrypted(
-    sock: socket.socket, context: ssl.SSLContext, *, is_server: bool, begun: bytes = b""
+async def start_tls(
+    sock: socket.socket, context: ssl.SSLContext, *, is_server: bool, prefix: bytes = b""
 ) -> EncryptedSocket:
     """Run the mutual TLS handshake and return the wrapped socket. `prefix` was already read.
 
     Raises `NotTrusted` on failure, in which case the caller still owns `sock`.
     """
     loop = asyncio.get_running_loop()
-    session = Session(context, is_server=is_server)
+    session = TlsSession(context, is_server=is_server)
     try:
         while True:
-            is_done, words = session.shake_hands()
-            if words:
-                await loop.sock_sendall(sock, words)
+            is_done, output = session.do_handshake()
+            if output:
+                await loop.sock_sendall(sock, output)
             if is_done:
                 break
-            session.feed(await _record(sock, begun))
-            begun = b""
+            session.feed(await _read_record(sock, prefix))
+            prefix = b""
     except ssl.SSLError as error:
         with contextlib.suppress(OSError):  # the peer may have disconnected
-            await loop.sock_sendall(sock, session.farewell())
-        raise NotTrusted(_why(error)) from error
+            await loop.sock_sendall(sock, session.pending_alert())
+        raise NotTrusted(_describe_error(error)) from error
     wrapped = EncryptedSocket(sock, session)
     wrapped.setblocking(False)
     return wrapped
@@ -65,26 +65,26 @@ async def send_all(sock: socket.socket, data: Buffer) -> None:
         await loop.sock_sendall(sock, data)
         return
     whole = memoryview(data).cast("B")
-    with _carrier(sock) as carrier:
-        for first in range(0, len(whole), PIECE_BYTES):
-            piece = sock.session.encrypt(whole[first : first + PIECE_BYTES])
-            await loop.sock_sendall(carrier, piece)
+    with _raw_socket(sock) as raw:
+        for first in range(0, len(whole), CHUNK_BYTES):
+            piece = sock.session.encrypt(whole[first : first + CHUNK_BYTES])
+            await loop.sock_sendall(raw, piece)
 
 
 async def receive_into(sock: socket.socket, target: memoryview) -> int:
     """Read the available data into `target` and return its length; 0 at end of stream."""
     if not isinstance(sock, EncryptedSocket):
         return await asyncio.get_running_loop().sock_recv_into(sock, target)
-    with _carrier(sock) as carrier:
+    with _raw_socket(sock) as raw:
         while not (got := sock.session.read_into(target)):
             try:
-                sock.session.feed(await _record(carrier))
+                sock.session.feed(await _read_record(raw))
             except FrameTruncated:
                 return 0
     return got
 
 
-async def exactly(sock: socket.socket, size: int) -> bytes:
+async def read_exactly(sock: socket.socket, size: int) -> bytes:
     data = bytearray(size)
     view, got = memoryview(data), 0
     while got < size:
@@ -95,7 +95,7 @@ async def exactly(sock: socket.socket, size: int) -> bytes:
     return bytes(data)
 
 
-async def streams_of(
+async def open_asyncio_streams(
     sock: socket.socket,
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Wrap the socket in an asyncio reader and writer, which take ownership of it."""
@@ -104,31 +104,31 @@ async def streams_of(
     loop = asyncio.get_running_loop()
     reader = _Reader(sock.session)
     protocol = asyncio.StreamReaderProtocol(reader, loop=loop)
-    carrier = socket.socket(fileno=sock.detach())
-    carrier.setblocking(False)
-    transport, _ = await loop.create_connection(lambda: protocol, sock=carrier)
+    raw = socket.socket(fileno=sock.detach())
+    raw.setblocking(False)
+    transport, _ = await loop.create_connection(lambda: protocol, sock=raw)
     return reader, _Writer(sock.session, transport, protocol, reader, loop)
 
 
 class _Reader(asyncio.StreamReader):
     """A stream reader that decrypts the data fed to it."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: TlsSession) -> None:
         super().__init__()
         self._session = session
-        self._said = memoryview(bytearray(RECORD_BYTES_MAX))
+        self._plaintext = memoryview(bytearray(RECORD_BYTES_MAX))
 
     def feed_data(self, data: Iterable[SupportsIndex]) -> None:
         try:
             self._session.feed(bytes(data))
-            while count := self._session.read_into(self._said):
-                super().feed_data(bytes(self._said[:count]))
+            while count := self._session.read_into(self._plaintext):
+                super().feed_data(bytes(self._plaintext[:count]))
         except ssl.SSLError as error:
-            self.set_exception(ConnectionResetError(_why(error)))
+            self.set_exception(ConnectionResetError(_describe_error(error)))
 
 
 class _Writer(asyncio.StreamWriter):
-    def __init__(self, session: Session, *stream: object) -> None:
+    def __init__(self, session: TlsSession, *stream: object) -> None:
         super().__init__(*stream)  # type: ignore[arg-type]
         self._session = session
 
@@ -137,27 +137,27 @@ class _Writer(asyncio.StreamWriter):
 
 
 @contextlib.contextmanager
-def _carrier(sock: EncryptedSocket) -> Iterator[socket.socket]:
+def _raw_socket(sock: EncryptedSocket) -> Iterator[socket.socket]:
     """Yield a plain socket for the descriptor, so that the loop bypasses the encrypting methods."""
-    carrier = socket.socket(fileno=sock.fileno())
+    raw = socket.socket(fileno=sock.fileno())
     try:
-        carrier.setblocking(False)
-        yield carrier
+        raw.setblocking(False)
+        yield raw
     finally:
-        carrier.detach()
+        raw.detach()
 
 
-async def _record(sock: socket.socket, begun: bytes = b"") -> bytes:
+async def _read_record(sock: socket.socket, prefix: bytes = b"") -> bytes:
     """Read exactly one TLS record. Raises `ProtocolError` for anything else."""
-    head = begun + await exactly(sock, RECORD_HEAD.size - len(begun))
-    kind, _, size = RECORD_HEAD.unpack(head)
-    if kind not in _KINDS or size > RECORD_BYTES_MAX:
+    head = prefix + await read_exactly(sock, RECORD_HEADER.size - len(prefix))
+    kind, _, size = RECORD_HEADER.unpack(head)
+    if kind not in _RECORD_TYPES or size > RECORD_BYTES_MAX:
         raise ProtocolError("expected a TLS record, but received unencrypted data")
-    return head + await exactly(sock, size)
+    return head + await read_exactly(sock, size)
 
 
-def _why(error: ssl.SSLError) -> str:
+def _describe_error(error: ssl.SSLError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         return "its certificate is not the one that the coordinator has on record"
-    words = (error.reason or "unknown reason").replace("_", " ").lower()
-    return f"TLS error: {words}"
+    output = (error.reason or "unknown reason").replace("_", " ").lower()
+    return f"TLS error: {output}"

@@ -13,18 +13,18 @@ import subprocess
 from collections.abc import Iterable
 from typing import Self
 
-from agent.io.log import Log
+from agent.io.log import Logger
 from protocol.errors import Refused
 from protocol.io.kernel import memfd_create
 
-MADE_WITHIN_S = 10.0
-BEGINS = b"-----BEGIN CERTIFICATE-----"
-MAKE = (
+GENERATE_TIMEOUT_S = 10.0
+PEM_HEADER = b"-----BEGIN CERTIFICATE-----"
+OPENSSL_COMMAND = (
     *("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
     *("-nodes", "-subj", "/CN=hvlab", "-days", "36500", "-keyout", "-", "-out", "-"),
 )
 
-_WHATEVER_THE_TIME = 0x200000
+_NO_CHECK_TIME = 0x200000
 """X509_V_FLAG_NO_CHECK_TIME, which Python does not expose."""
 
 
@@ -32,13 +32,13 @@ class Credentials:
     """A private key, which never leaves this process, and its certificate."""
 
     def __init__(self) -> None:
-        self._making: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | None = None
 
-    def begun(self) -> Self:
+    def start(self) -> Self:
         """Start generating the key in the background. The first use waits for it."""
         with contextlib.suppress(OSError):  # reported on first use
-            self._making = subprocess.Popen(
-                MAKE,
+            self._process = subprocess.Popen(
+                OPENSSL_COMMAND,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.DEVNULL,
@@ -48,25 +48,25 @@ class Credentials:
     @functools.cached_property
     def certificate(self) -> bytes:
         """The certificate in DER format; empty if it could not be generated."""
-        begins = self._made.find(BEGINS)
-        if begins < 0:
-            Log().warning("no-certificate", reason="openssl failed to generate one")
+        offset = self._pem.find(PEM_HEADER)
+        if offset < 0:
+            Logger().warning("no-certificate", reason="openssl failed to generate one")
             return b""
-        return ssl.PEM_cert_to_DER_cert(self._made[begins:].decode())
+        return ssl.PEM_cert_to_DER_cert(self._pem[offset:].decode())
 
     @functools.cached_property
-    def _made(self) -> bytes:
-        if self._making is None:
-            self.begun()
-        if self._making is None:
+    def _pem(self) -> bytes:
+        if self._process is None:
+            self.start()
+        if self._process is None:
             return b""
-        with self._making as making:
+        with self._process as process:
             try:
-                made, _ = making.communicate(timeout=MADE_WITHIN_S)
+                output, _ = process.communicate(timeout=GENERATE_TIMEOUT_S)
             except subprocess.TimeoutExpired:
-                making.kill()
+                process.kill()
                 return b""
-        return made if making.returncode == 0 else b""
+        return output if process.returncode == 0 else b""
 
     def context(self, peers: Iterable[bytes], *, is_server: bool) -> ssl.SSLContext:
         """Return a TLS 1.3 context that accepts only the certificates in `peers`.
@@ -77,7 +77,7 @@ class Credentials:
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         context.check_hostname = False  # the pinned certificate identifies the peer
         context.verify_mode = ssl.CERT_REQUIRED
-        context.verify_flags |= _WHATEVER_THE_TIME  # the nodes' clocks may differ
+        context.verify_flags |= _NO_CHECK_TIME  # the nodes' clocks may differ
         if is_server:
             # Sessions are never resumed, and unread tickets would turn a close into a reset.
             context.num_tickets = 0
@@ -85,15 +85,15 @@ class Credentials:
             with contextlib.suppress(ssl.SSLError):  # an invalid certificate admits no peer
                 context.load_verify_locations(cadata=peer)
         if not self.certificate or not context.cert_store_stats()["x509"]:
-            whose = "The other node" if self.certificate else "This node"
+            subject = "The other node" if self.certificate else "This node"
             raise Refused(
-                f"{whose} has no certificate, which encryption requires: install openssl on it "
+                f"{subject} has no certificate, which encryption requires: install openssl on it "
                 "and restart its agent, or migrate without --encrypt."
             )
         # ssl loads keys only from files, so use an anonymous in-memory file.
         fd = memfd_create("key")
         try:
-            os.write(fd, self._made)
+            os.write(fd, self._pem)
             context.load_cert_chain(f"/proc/self/fd/{fd}")
         finally:
             os.close(fd)

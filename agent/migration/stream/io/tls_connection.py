@@ -24,8 +24,8 @@ class EncryptedStream(Stream):
         self._file: mmap.mmap | None = None
 
     def send_vectors(self, vectors: Vectors) -> None:
-        with self._errors():
-            self._encrypted.sendall_of(map(_piece, vectors.tolist()))
+        with self._translate_errors():
+            self._encrypted.sendall_buffers(map(_view_iovec, vectors.tolist()))
 
     def send_file(self, fd: int, offset: int, count: int) -> None:
         if self._file is None:  # a stream only ever sends from one file
@@ -33,15 +33,15 @@ class EncryptedStream(Stream):
         with memoryview(self._file) as whole, whole[offset : offset + count] as part:
             self.send(part)
 
-    def await_bytes(self) -> None:
-        with self._errors():
+    def wait_readable(self) -> None:
+        with self._translate_errors():
             poll = select.poll()
             poll.register(self._sock, select.POLLIN)
-            self._encrypted.await_some(poll.poll)
+            self._encrypted.wait_for_plaintext(poll.poll)
 
     def receive_vectors(self, vectors: Vectors) -> None:
         for vector in vectors.tolist():
-            self.receive_into(_piece(vector))
+            self.receive_into(_view_iovec(vector))
 
     def close(self) -> None:
         super().close()
@@ -49,14 +49,14 @@ class EncryptedStream(Stream):
             self._file.close()
 
 
-def stream_over(sock: socket.socket, progress_timeout_s: float) -> Stream:
+def create_stream(sock: socket.socket, progress_timeout_s: float) -> Stream:
     """Return a plain or an encrypted stream, depending on the socket."""
     if isinstance(sock, EncryptedSocket):
         return EncryptedStream(sock, progress_timeout_s)
     return Stream(sock, progress_timeout_s)
 
 
-def _piece(vector: tuple[int, int]) -> memoryview:
+def _view_iovec(vector: tuple[int, int]) -> memoryview:
     """Return a view of an iovec's memory, which must stay mapped while the view is used."""
     base, count = vector
     piece: memoryview = _memory_at(base, count, _WRITABLE)

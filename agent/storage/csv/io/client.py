@@ -14,17 +14,17 @@ from typing import Any
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
-from agent.storage.csv.client_events import ClientAction, ClientEvent, Place
+from agent.storage.csv.client_events import ClientAction, ClientEvent, Placement
 from agent.storage.csv.io.framing import Buffers
-from agent.storage.csv.io.in_flight import UnderWay
+from agent.storage.csv.io.in_flight import InFlightTracker
 from agent.storage.csv.io.mount import read_runs, write_runs
 from agent.storage.csv.io.owner_link import NO_DATA, OwnerLink
-from agent.storage.csv.io.service import extents_of
+from agent.storage.csv.io.service import extents_from_reply
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
-from agent.storage.csv.preallocation import Preparing
+from agent.storage.csv.preallocation import Preallocator
 from agent.storage.csvfs.extents import Extent, blocks_for, total_blocks
-from agent.storage.errors import Conflict, PathLost, VolumeError, told
-from agent.storage.io.disk_loop import whole
+from agent.storage.errors import Conflict, PathLost, VolumeError, error_from_code
+from agent.storage.io.disk_loop import run_to_completion
 from agent.storage.iscsi.io.lun import Lun
 from protocol import messages
 from protocol.disks import VolumeAccess
@@ -32,35 +32,35 @@ from protocol.errors import ClusterError, PeerUnreachable
 from protocol.messages import VolumeAnswer, VolumeRequest
 from protocol.names import Epoch, Incarnation, VmName
 
-PASSING = {NOT_OWNER, NO_LEASE, NOT_REDIRECTED, FENCED}
+TRANSIENT_CODES = {NOT_OWNER, NO_LEASE, NOT_REDIRECTED, FENCED}
 """Denials that are not about the request itself: the owner changed, or the client must reattach."""
 
 
-class VolumeUse:
+class ClientDriver:
     """This node's access to one volume. Use it only on the disk loop."""
 
     def __init__(
         self,
         me: Incarnation,
         lun: Callable[[], Lun | None],
-        link: Callable[[Place, Callable[[ClientEvent], None]], OwnerLink],
-        give_up: Callable[[int], None],
-        show: Callable[[VolumeAccess, str], None],
+        link: Callable[[Placement, Callable[[ClientEvent], None]], OwnerLink],
+        on_give_up_key: Callable[[int], None],
+        on_access_change: Callable[[VolumeAccess, str], None],
     ) -> None:
         self.client = VolumeClient(me)
         self._lun = lun
         self._make_link = link
-        self._give_up = give_up
-        self._show = show
+        self._on_give_up_key = on_give_up_key
+        self._on_access_change = on_access_change
         self._link: OwnerLink | None = None
-        self._linking: asyncio.Task[None] | None = None
-        self._under_way = UnderWay()
+        self._link_task: asyncio.Task[None] | None = None
+        self._in_flight = InFlightTracker()
         self._waiters: deque[asyncio.Future[None]] = deque()
         self._inbox: deque[ClientEvent] = deque()
         self._handles = itertools.count(1)
-        self._numbers = itertools.count(1)
-        self._preparing: dict[int, Preparing] = {}
-        self._jobs: set[asyncio.Task[None]] = set()
+        self._request_ids = itertools.count(1)
+        self._preallocators: dict[int, Preallocator] = {}
+        self._tasks: set[asyncio.Task[None]] = set()
 
     # ---- entry point
 
@@ -72,93 +72,105 @@ class VolumeUse:
         while self._inbox:
             try:
                 for action in self.client.handle(self._inbox[0]):
-                    self._do(action)
+                    self._execute(action)
             finally:
                 self._inbox.popleft()
 
-    def _do(self, action: ClientAction) -> None:
+    def _execute(self, action: ClientAction) -> None:
         epoch = self.client.epoch
         match action:
-            case client_events.Reach(place):
-                self._hang_up()
-                self._link = link = self._make_link(place, self.feed)
-                self._linking = asyncio.get_running_loop().create_task(link.run())
-            case client_events.HangUp():
-                self._hang_up()
-            case client_events.Drain(turn):
-                self._job(self._drain(turn))
+            case client_events.Connect(placement):
+                self._disconnect()
+                self._link = link = self._make_link(placement, self.feed)
+                self._link_task = asyncio.get_running_loop().create_task(link.run())
+            case client_events.Disconnect():
+                self._disconnect()
+            case client_events.Drain(mode_seq):
+                self._spawn(self._drain(mode_seq))
             case client_events.GiveUpKey(generation):
-                self._give_up(generation)
-            case client_events.AskRedirect(turn, generation):
-                agreed: ClientEvent = client_events.RedirectAgreed(turn)
-                self._job(self._agree(agreed, lambda number: messages.Redirect(number, generation)))
-            case client_events.AskDirect(turn):
-                agreed = client_events.DirectAgreed(turn)
-                self._job(self._agree(agreed, lambda number: messages.GoDirect(number)))
-            case client_events.AskFile(handle, path, is_writable, vm, vm_epoch):
-                words = path, is_writable, vm, vm_epoch
-                self._job(
-                    self._find(handle, epoch, lambda number: messages.OpenFile(number, *words))
+                self._on_give_up_key(generation)
+            case client_events.RequestRedirect(mode_seq, generation):
+                agreed: ClientEvent = client_events.RedirectAgreed(mode_seq)
+                self._spawn(
+                    self._request_mode(
+                        agreed, lambda request_id: messages.Redirect(request_id, generation)
+                    )
                 )
-            case client_events.LookAgain(handle, grant):
-                look = partial(messages.LookAtFile, grant=grant, first=0)
-                self._job(self._find(handle, epoch, look))
+            case client_events.RequestDirect(mode_seq):
+                agreed = client_events.DirectAgreed(mode_seq)
+                self._spawn(
+                    self._request_mode(agreed, lambda request_id: messages.GoDirect(request_id))
+                )
+            case client_events.RequestOpen(handle, path, is_writable, vm, vm_epoch):
+                open_args = path, is_writable, vm, vm_epoch
+                self._spawn(
+                    self._resolve_file(
+                        handle, epoch, lambda request_id: messages.OpenFile(request_id, *open_args)
+                    )
+                )
+            case client_events.RefreshExtents(handle, grant):
+                extents_request = partial(messages.GetExtents, grant=grant, first=0)
+                self._spawn(self._resolve_file(handle, epoch, extents_request))
             case client_events.ReturnGrant(grant):
-                self._job(self._return(grant))
+                self._spawn(self._return_grant(grant))
             case client_events.Wake():
                 waiting, self._waiters = self._waiters, deque()
                 for waiter in waiting:
                     if not waiter.done():
                         waiter.set_result(None)
-            case client_events.Show(access, reason):
-                self._show(access, reason)
+            case client_events.ReportAccess(access, reason):
+                self._on_access_change(access, reason)
 
-    def _hang_up(self) -> None:
-        if self._linking is not None:
-            self._linking.cancel()
-        self._link = self._linking = None
+    def _disconnect(self) -> None:
+        if self._link_task is not None:
+            self._link_task.cancel()
+        self._link = self._link_task = None
 
-    def _job(self, work: Coroutine[Any, Any, None]) -> None:
-        job = asyncio.get_running_loop().create_task(work)
-        self._jobs.add(job)
-        job.add_done_callback(self._jobs.discard)
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         """Stop using the volume. Waiting I/O fails with `PathLost`."""
-        jobs = {*self._jobs, *([self._linking] if self._linking else [])}
-        self._hang_up()
-        for job in jobs:
-            job.cancel()
+        tasks = {*self._tasks, *([self._link_task] if self._link_task else [])}
+        self._disconnect()
+        for task in tasks:
+            task.cancel()
         for waiter in self._waiters:
             if not waiter.done():
                 waiter.set_exception(PathLost("This node no longer uses the volume."))
-        if jobs:
-            await asyncio.wait(jobs)
+        if tasks:
+            await asyncio.wait(tasks)
 
     # ---- requests to the owner
 
-    async def _drain(self, turn: int) -> None:
-        await self._under_way.drained(turn)
-        self.feed(client_events.Drained(turn))
+    async def _drain(self, mode_seq: int) -> None:
+        await self._in_flight.wait_drained(mode_seq)
+        self.feed(client_events.Drained(mode_seq))
 
-    async def _agree(self, agreed: ClientEvent, make: Callable[[int], VolumeRequest]) -> None:
+    async def _request_mode(
+        self, agreed: ClientEvent, make_request: Callable[[int], VolumeRequest]
+    ) -> None:
         """Request an I/O mode, retrying for as long as this link to the owner is current."""
         link = self._link
         while link is not None and link is self._link:
             with contextlib.suppress(PeerUnreachable, TimeoutError):
-                await self._ask(link, make(next(self._numbers)))
+                await self._send_request(link, make_request(next(self._request_ids)))
                 self.feed(agreed)
                 return
-            if not self.client.is_reached:
+            if not self.client.is_connected:
                 return
 
-    async def _find(self, handle: int, epoch: Epoch, make: Callable[[int], VolumeRequest]) -> None:
+    async def _resolve_file(
+        self, handle: int, epoch: Epoch, make_request: Callable[[int], VolumeRequest]
+    ) -> None:
         """Open a file, or fetch its current extents."""
         link = self._link
-        while link is not None and link is self._link and self.client.is_reached:
+        while link is not None and link is self._link and self.client.is_connected:
             try:
-                opened = await self._ask(link, make(next(self._numbers)))
-                await self._found(link, handle, epoch, opened)
+                opened = await self._send_request(link, make_request(next(self._request_ids)))
+                await self._on_file_opened(link, handle, epoch, opened)
                 return
             except (PeerUnreachable, TimeoutError):
                 continue
@@ -167,53 +179,61 @@ class VolumeUse:
                 self.feed(client_events.FileRefused(handle, epoch, code, error.message))
                 return
 
-    async def _found(
+    async def _on_file_opened(
         self, link: OwnerLink, handle: int, epoch: Epoch, opened: VolumeAnswer
     ) -> None:
         assert isinstance(opened, messages.FileOpened), "expected a FileOpened reply"
-        extents = await self._extents(link, opened)
+        extents = await self._fetch_extents(link, opened)
         while total_blocks(extents) != blocks_for(opened.size_bytes):
             # The file was converted between two pages of extents, so they are inconsistent.
-            opened = await self._ask(
-                link, messages.LookAtFile(next(self._numbers), opened.grant, 0)
+            opened = await self._send_request(
+                link, messages.GetExtents(next(self._request_ids), opened.grant, 0)
             )
             assert isinstance(opened, messages.FileOpened), "expected a FileOpened reply"
-            extents = await self._extents(link, opened)
-        self.feed(client_events.FileFound(handle, epoch, opened.grant, opened.size_bytes, extents))
+            extents = await self._fetch_extents(link, opened)
+        self.feed(
+            client_events.FileResolved(handle, epoch, opened.grant, opened.size_bytes, extents)
+        )
 
-    async def _extents(self, link: OwnerLink, opened: messages.FileOpened) -> tuple[Extent, ...]:
+    async def _fetch_extents(
+        self, link: OwnerLink, opened: messages.FileOpened
+    ) -> tuple[Extent, ...]:
         """Fetch all extents, page by page."""
-        extents, more = extents_of(opened), opened
-        while more.extents and len(extents) < more.extents_total:
-            look = messages.LookAtFile(next(self._numbers), opened.grant, len(extents))
-            answer = await self._ask(link, look)
-            assert isinstance(answer, messages.FileOpened), "expected a FileOpened reply"
-            more = answer
-            extents += extents_of(more)
+        extents, page = extents_from_reply(opened), opened
+        while page.extents and len(extents) < page.extents_total:
+            extents_request = messages.GetExtents(
+                next(self._request_ids), opened.grant, len(extents)
+            )
+            reply = await self._send_request(link, extents_request)
+            assert isinstance(reply, messages.FileOpened), "expected a FileOpened reply"
+            page = reply
+            extents += extents_from_reply(page)
         return extents
 
-    async def _return(self, grant: int) -> None:
+    async def _return_grant(self, grant: int) -> None:
         if self._link is not None:
             # Ignore failures: a grant that was fenced or lost with its owner is gone too.
             with contextlib.suppress(ClusterError, TimeoutError):
-                await self._ask(self._link, messages.CloseFile(next(self._numbers), grant))
+                await self._send_request(
+                    self._link, messages.CloseFile(next(self._request_ids), grant)
+                )
 
-    async def ask(self, make: Callable[[int], VolumeRequest]) -> VolumeAnswer:
+    async def request(self, make_request: Callable[[int], VolumeRequest]) -> VolumeAnswer:
         """Send a metadata request, waiting for an owner. Raises `VolumeError` if refused.
 
         The request is resent after a lost reply, so it may be executed twice.
         """
         while True:
             link = self._link
-            if link is not None and self.client.is_reached:
+            if link is not None and self.client.is_connected:
                 with contextlib.suppress(PeerUnreachable, TimeoutError):
-                    return await self._ask(link, make(next(self._numbers)))
+                    return await self._send_request(link, make_request(next(self._request_ids)))
             elif self.client.access in (VolumeAccess.MAINTENANCE, VolumeAccess.OFFLINE):
                 raise VolumeError(self.client.reason)
             else:
-                await self._woken()
+                await self._wait_for_wake()
 
-    async def _ask(
+    async def _send_request(
         self,
         link: OwnerLink,
         request: VolumeRequest,
@@ -221,34 +241,34 @@ class VolumeUse:
         target: memoryview = NO_DATA,
     ) -> VolumeAnswer:
         try:
-            answer = await link.ask(request, data, target)
+            reply = await link.send_request(request, data, target)
         except PeerUnreachable:
             await asyncio.sleep(0)  # let the link notice the failure before the caller retries
             raise
-        if not isinstance(answer, messages.Failed):
-            return answer
-        if answer.code in PASSING:
+        if not isinstance(reply, messages.Failed):
+            return reply
+        if reply.code in TRANSIENT_CODES:
             if link is self._link:
-                link.renew(answer.reason)
+                link.reconnect(reply.reason)
             await asyncio.sleep(0)
-            raise PeerUnreachable(answer.reason)
-        raise told(answer.code, answer.reason)
+            raise PeerUnreachable(reply.reason)
+        raise error_from_code(reply.code, reply.reason)
 
     # ---- files
 
     async def open(self, path: str, writable: bool, vm: VmName, epoch: Epoch) -> int:
         """Open a file and return its handle, waiting for an owner. A refusal is raised."""
         handle = next(self._handles)
-        self.feed(client_events.FileWanted(handle, path, writable, vm, epoch))
+        self.feed(client_events.OpenRequested(handle, path, writable, vm, epoch))
         try:
             while (file := self.client.files[handle]).epoch is None:
                 if file.refusal is not None:
-                    raise told(*file.refusal)
+                    raise error_from_code(*file.refusal)
                 if self.client.access in (VolumeAccess.MAINTENANCE, VolumeAccess.OFFLINE):
                     raise VolumeError(f"{path} cannot be opened: {self.client.reason}")
-                await self._woken()
+                await self._wait_for_wake()
         except BaseException:
-            self.feed(client_events.FileLeft(handle))
+            self.feed(client_events.FileClosed(handle))
             raise
         return handle
 
@@ -256,86 +276,92 @@ class VolumeUse:
         return self.client.files[handle].size_bytes
 
     def close(self, handle: int) -> None:
-        self._preparing.pop(handle, None)
-        self.feed(client_events.FileLeft(handle))
+        self._preallocators.pop(handle, None)
+        self.feed(client_events.FileClosed(handle))
 
     async def read(self, handle: int, offset: int, target: memoryview) -> None:
         while True:
-            way = self.client.way(handle, offset, len(target), writes=False)
-            match way:
-                case client_events.Straight(turn, runs):
-                    if await self._straight(turn, lambda lun: read_runs(lun, runs, target)):
+            route = self.client.route(handle, offset, len(target), writes=False)
+            match route:
+                case client_events.DirectIo(mode_seq, runs):
+                    if await self._direct_io(mode_seq, lambda lun: read_runs(lun, runs, target)):
                         return
-                case client_events.ThroughOwner(turn, grant):
-                    number = next(self._numbers)
-                    request = messages.ReadFile(number, grant, offset, len(target))
-                    if await self._through(turn, request, (), target):
+                case client_events.RedirectedIo(mode_seq, grant):
+                    request_id = next(self._request_ids)
+                    request = messages.ReadFile(request_id, grant, offset, len(target))
+                    if await self._redirected_io(mode_seq, request, (), target):
                         return
                 case _:
-                    await self._otherwise(way)
+                    await self._wait_or_raise(route)
 
     async def write(self, handle: int, offset: int, buffers: Buffers, durable: bool) -> None:
         length = sum(len(buffer) for buffer in buffers)
         while True:
-            way = self.client.way(handle, offset, length, writes=True)
-            match way:
-                case client_events.Straight(turn, runs):
-                    if await self._straight(
-                        turn, lambda lun: write_runs(lun, runs, buffers, durable)
+            route = self.client.route(handle, offset, length, writes=True)
+            match route:
+                case client_events.DirectIo(mode_seq, runs):
+                    if await self._direct_io(
+                        mode_seq, lambda lun: write_runs(lun, runs, buffers, durable)
                     ):
                         return
-                case client_events.ConvertFirst(turn, grant):
-                    await self._convert(handle, turn, grant, offset, length)
-                case client_events.ThroughOwner(turn, grant):
-                    number = next(self._numbers)
-                    request = messages.WriteFile(number, grant, offset, durable, length)
-                    if await self._through(turn, request, buffers):
+                case client_events.ConvertFirst(mode_seq, grant):
+                    await self._convert(handle, mode_seq, grant, offset, length)
+                case client_events.RedirectedIo(mode_seq, grant):
+                    request_id = next(self._request_ids)
+                    request = messages.WriteFile(request_id, grant, offset, durable, length)
+                    if await self._redirected_io(mode_seq, request, buffers):
                         return
                 case _:
-                    await self._otherwise(way)
+                    await self._wait_or_raise(route)
 
     async def flush(self, handle: int) -> None:
         """Flush the disk's cache. All writers share it, so either route will do."""
         while True:
-            way = self.client.way(handle, 0, 0, writes=False)
-            match way:
-                case client_events.Straight(turn, _):
-                    if await self._straight(turn, lambda lun: lun.flush()):
+            route = self.client.route(handle, 0, 0, writes=False)
+            match route:
+                case client_events.DirectIo(mode_seq, _):
+                    if await self._direct_io(mode_seq, lambda lun: lun.flush()):
                         return
-                case client_events.ThroughOwner(turn, _):
-                    if await self._through(turn, messages.FlushVolume(next(self._numbers))):
+                case client_events.RedirectedIo(mode_seq, _):
+                    if await self._redirected_io(
+                        mode_seq, messages.FlushVolume(next(self._request_ids))
+                    ):
                         return
                 case _:
-                    await self._otherwise(way)
+                    await self._wait_or_raise(route)
 
-    async def _otherwise(self, way: client_events.Way) -> None:
-        if isinstance(way, client_events.Ended):
-            if way.why is client_events.Never.DISK_LOST:
-                raise Conflict(way.reason)
-            raise told(way.code, way.reason)
-        await self._woken()
+    async def _wait_or_raise(self, route: client_events.IoRoute) -> None:
+        if isinstance(route, client_events.PermanentFailure):
+            if route.cause is client_events.FailureCause.DISK_LOST:
+                raise Conflict(route.reason)
+            raise error_from_code(route.code, route.reason)
+        await self._wait_for_wake()
 
-    async def _woken(self) -> None:
+    async def _wait_for_wake(self) -> None:
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters.append(waiter)
         await waiter
 
-    async def _straight(self, turn: int, work: Callable[[Lun], Coroutine[Any, Any, None]]) -> bool:
+    async def _direct_io(
+        self, mode_seq: int, work: Callable[[Lun], Coroutine[Any, Any, None]]
+    ) -> bool:
         """Do direct I/O. Return False if it must be routed again."""
-        with self._under_way.counted(turn):
+        with self._in_flight.track(mode_seq):
             try:
-                return await whole(self._begun(turn, work))
+                return await run_to_completion(self._run_if_current(mode_seq, work))
             except PathLost as error:
-                self.feed(client_events.IoFailed(turn, error.message))
+                self.feed(client_events.IoFailed(mode_seq, error.message))
                 return False
             except Conflict as error:
                 # A conflict on a key that has since been given up means nothing.
-                if turn == self.client.turn:
-                    self.feed(client_events.KeyRefused(turn, error.message))
+                if mode_seq == self.client.mode_seq:
+                    self.feed(client_events.KeyRefused(mode_seq, error.message))
                 return False
 
-    async def _begun(self, turn: int, work: Callable[[Lun], Coroutine[Any, Any, None]]) -> bool:
-        if turn != self.client.turn:
+    async def _run_if_current(
+        self, mode_seq: int, work: Callable[[Lun], Coroutine[Any, Any, None]]
+    ) -> bool:
+        if mode_seq != self.client.mode_seq:
             return False  # the mode has changed; nothing was sent
         lun = self._lun()
         if lun is None:
@@ -343,36 +369,45 @@ class VolumeUse:
         await work(lun)
         return True
 
-    async def _through(
-        self, turn: int, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
+    async def _redirected_io(
+        self,
+        mode_seq: int,
+        request: VolumeRequest,
+        data: Buffers = (),
+        target: memoryview = NO_DATA,
     ) -> bool:
         link = self._link
         if link is None:
             await asyncio.sleep(0)
             return False
-        with self._under_way.counted(turn):
+        with self._in_flight.track(mode_seq):
             try:
-                await self._ask(link, request, data, target)
+                await self._send_request(link, request, data, target)
             except (PeerUnreachable, TimeoutError):
                 return False
         return True
 
-    async def _convert(self, handle: int, turn: int, grant: int, offset: int, length: int) -> None:
+    async def _convert(
+        self, handle: int, mode_seq: int, grant: int, offset: int, length: int
+    ) -> None:
         link, epoch = self._link, self.client.epoch
-        preparing = self._preparing.setdefault(handle, Preparing())
-        if link is None or preparing.covers(offset, length):
-            await (asyncio.sleep(0) if link is None else self._woken())
+        preallocator = self._preallocators.setdefault(handle, Preallocator())
+        if link is None or preallocator.covers(offset, length):
+            await (asyncio.sleep(0) if link is None else self._wait_for_wake())
             return
-        low, high = preparing.ask(offset, length, self.size_bytes(handle))
+        low, high = preallocator.start(offset, length, self.size_bytes(handle))
         try:
-            with self._under_way.counted(turn), contextlib.suppress(PeerUnreachable, TimeoutError):
-                number = next(self._numbers)
-                opened = await self._ask(
-                    link, messages.ConvertExtents(number, grant, low, high - low)
+            with (
+                self._in_flight.track(mode_seq),
+                contextlib.suppress(PeerUnreachable, TimeoutError),
+            ):
+                request_id = next(self._request_ids)
+                opened = await self._send_request(
+                    link, messages.ConvertExtents(request_id, grant, low, high - low)
                 )
-                await self._found(link, handle, epoch, opened)
+                await self._on_file_opened(link, handle, epoch, opened)
         finally:
-            preparing.answered((low, high))
-            self._do(
+            preallocator.finish((low, high))
+            self._execute(
                 client_events.Wake()
             )  # writers waiting for this conversion send their own request if it failed

@@ -24,29 +24,29 @@ The socket buffers have the same size, so a request and its data fit in one syst
 is not woken repeatedly.
 """
 
-SILENCE_S = 3
+DEAD_PEER_TIMEOUT_S = 3
 """How long sent data or keepalive probes may go unacknowledged.
 
 After that, the connection fails over from a network that silently drops packets to the next one.
 """
 
-PATIENCE = (
+TCP_OPTIONS = (
     (socket.TCP_NODELAY, 1),
     (socket.TCP_KEEPIDLE, 1),
     (socket.TCP_KEEPINTVL, 1),
-    (socket.TCP_KEEPCNT, SILENCE_S - 1),
-    (socket.TCP_USER_TIMEOUT, SILENCE_S * 1000),
+    (socket.TCP_KEEPCNT, DEAD_PEER_TIMEOUT_S - 1),
+    (socket.TCP_USER_TIMEOUT, DEAD_PEER_TIMEOUT_S * 1000),
 )
 
 Buffers = Sequence[bytes | memoryview]
 
 
-def room_of(length: int) -> memoryview:
+def allocate_buffer(length: int) -> memoryview:
     """Allocate an uninitialised buffer. The caller must fill all of it before it is read."""
     return np.empty(length, np.uint8).data
 
 
-class Wire(asyncio.BufferedProtocol):
+class FrameProtocol(asyncio.BufferedProtocol):
     """One end of a connection.
 
     `on_message` receives each message with its file data. `payload_buffer` returns the buffer into
@@ -56,23 +56,23 @@ class Wire(asyncio.BufferedProtocol):
     def __init__(
         self,
         on_message: "Callable[[VolumeMessage, memoryview | None], None]",
-        place: "Callable[[FileRead | WriteFile], memoryview]",
+        payload_buffer: "Callable[[FileRead | WriteFile], memoryview]",
         on_lost: Callable[[str], None],
     ) -> None:
         self._on_message = on_message
-        self._place = place
+        self._payload_buffer = payload_buffer
         self._on_lost = on_lost
         self._head = bytearray(HEAD_BYTES)
         self._view = memoryview(self._head)
         self._start = 0
         self._end = 0
-        self._carrier: FileRead | WriteFile | None = None
+        self._pending_message: FileRead | WriteFile | None = None
         self._payload = memoryview(b"")
         self._filled = 0
         self._transport: asyncio.Transport | None = None
-        self._room = asyncio.Event()
-        self._room.set()
-        self._fault = ""
+        self._can_write = asyncio.Event()
+        self._can_write.set()
+        self._abort_reason = ""
 
     # ---- asyncio callbacks
 
@@ -80,98 +80,98 @@ class Wire(asyncio.BufferedProtocol):
         self._transport = cast(asyncio.Transport, transport)
         self._transport.set_write_buffer_limits(high=UNSENT_BYTES_MAX)
         if (sock := transport.get_extra_info("socket")) is not None:
-            for option, value in PATIENCE:
+            for option, value in TCP_OPTIONS:
                 sock.setsockopt(socket.IPPROTO_TCP, option, value)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             for option in (socket.SO_SNDBUF, socket.SO_RCVBUF):
                 sock.setsockopt(socket.SOL_SOCKET, option, UNSENT_BYTES_MAX)
-        if self._fault:
+        if self._abort_reason:
             self._transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._transport = None
-        self._room.set()
-        self._on_lost(self._fault or (str(exc) if exc else "the peer closed the connection"))
+        self._can_write.set()
+        self._on_lost(self._abort_reason or (str(exc) if exc else "the peer closed the connection"))
 
     def pause_writing(self) -> None:
-        self._room.clear()
+        self._can_write.clear()
 
     def resume_writing(self) -> None:
-        self._room.set()
+        self._can_write.set()
 
     def eof_received(self) -> bool:
         return False
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        if self._carrier is not None:
+        if self._pending_message is not None:
             return self._payload[self._filled :]
         if self._start == self._end:
             self._start = self._end = 0
         elif self._end == len(self._head):
-            self._make_room(len(self._head))
+            self._compact_buffer(len(self._head))
         return self._view[self._end :]
 
     def buffer_updated(self, nbytes: int) -> None:
         try:
-            if self._carrier is not None:
+            if self._pending_message is not None:
                 self._fill(nbytes)
             else:
                 self._end += nbytes
-            self._cut()
+            self._parse_frames()
         except ProtocolError as error:
             self.abort(str(error))
 
     # ---- parsing
 
-    def _cut(self) -> None:
-        while self._carrier is None and self._end - self._start >= LENGTH.size:
+    def _parse_frames(self) -> None:
+        while self._pending_message is None and self._end - self._start >= LENGTH.size:
             (size,) = LENGTH.unpack_from(self._head, self._start)
             if size > FRAME_BYTES_MAX:
                 raise FrameTooBig(f"the frame has {size} bytes; the limit is {FRAME_BYTES_MAX}")
-            behind = self._start + LENGTH.size + size
-            if behind > self._end:
-                self._make_room(LENGTH.size + size)
+            frame_end = self._start + LENGTH.size + size
+            if frame_end > self._end:
+                self._compact_buffer(LENGTH.size + size)
                 return
-            message = decode(bytes(self._view[self._start + LENGTH.size : behind]))
-            self._start = behind
+            message = decode(bytes(self._view[self._start + LENGTH.size : frame_end]))
+            self._start = frame_end
             if not isinstance(message, VolumeMessage):
                 raise UnknownMessage(f"{type(message).__name__} is not a volume message")
             if isinstance(message, FileRead | WriteFile):
-                self._expect(message)
+                self._start_payload(message)
             else:
                 self._on_message(message, None)
 
-    def _expect(self, message: FileRead | WriteFile) -> None:
+    def _start_payload(self, message: FileRead | WriteFile) -> None:
         if not 0 < message.payload_bytes <= PAYLOAD_BYTES_MAX:
             raise FrameTooBig(
                 f"invalid file data length {message.payload_bytes}: expected 1 to "
                 f"{PAYLOAD_BYTES_MAX} bytes"
             )
-        self._payload = self._place(message)
+        self._payload = self._payload_buffer(message)
         assert len(self._payload) == message.payload_bytes, (
             "the buffer does not match the payload size"
         )
-        self._carrier, self._filled = message, 0
-        here = min(self._end - self._start, len(self._payload))
-        self._payload[:here] = self._view[self._start : self._start + here]
-        self._start += here
-        self._fill(here)
+        self._pending_message, self._filled = message, 0
+        buffered = min(self._end - self._start, len(self._payload))
+        self._payload[:buffered] = self._view[self._start : self._start + buffered]
+        self._start += buffered
+        self._fill(buffered)
 
     def _fill(self, nbytes: int) -> None:
         self._filled += nbytes
-        if self._carrier is not None and self._filled == len(self._payload):
-            message, payload = self._carrier, self._payload
-            self._carrier, self._payload = None, memoryview(b"")
+        if self._pending_message is not None and self._filled == len(self._payload):
+            message, payload = self._pending_message, self._payload
+            self._pending_message, self._payload = None, memoryview(b"")
             self._on_message(message, payload)
 
-    def _make_room(self, wanted: int) -> None:
+    def _compact_buffer(self, needed: int) -> None:
         """Move unparsed bytes to the front of the buffer, growing it if `needed` requires."""
-        kept = bytes(self._view[self._start : self._end])
-        if wanted > len(self._head) or len(kept) == len(self._head):
-            self._head = bytearray(max(wanted, 2 * len(self._head)))
+        unparsed = bytes(self._view[self._start : self._end])
+        if needed > len(self._head) or len(unparsed) == len(self._head):
+            self._head = bytearray(max(needed, 2 * len(self._head)))
             self._view = memoryview(self._head)
-        self._view[: len(kept)] = kept
-        self._start, self._end = 0, len(kept)
+        self._view[: len(unparsed)] = unparsed
+        self._start, self._end = 0, len(unparsed)
 
     # ---- sending
 
@@ -189,9 +189,9 @@ class Wire(asyncio.BufferedProtocol):
         else:
             self._transport.write(frame)
 
-    async def room(self) -> None:
+    async def drain(self) -> None:
         """Wait until the write buffer has drained enough to send more."""
-        await self._room.wait()
+        await self._can_write.wait()
 
     def pause_reading(self) -> None:
         if self._transport is not None and not self._transport.is_closing():
@@ -202,7 +202,7 @@ class Wire(asyncio.BufferedProtocol):
             self._transport.resume_reading()
 
     def abort(self, reason: str) -> None:
-        self._fault = self._fault or reason
+        self._abort_reason = self._abort_reason or reason
         if self._transport is not None:
             self._transport.abort()
 

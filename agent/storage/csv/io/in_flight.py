@@ -6,26 +6,26 @@ from collections import Counter
 from collections.abc import Iterator
 
 
-class UnderWay:
+class InFlightTracker:
     """Counts in-flight I/O, so that a mode change can wait for the old mode's I/O to end."""
 
     def __init__(self) -> None:
-        self._turns = Counter[int]()
+        self._counts = Counter[int]()
         self._ended = asyncio.Event()
 
     @contextlib.contextmanager
-    def counted(self, turn: int) -> Iterator[None]:
-        self._turns[turn] += 1
+    def track(self, mode_seq: int) -> Iterator[None]:
+        self._counts[mode_seq] += 1
         try:
             yield
         finally:
-            self._turns[turn] -= 1
-            if not self._turns[turn]:
-                del self._turns[turn]
+            self._counts[mode_seq] -= 1
+            if not self._counts[mode_seq]:
+                del self._counts[mode_seq]
                 self._ended.set()
 
-    async def drained(self, turn: int) -> None:
+    async def wait_drained(self, mode_seq: int) -> None:
         """Wait until all I/O that started before `mode_seq` has ended."""
-        while any(began < turn for began in self._turns):
+        while any(started_in < mode_seq for started_in in self._counts):
             self._ended.clear()
             await self._ended.wait()

@@ -11,8 +11,8 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from agent.storage.block_device import BlockDevice
-from agent.storage.csvfs.extents import BLOCK_BYTES, Run, runs
-from agent.storage.csvfs.filesystem import Filesystem, Opened
+from agent.storage.csvfs.extents import BLOCK_BYTES, Run, map_range
+from agent.storage.csvfs.filesystem import FileInfo, Filesystem
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.csvfs.recovery import mount
 from agent.storage.csvfs.transaction import Transaction, Write
@@ -24,7 +24,7 @@ Buffers = Sequence[bytes | memoryview]
 
 ZERO_BYTES = 1024 * 1024
 ZEROS = bytes(ZERO_BYTES)
-ZEROS_AT_ONCE = 4
+ZERO_CONCURRENCY = 4
 
 
 async def read_blocks(device: BlockDevice, block: int, blocks: int) -> bytes:
@@ -39,11 +39,11 @@ async def read_blocks(device: BlockDevice, block: int, blocks: int) -> bytes:
     return bytes(content)
 
 
-def blocks_of(device: BlockDevice) -> int:
+def capacity_blocks(device: BlockDevice) -> int:
     return device.blocks * device.block_bytes // BLOCK_BYTES
 
 
-async def carry_out(device: BlockDevice, transaction: Transaction) -> None:
+async def write_transaction(device: BlockDevice, transaction: Transaction) -> None:
     """Write a transaction stage by stage, flushing after each."""
     for stage in transaction.stages:
         for part in stage:
@@ -64,11 +64,11 @@ async def _zero(device: BlockDevice, block: int, blocks: int) -> None:
             await device.write(_lba(device, at), [zeros])
 
     # Wait for all writes to end before returning or raising.
-    for failed in await asyncio.gather(
-        *(work() for _ in range(ZEROS_AT_ONCE)), return_exceptions=True
+    for error in await asyncio.gather(
+        *(work() for _ in range(ZERO_CONCURRENCY)), return_exceptions=True
     ):
-        if failed is not None:
-            raise failed
+        if error is not None:
+            raise error
 
 
 def _lba(device: BlockDevice, disk_offset: int) -> int:
@@ -80,10 +80,10 @@ def _lba(device: BlockDevice, disk_offset: int) -> int:
     return lba
 
 
-async def read_runs(device: BlockDevice, found: Sequence[Run], target: memoryview) -> None:
+async def read_runs(device: BlockDevice, disk_runs: Sequence[Run], target: memoryview) -> None:
     """Read the runs into `target`. Unwritten runs read as zeros, whatever is on the disk."""
     at = 0
-    for run in found:
+    for run in disk_runs:
         piece = target[at : at + run.length_bytes]
         if run.written:
             await device.read_into(_lba(device, run.disk_offset), piece)
@@ -93,152 +93,154 @@ async def read_runs(device: BlockDevice, found: Sequence[Run], target: memoryvie
 
 
 async def write_runs(
-    device: BlockDevice, found: Sequence[Run], buffers: Buffers, durable: bool
+    device: BlockDevice, disk_runs: Sequence[Run], buffers: Buffers, durable: bool
 ) -> None:
-    if len(found) == 1:
-        await device.write(_lba(device, found[0].disk_offset), buffers, fua=durable)
+    if len(disk_runs) == 1:
+        await device.write(_lba(device, disk_runs[0].disk_offset), buffers, fua=durable)
         return
-    whole, at = memoryview(b"".join(buffers)), 0
-    for run in found:
-        piece = whole[at : at + run.length_bytes]
+    joined, at = memoryview(b"".join(buffers)), 0
+    for run in disk_runs:
+        piece = joined[at : at + run.length_bytes]
         await device.write(_lba(device, run.disk_offset), [piece], fua=durable)
         at += run.length_bytes
 
 
-def _converted(filesystem: Filesystem, grant: int, offset: int, length: int) -> Opened:
+def _convert(filesystem: Filesystem, grant: int, offset: int, length: int) -> FileInfo:
     filesystem.convert(grant, offset, length)
-    return filesystem.look(grant)
+    return filesystem.file_info(grant)
 
 
 class Mount:
     """One mount at one epoch. `on_fault` is called once if a disk failure ends it."""
 
     def __init__(
-        self, device: BlockDevice, filesystem: Filesystem, faulted: Callable[[str], None]
+        self, device: BlockDevice, filesystem: Filesystem, on_fault: Callable[[str], None]
     ) -> None:
         self.device = device
         self.filesystem = filesystem
-        self._faulted = faulted
-        self._dead = ""
+        self._on_fault = on_fault
+        self._end_reason = ""
         self._converting = Counter[int]()
         """Pending conversions per file: blocks marked written whose zeros are not yet durable."""
 
-        self._next: asyncio.Future[None] | None = None
+        self._next_commit: asyncio.Future[None] | None = None
         self._writer: asyncio.Task[None] | None = None
 
     @classmethod
-    async def begin(
-        cls, device: BlockDevice, epoch: Epoch, faulted: Callable[[str], None]
+    async def open(
+        cls, device: BlockDevice, epoch: Epoch, on_fault: Callable[[str], None]
     ) -> "tuple[Mount, tuple[str, ...]]":
         """Replay the journal and write the epoch. Return the mount and the repairs made."""
-        blocks = blocks_of(device)
+        blocks = capacity_blocks(device)
         head = await read_blocks(device, 0, HEAD_BLOCKS)
         metadata = read_superblock(head, blocks).metadata
         area = await read_blocks(device, metadata.start, metadata.blocks)
         mounted = mount(head, area, int(epoch), blocks)
-        await carry_out(device, mounted.transaction)
-        return cls(device, mounted.filesystem, faulted), mounted.repairs
+        await write_transaction(device, mounted.transaction)
+        return cls(device, mounted.filesystem, on_fault), mounted.repairs
 
     # ---- metadata
 
     async def change(self, operation: Callable[[Filesystem], T]) -> T:
         """Run an operation and wait until it is on disk. A refused operation changes nothing."""
-        while self.filesystem.is_batch_full and not self._dead:
-            await self._committed()
-        self._check()
+        while self.filesystem.is_batch_full and not self._end_reason:
+            await self._wait_for_commit()
+        self._check_mounted()
         result = operation(self.filesystem)
-        await self._committed()
+        await self._wait_for_commit()
         return result
 
-    def _check(self) -> None:
-        if self._dead:
-            raise PathLost(f"The volume is no longer mounted: {self._dead}")
+    def _check_mounted(self) -> None:
+        if self._end_reason:
+            raise PathLost(f"The volume is no longer mounted: {self._end_reason}")
 
-    async def _committed(self) -> None:
-        self._check()
-        if self._next is None:
-            self._next = asyncio.get_running_loop().create_future()
+    async def _wait_for_commit(self) -> None:
+        self._check_mounted()
+        if self._next_commit is None:
+            self._next_commit = asyncio.get_running_loop().create_future()
             if self._writer is None or self._writer.done():
-                self._writer = asyncio.get_running_loop().create_task(self._write())
-        await asyncio.shield(self._next)
+                self._writer = asyncio.get_running_loop().create_task(self._commit_loop())
+        await asyncio.shield(self._next_commit)
 
-    async def _write(self) -> None:
-        while (waiting := self._next) is not None:
-            self._next = None
+    async def _commit_loop(self) -> None:
+        while (waiting := self._next_commit) is not None:
+            self._next_commit = None
             try:
-                await carry_out(self.device, self.filesystem.commit())
+                await write_transaction(self.device, self.filesystem.commit())
             except DiskError as error:
-                self._die(str(error), waiting)
+                self._fail(str(error), waiting)
                 return
             waiting.set_result(None)
 
-    def _die(self, reason: str, *waiting: asyncio.Future[None]) -> None:
-        if self._dead:
+    def _fail(self, reason: str, *waiting: asyncio.Future[None]) -> None:
+        if self._end_reason:
             return
-        self._dead = reason
-        for future in (*waiting, *([self._next] if self._next else [])):
+        self._end_reason = reason
+        for future in (*waiting, *([self._next_commit] if self._next_commit else [])):
             future.set_exception(PathLost(f"The volume is no longer mounted: {reason}"))
             future.exception()  # mark it as retrieved; the waiter may be gone
-        self._next = None
-        self._faulted(reason)
+        self._next_commit = None
+        self._on_fault(reason)
 
-    async def convert(self, grant: int, offset: int, length: int) -> Opened:
+    async def convert(self, grant: int, offset: int, length: int) -> FileInfo:
         """Convert unwritten blocks, and return the file's committed state.
 
         The result omits later conversions by other clients, whose zeros may still be in flight.
         """
-        file = int(self.filesystem.look(grant).file)
+        file = int(self.filesystem.file_info(grant).file)
         self._converting[file] += 1
         try:
-            return await self.change(lambda fs: _converted(fs, grant, offset, length))
+            return await self.change(lambda fs: _convert(fs, grant, offset, length))
         finally:
             self._converting[file] -= 1
             if not self._converting[file]:
                 del self._converting[file]
 
-    async def look(self, grant: int) -> Opened:
+    async def file_info(self, grant: int) -> FileInfo:
         """Return the file's committed size and extents."""
-        return await self.change(lambda fs: fs.look(grant))
+        return await self.change(lambda fs: fs.file_info(grant))
 
-    async def _prepared(self, grant: int) -> None:
+    async def _wait_for_conversions(self, grant: int) -> None:
         """Wait until the file's pending conversions are on disk."""
-        while int(self.filesystem.look(grant).file) in self._converting:
-            await self._committed()
+        while int(self.filesystem.file_info(grant).file) in self._converting:
+            await self._wait_for_commit()
 
     # ---- redirected file I/O
 
     async def read(self, grant: int, offset: int, target: memoryview) -> None:
-        self._check()
-        await self._prepared(grant)
-        found = self._runs(grant, offset, len(target))
-        await self._io(read_runs(self.device, found, target))
+        self._check_mounted()
+        await self._wait_for_conversions(grant)
+        disk_runs = self._runs(grant, offset, len(target))
+        await self._io(read_runs(self.device, disk_runs, target))
 
     async def write(self, grant: int, offset: int, buffers: Buffers, durable: bool) -> None:
-        self._check()
+        self._check_mounted()
         length = sum(len(buffer) for buffer in buffers)
-        await self._prepared(grant)
-        found = self._runs(grant, offset, length)
-        if not all(run.written for run in found):
-            inside = min(length, self.filesystem.look(grant).size_bytes - offset)
-            found = runs((await self.convert(grant, offset, inside)).extents, offset, length)
-        await self._io(write_runs(self.device, found, buffers, durable))
+        await self._wait_for_conversions(grant)
+        disk_runs = self._runs(grant, offset, length)
+        if not all(run.written for run in disk_runs):
+            inside = min(length, self.filesystem.file_info(grant).size_bytes - offset)
+            disk_runs = map_range(
+                (await self.convert(grant, offset, inside)).extents, offset, length
+            )
+        await self._io(write_runs(self.device, disk_runs, buffers, durable))
 
     async def flush(self) -> None:
-        self._check()
+        self._check_mounted()
         await self._io(self.device.flush())
 
     def _runs(self, grant: int, offset: int, length: int) -> tuple[Run, ...]:
-        return runs(self.filesystem.look(grant).extents, offset, length)
+        return map_range(self.filesystem.file_info(grant).extents, offset, length)
 
     async def _io(self, work: Coroutine[Any, Any, None]) -> None:
         try:
             await work
         except (PathLost, Conflict) as error:
-            self._die(str(error))
+            self._fail(str(error))
             raise
 
-    async def end(self) -> None:
+    async def close(self) -> None:
         """Wait for the current commit, then refuse further operations."""
         if self._writer is not None and not self._writer.done():
             await asyncio.wait({self._writer})
-        self._dead = self._dead or "it was unmounted"
+        self._end_reason = self._end_reason or "it was unmounted"

@@ -6,18 +6,18 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from agent.storage.csv import client_events
-from agent.storage.csv.client_events import Address, ClientEvent, Place
-from agent.storage.csv.io.framing import Buffers, Wire
-from agent.storage.csv.io.ownership import Ownership
-from agent.storage.io.disk_loop import whole
+from agent.storage.csv.client_events import Address, ClientEvent, Placement
+from agent.storage.csv.io.framing import Buffers, FrameProtocol
+from agent.storage.csv.io.ownership import OwnerDriver
+from agent.storage.io.disk_loop import run_to_completion
 from protocol import messages
 from protocol.disks import DiskId
 from protocol.errors import BadFrame, PeerUnreachable
 from protocol.messages import VolumeAnswer, VolumeMessage, VolumeRequest
 from protocol.names import ClusterId, Incarnation
 
-CONNECT_WITHIN_S = 1.0
-AGAIN_AFTER_S = 0.2
+CONNECT_TIMEOUT_S = 1.0
+RETRY_INTERVAL_S = 0.2
 
 NO_DATA = memoryview(b"")
 
@@ -26,7 +26,7 @@ class OwnerLink(Protocol):
     """A link to the owner at one epoch. It feeds `OwnerConnected` and `OwnerLost` events."""
 
     async def run(self) -> None: ...
-    async def ask(
+    async def send_request(
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
     ) -> VolumeAnswer:
         """Send a request and return the reply. The data of a `FileRead` goes into `target`.
@@ -34,23 +34,23 @@ class OwnerLink(Protocol):
         Raises `PeerUnreachable` if there is no connection or it is lost.
         """
 
-    def renew(self, reason: str) -> None:
+    def reconnect(self, reason: str) -> None:
         """Drop the connection because the owner denied a request, and reconnect."""
 
 
 @dataclass(slots=True)
-class _Asked:
-    answer: asyncio.Future[VolumeAnswer]
+class _PendingRequest:
+    reply: asyncio.Future[VolumeAnswer]
     target: memoryview
 
 
 @dataclass(slots=True)
-class _Line:
+class _Connection:
     """One TCP connection and its pending requests."""
 
-    wire: Wire
+    protocol: FrameProtocol
     lost: asyncio.Future[str]
-    asked: dict[int, _Asked] = field(default_factory=dict)
+    pending: dict[int, _PendingRequest] = field(default_factory=dict)
 
 
 class RemoteLink:
@@ -65,17 +65,17 @@ class RemoteLink:
         cluster: ClusterId,
         disk: DiskId,
         me: Incarnation,
-        to: Place,
+        placement: Placement,
         feed: Callable[[ClientEvent], None],
     ) -> None:
-        self._hello = messages.Attach(cluster, disk, to.epoch, me)
-        self._to = to
+        self._hello = messages.Attach(cluster, disk, placement.epoch, me)
+        self._placement = placement
         self._feed = feed
-        self._line: _Line | None = None
+        self._connection: _Connection | None = None
         self._up = asyncio.Event()
-        self._is_reached = False
+        self._is_connected = False
         self._reason = "this node shares no network with the owner"
-        self._renewed = False
+        self._should_back_off = False
         self.address: Address | None = None
         """The addresses of the current connection."""
 
@@ -85,147 +85,149 @@ class RemoteLink:
             while True:
                 found = await self._connect(first)
                 if found is None:
-                    self._lose(self._reason)
-                    await asyncio.sleep(AGAIN_AFTER_S)
+                    self._report_lost(self._reason)
+                    await asyncio.sleep(RETRY_INTERVAL_S)
                     continue
-                first, line = found
-                await self._use(line)
+                first, connection = found
+                await self._run_connection(connection)
                 first += 1  # this network has just failed, so start with the next
-                if self._renewed:
-                    self._renewed = False
-                    await asyncio.sleep(AGAIN_AFTER_S)
+                if self._should_back_off:
+                    self._should_back_off = False
+                    await asyncio.sleep(RETRY_INTERVAL_S)
         finally:
             self._up.clear()
-            if self._line is not None:
-                self._line.wire.abort("the link is no longer needed")
+            if self._connection is not None:
+                self._connection.protocol.abort("the link is no longer needed")
 
-    async def _connect(self, first: int) -> tuple[int, _Line] | None:
-        addresses = self._to.addresses
+    async def _connect(self, first: int) -> tuple[int, _Connection] | None:
+        addresses = self._placement.addresses
         for step in range(len(addresses)):
             number = (first + step) % len(addresses)
             local, host, port = addresses[number]
             try:
-                async with asyncio.timeout(CONNECT_WITHIN_S):
-                    line = await self._attach(local, host, port)
+                async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                    connection = await self._attach(local, host, port)
             except (OSError, PeerUnreachable) as error:  # TimeoutError is an OSError
                 self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
                 continue
             self.address = addresses[number]
-            return number, line
+            return number, connection
         return None
 
-    async def _attach(self, local: str, host: str, port: int) -> _Line:
+    async def _attach(self, local: str, host: str, port: int) -> _Connection:
         loop = asyncio.get_running_loop()
         lost: asyncio.Future[str] = loop.create_future()
-        greeted: asyncio.Future[str] = loop.create_future()
-        asked: dict[int, _Asked] = {}
+        attached: asyncio.Future[str] = loop.create_future()
+        pending: dict[int, _PendingRequest] = {}
 
-        def said(message: VolumeMessage, payload: memoryview | None) -> None:
+        def on_message(message: VolumeMessage, payload: memoryview | None) -> None:
             match message:
-                case messages.Attached() if not greeted.done():
-                    greeted.set_result("")
+                case messages.Attached() if not attached.done():
+                    attached.set_result("")
                 case messages.Failed(0, _, reason):
-                    if greeted.done():
-                        wire.abort(reason)
+                    if attached.done():
+                        frames.abort(reason)
                     else:
-                        greeted.set_result(reason)
+                        attached.set_result(reason)
                 case (
                     messages.FileOpened()
                     | messages.FolderListed()
                     | messages.FileRead()
                     | messages.Done()
                 ):
-                    _answer(asked, message)
+                    _complete_request(pending, message)
                 case messages.Failed():
-                    _answer(asked, message)
+                    _complete_request(pending, message)
                 case _:
-                    wire.abort(f"unexpected {type(message).__name__} from the owner")
+                    frames.abort(f"unexpected {type(message).__name__} from the owner")
 
-        def place(message: messages.FileRead | messages.WriteFile) -> memoryview:
-            one = asked.get(message.request)
-            if one is None or len(one.target) != message.payload_bytes:
+        def payload_buffer(message: messages.FileRead | messages.WriteFile) -> memoryview:
+            entry = pending.get(message.request)
+            if entry is None or len(entry.target) != message.payload_bytes:
                 raise BadFrame("received file data that was not requested")
-            return one.target
+            return entry.target
 
-        def gone(reason: str) -> None:
+        def on_lost(reason: str) -> None:
             if not lost.done():
                 lost.set_result(reason)
-            if not greeted.done():
-                greeted.set_result(reason)
-            for one in asked.values():
-                if not one.answer.done():
-                    one.answer.set_exception(
+            if not attached.done():
+                attached.set_result(reason)
+            for entry in pending.values():
+                if not entry.reply.done():
+                    entry.reply.set_exception(
                         PeerUnreachable(f"the connection to the owner was lost: {reason}")
                     )
-                    one.answer.exception()
+                    entry.reply.exception()
 
-        wire = Wire(said, place, gone)
-        await loop.create_connection(lambda: wire, host, port, local_addr=(local, 0))
+        frames = FrameProtocol(on_message, payload_buffer, on_lost)
+        await loop.create_connection(lambda: frames, host, port, local_addr=(local, 0))
         try:
-            wire.write(self._hello)
-            refused = await greeted
-            if refused:
-                raise PeerUnreachable(refused)
+            frames.write(self._hello)
+            refusal = await attached
+            if refusal:
+                raise PeerUnreachable(refusal)
         except BaseException:
-            wire.abort("attach failed")
+            frames.abort("attach failed")
             raise
-        return _Line(wire, lost, asked)
+        return _Connection(frames, lost, pending)
 
-    async def _use(self, line: _Line) -> None:
-        self._line = line
+    async def _run_connection(self, connection: _Connection) -> None:
+        self._connection = connection
         self._up.set()
-        if not self._is_reached:
-            self._is_reached = True
-            self._feed(client_events.OwnerReached(self._to.epoch))
-        self._reason = await line.lost
-        self._line = None
+        if not self._is_connected:
+            self._is_connected = True
+            self._feed(client_events.OwnerConnected(self._placement.epoch))
+        self._reason = await connection.lost
+        self._connection = None
         self._up.clear()
 
-    def _lose(self, reason: str) -> None:
-        self._is_reached = False
+    def _report_lost(self, reason: str) -> None:
+        self._is_connected = False
         self._feed(
-            client_events.OwnerLost(self._to.epoch, f"The volume's owner is unreachable: {reason}")
+            client_events.OwnerLost(
+                self._placement.epoch, f"The volume's owner is unreachable: {reason}"
+            )
         )
 
-    async def ask(
+    async def send_request(
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
     ) -> VolumeAnswer:
-        line = self._line
-        if line is None:
-            if not self._is_reached:
+        connection = self._connection
+        if connection is None:
+            if not self._is_connected:
                 raise PeerUnreachable(self._reason)
-            async with asyncio.timeout(len(self._to.addresses) * CONNECT_WITHIN_S + 1):
+            async with asyncio.timeout(len(self._placement.addresses) * CONNECT_TIMEOUT_S + 1):
                 await self._up.wait()
-            line = self._line
-            if line is None:
+            connection = self._connection
+            if connection is None:
                 raise PeerUnreachable(self._reason)
-        return await whole(_answered(line, request, data, target))
+        return await run_to_completion(_round_trip(connection, request, data, target))
 
-    def renew(self, reason: str) -> None:
-        self._is_reached = False
-        self._renewed = True
-        self._feed(client_events.OwnerLost(self._to.epoch, reason))
-        if self._line is not None:
-            self._line.wire.abort(reason)
+    def reconnect(self, reason: str) -> None:
+        self._is_connected = False
+        self._should_back_off = True
+        self._feed(client_events.OwnerLost(self._placement.epoch, reason))
+        if self._connection is not None:
+            self._connection.protocol.abort(reason)
 
 
-async def _answered(
-    line: _Line, request: VolumeRequest, data: Buffers, target: memoryview
+async def _round_trip(
+    connection: _Connection, request: VolumeRequest, data: Buffers, target: memoryview
 ) -> VolumeAnswer:
-    answer: asyncio.Future[VolumeAnswer] = asyncio.get_running_loop().create_future()
-    line.asked[request.request] = _Asked(answer, target)
+    reply: asyncio.Future[VolumeAnswer] = asyncio.get_running_loop().create_future()
+    connection.pending[request.request] = _PendingRequest(reply, target)
     try:
-        line.wire.write(request, data)
-        await line.wire.room()
-        return await answer
+        connection.protocol.write(request, data)
+        await connection.protocol.drain()
+        return await reply
     finally:
-        line.asked.pop(request.request, None)
+        connection.pending.pop(request.request, None)
 
 
-def _answer(asked: dict[int, _Asked], message: VolumeAnswer) -> None:
-    one = asked.get(message.request)
-    if one is not None and not one.answer.done():
-        one.answer.set_result(message)
+def _complete_request(pending: dict[int, _PendingRequest], message: VolumeAnswer) -> None:
+    entry = pending.get(message.request)
+    if entry is not None and not entry.reply.done():
+        entry.reply.set_result(message)
 
 
 class LocalLink:
@@ -234,15 +236,15 @@ class LocalLink:
     def __init__(
         self,
         me: Incarnation,
-        to: Place,
-        find: Callable[[], Ownership | None],
+        placement: Placement,
+        find_driver: Callable[[], OwnerDriver | None],
         feed: Callable[[ClientEvent], None],
     ) -> None:
         self._me = me
-        self._to = to
-        self._find = find
+        self._placement = placement
+        self._find_driver = find_driver
         self._feed = feed
-        self._ownership: Ownership | None = None
+        self._driver: OwnerDriver | None = None
         self._dropped = asyncio.Event()
         self._reason = ""
 
@@ -250,42 +252,42 @@ class LocalLink:
         try:
             while True:
                 self._dropped.clear()
-                ownership = self._find()
+                driver = self._find_driver()
                 if (
-                    ownership is None
-                    or ownership.owner.epoch != self._to.epoch
-                    or not await ownership.settled()
-                    or ownership.owner.comes_in(self._me) is not None
+                    driver is None
+                    or driver.owner.epoch != self._placement.epoch
+                    or not await driver.wait_owned()
+                    or driver.owner.check_attach(self._me) is not None
                 ):
-                    await asyncio.sleep(AGAIN_AFTER_S / 4)
+                    await asyncio.sleep(RETRY_INTERVAL_S / 4)
                     continue
-                await ownership.admit(self._me, self)
-                self._ownership = ownership
-                self._feed(client_events.OwnerReached(self._to.epoch))
+                await driver.admit(self._me, self)
+                self._driver = driver
+                self._feed(client_events.OwnerConnected(self._placement.epoch))
                 await self._dropped.wait()
-                self._ownership = None
-                self._feed(client_events.OwnerLost(self._to.epoch, self._reason))
+                self._driver = None
+                self._feed(client_events.OwnerLost(self._placement.epoch, self._reason))
         finally:
-            self._ownership = None
+            self._driver = None
 
-    async def ask(
+    async def send_request(
         self, request: VolumeRequest, data: Buffers = (), target: memoryview = NO_DATA
     ) -> VolumeAnswer:
-        ownership = self._ownership
-        if ownership is None:
+        driver = self._driver
+        if driver is None:
             raise PeerUnreachable("this node does not serve the volume yet")
         payload = memoryview(b"".join(data)) if data else None
-        answer, read = await whole(ownership.serve(self._me, request, payload))
+        reply, read = await run_to_completion(driver.serve(self._me, request, payload))
         if read is not None:
             target[:] = read
-        return answer
+        return reply
 
-    def renew(self, reason: str) -> None:
+    def reconnect(self, reason: str) -> None:
         self.drop(reason)
 
     def drop(self, reason: str) -> None:
         self._reason = reason
         self._dropped.set()
 
-    async def ended(self) -> None:
+    async def wait_idle(self) -> None:
         """Return at once: local requests are covered by the wait for all requests."""

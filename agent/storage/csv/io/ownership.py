@@ -8,17 +8,17 @@ from typing import Any, Protocol
 
 from agent.storage.csv import owner_events
 from agent.storage.csv.io.mount import Mount
-from agent.storage.csv.io.service import Reply, Service
-from agent.storage.csv.owner import NOT_OWNER, OwnerPhase, VolumeOwner, keys_of_lives
+from agent.storage.csv.io.service import Reply, VolumeService
+from agent.storage.csv.owner import NOT_OWNER, OwnerPhase, VolumeOwner, keys_to_fence
 from agent.storage.csv.owner_events import OwnerAction, OwnerEvent
 from agent.storage.errors import DiskError, PathLost, VolumeError
 from agent.storage.iscsi.io.lun import Lun
 from protocol import messages
-from protocol.disks import FencedLife
+from protocol.disks import FenceTarget
 from protocol.messages import VolumeRequest
 from protocol.names import ClusterId, Incarnation, VolumeName
 
-QUIESCE_WITHIN_S = 10.0
+QUIESCE_TIMEOUT_S = 10.0
 """A planned release that takes longer than this becomes an unclean one."""
 
 FENCE_ROUNDS = 2
@@ -29,11 +29,11 @@ class Peer(Protocol):
     """A client's connection: TCP, or in-process for this node's own client."""
 
     def drop(self, reason: str) -> None: ...
-    async def ended(self) -> None:
+    async def wait_idle(self) -> None:
         """Stop reading from the peer, and wait until its in-flight requests have ended."""
 
 
-class Ownership:
+class OwnerDriver:
     """Drives the ownership of one disk at one epoch.
 
     `on_report` receives `ReportAcquired`, and `ReportReleased` once at the end.
@@ -44,27 +44,27 @@ class Ownership:
         owner: VolumeOwner,
         lun: Lun,
         has_lease: Callable[[], bool],
-        said: Callable[[owner_events.SayTaken | owner_events.SayGiven], None],
+        on_report: Callable[[owner_events.ReportAcquired | owner_events.ReportReleased], None],
     ) -> None:
         self.owner = owner
         self.lun = lun
-        self.service: Service | None = None
+        self.service: VolumeService | None = None
         self._has_lease = has_lease
-        self._said = said
+        self._on_report = on_report
         self._peers: dict[Incarnation, Peer] = {}
-        self._asked: dict[int, asyncio.Future[str]] = {}
+        self._pending_replies: dict[int, asyncio.Future[str]] = {}
         self._tokens = itertools.count(1)
-        self._jobs: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
         self._settled = asyncio.Event()
         self._inbox: deque[OwnerEvent] = deque()
-        self._leaving: set[Peer] = set()
+        self._dropped_peers: set[Peer] = set()
         """Dropped peers that may still have requests in flight."""
 
     # ---- entry point
 
-    def begin(self, volume: VolumeName, is_private: bool = False) -> None:
-        for action in self.owner.begin(volume, is_private):
-            self._do(action)
+    def start(self, volume: VolumeName, is_private: bool = False) -> None:
+        for action in self.owner.start(volume, is_private):
+            self._execute(action)
 
     def feed(self, event: OwnerEvent) -> None:
         """Handle an event. One that arises while another is being handled is queued."""
@@ -74,52 +74,52 @@ class Ownership:
         while self._inbox:
             try:
                 for action in self.owner.handle(self._inbox[0]):
-                    self._do(action)
+                    self._execute(action)
             finally:
                 self._inbox.popleft()
 
-    def _do(self, action: OwnerAction) -> None:
+    def _execute(self, action: OwnerAction) -> None:
         match action:
-            case owner_events.Answer(token, reason):
-                asked = self._asked.pop(token, None)
-                if asked is not None and not asked.done():
-                    asked.set_result(reason)
-            case owner_events.Drop(incarnation, reason):
+            case owner_events.ReplyToClient(token, reason):
+                reply = self._pending_replies.pop(token, None)
+                if reply is not None and not reply.done():
+                    reply.set_result(reason)
+            case owner_events.DropClient(incarnation, reason):
                 if (peer := self._peers.pop(incarnation, None)) is not None:
                     peer.drop(reason)
-                    self._leaving.add(peer)
-                    self._job(self._leave(peer))
-            case owner_events.ForgetHolder(holder):
+                    self._dropped_peers.add(peer)
+                    self._spawn(self._drain_peer(peer))
+            case owner_events.RevokeGrants(holder):
                 if self.service is not None:
-                    self._job(self._forget(self.service.mount, holder))
-            case owner_events.SayTaken(reason):
+                    self._spawn(self._revoke_grants(self.service.mount, holder))
+            case owner_events.ReportAcquired(reason):
                 self._settled.set()
                 if reason:
                     self.service = None
-                self._said(action)
-            case owner_events.SayGiven():
+                self._on_report(action)
+            case owner_events.ReportReleased():
                 self._settled.set()
                 self.service = None
-                self._said(action)
+                self._on_report(action)
             case _:
-                self._job(self._work(action))
+                self._spawn(self._execute_disk_action(action))
 
-    def _job(self, work: Coroutine[Any, Any, None]) -> None:
-        job = asyncio.get_running_loop().create_task(work)
-        self._jobs.add(job)
-        job.add_done_callback(self._jobs.discard)
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
-    async def _work(self, action: OwnerAction) -> None:
+    async def _execute_disk_action(self, action: OwnerAction) -> None:
         try:
             match action:
-                case owner_events.LookAtReservation():
-                    event: OwnerEvent = owner_events.ReservationSeen(
+                case owner_events.ReadReservation():
+                    event: OwnerEvent = owner_events.ReservationRead(
                         await self.lun.holder(), await self.lun.keys()
                     )
                 case owner_events.Reserve():
                     await self.lun.reserve()
                     event = owner_events.Reserved()
-                case owner_events.TakeReservation(holder):
+                case owner_events.PreemptReservation(holder):
                     await self.lun.preempt(holder, abort=True)
                     event = owner_events.Reserved()
                 case owner_events.Mount():
@@ -132,7 +132,7 @@ class Ownership:
                         await self.lun.clear()
                     event = owner_events.Unmounted()
                 case owner_events.RemoveKeys(incarnation, generation, token):
-                    event = await self._remove(incarnation, generation, token)
+                    event = await self._remove_client_keys(incarnation, generation, token)
                 case _:
                     raise AssertionError(f"unhandled action {type(action).__name__}")
         except VolumeError as error:
@@ -142,61 +142,63 @@ class Ownership:
         self.feed(event)
 
     async def _mount(self) -> OwnerEvent:
-        mount, _ = await Mount.begin(self.lun, self.owner.epoch, self._mount_faulted)
-        self.service = Service(self.owner, mount, self._has_lease)
+        mount, _ = await Mount.open(self.lun, self.owner.epoch, self._on_mount_fault)
+        self.service = VolumeService(self.owner, mount, self._has_lease)
         return owner_events.Mounted(tuple(str(holder) for holder in mount.filesystem.holders()))
 
-    def _mount_faulted(self, reason: str) -> None:
+    def _on_mount_fault(self, reason: str) -> None:
         self.feed(owner_events.Faulted(reason))
 
     async def _quiesce(self) -> None:
         service = self.service
         if service is None:
             return
-        async with asyncio.timeout(QUIESCE_WITHIN_S):
-            while service.under_way:
+        async with asyncio.timeout(QUIESCE_TIMEOUT_S):
+            while service.in_flight:
                 service.idle.clear()
                 await service.idle.wait()
             await service.mount.flush()
-            await service.mount.end()
+            await service.mount.close()
         self.service = None
 
-    async def _forget(self, mount: Mount, holder: str) -> None:
+    async def _revoke_grants(self, mount: Mount, holder: str) -> None:
         try:
             await mount.change(lambda fs: fs.fence(holder))
         except (DiskError, VolumeError):
             pass  # a failed mount is reported separately; the next mount revokes the grants
 
-    async def _remove(self, incarnation: Incarnation, generation: int, token: int) -> OwnerEvent:
+    async def _remove_client_keys(
+        self, incarnation: Incarnation, generation: int, token: int
+    ) -> OwnerEvent:
         try:
-            left = await remove_keys(
-                self.lun, self.owner.cluster, (FencedLife(incarnation, generation),)
+            remaining = await remove_keys(
+                self.lun, self.owner.cluster, (FenceTarget(incarnation, generation),)
             )
         except DiskError as error:
-            left = str(error)
+            remaining = str(error)
             if isinstance(error, PathLost):
-                self.feed(owner_events.Faulted(left))  # an owner without its disk cannot serve
-        if left:
-            return owner_events.KeysStayed(incarnation, token, left)
+                self.feed(owner_events.Faulted(remaining))  # an owner without its disk cannot serve
+        if remaining:
+            return owner_events.KeyRemovalFailed(incarnation, token, remaining)
         return owner_events.KeysRemoved(incarnation, generation, token)
 
     # ---- clients
 
-    def refuses(self, hello: messages.Attach) -> str:
+    def check_attach(self, hello: messages.Attach) -> str:
         """Return why the client may not attach, or an empty string if it may."""
         owner = self.owner
         if (hello.cluster, hello.epoch) != (owner.cluster, owner.epoch):
             return f"This node owns the disk at epoch {owner.epoch}, not {hello.epoch}."
-        denied = owner.comes_in(hello.incarnation)
+        denied = owner.check_attach(hello.incarnation)
         return "" if denied is None else denied.reason
 
     async def admit(self, client: Incarnation, peer: Peer) -> None:
-        before = self._peers.get(client)
-        if before is not None and before is not peer:
-            before.drop("The same node opened a new connection.")
-            await before.ended()
+        previous = self._peers.get(client)
+        if previous is not None and previous is not peer:
+            previous.drop("The same node opened a new connection.")
+            await previous.wait_idle()
         self._peers[client] = peer
-        self.feed(owner_events.ClientCame(client))
+        self.feed(owner_events.ClientAttached(client))
 
     async def serve(
         self, client: Incarnation, request: VolumeRequest, payload: memoryview | None
@@ -207,58 +209,58 @@ class Ownership:
                 request.request, NOT_OWNER, "The volume is not mounted on this node.", True
             ), None
         if isinstance(request, messages.Redirect | messages.GoDirect):
-            return await self._agree(client, request), None
+            return await self._change_mode(client, request), None
         return await service.serve(client, request, payload)
 
-    async def _agree(
+    async def _change_mode(
         self, client: Incarnation, request: messages.Redirect | messages.GoDirect
     ) -> messages.Done | messages.Failed:
         token = next(self._tokens)
-        asked = asyncio.get_running_loop().create_future()
-        self._asked[token] = asked
+        reply = asyncio.get_running_loop().create_future()
+        self._pending_replies[token] = reply
         match request:
             case messages.Redirect(_, generation):
-                self.feed(owner_events.RedirectWanted(client, generation, token))
+                self.feed(owner_events.RedirectRequested(client, generation, token))
             case messages.GoDirect():
-                self.feed(owner_events.DirectWanted(client, token))
-        reason = await asked
+                self.feed(owner_events.DirectRequested(client, token))
+        reason = await reply
         if reason:
             return messages.Failed(request.request, NOT_OWNER, reason, True)
         return messages.Done(request.request)
 
-    async def left_behind(self) -> None:
+    async def drain_dropped_peers(self) -> None:
         """Wait until dropped peers have no requests in flight."""
-        for peer in list(self._leaving):
-            await self._leave(peer)
+        for peer in list(self._dropped_peers):
+            await self._drain_peer(peer)
 
-    async def _leave(self, peer: Peer) -> None:
-        await peer.ended()
-        self._leaving.discard(peer)
+    async def _drain_peer(self, peer: Peer) -> None:
+        await peer.wait_idle()
+        self._dropped_peers.discard(peer)
 
-    async def settled(self) -> bool:
+    async def wait_owned(self) -> bool:
         """Wait until acquisition has finished, and return whether the disk is owned."""
         await self._settled.wait()
         return self.owner.phase is OwnerPhase.OWNED
 
-    async def end(self) -> None:
+    async def stop(self) -> None:
         """Stop for node shutdown, without further actions or reports."""
-        self._said = lambda _: None
+        self._on_report = lambda _: None
         self.feed(owner_events.Faulted("The node is shutting down."))
-        for job in list(self._jobs):
-            job.cancel()
-        if self._jobs:
-            await asyncio.wait(set(self._jobs))
+        for task in list(self._tasks):
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(set(self._tasks))
 
 
-async def remove_keys(lun: Lun, cluster: ClusterId, lives: tuple[FencedLife, ...]) -> str:
+async def remove_keys(lun: Lun, cluster: ClusterId, incarnations: tuple[FenceTarget, ...]) -> str:
     """PREEMPT AND ABORT all keys of these incarnations.
 
     Returns a message naming a key that remains, or an empty string on success.
     """
     for _ in range(FENCE_ROUNDS):
-        if not (left := keys_of_lives(cluster, lives, await lun.keys())):
+        if not (remaining := keys_to_fence(cluster, incarnations, await lun.keys())):
             return ""
-        for key in left:
+        for key in remaining:
             await lun.preempt(key, abort=True)
-    left = keys_of_lives(cluster, lives, await lun.keys())
-    return f"Key {left[0].hex()} is still registered." if left else ""
+    remaining = keys_to_fence(cluster, incarnations, await lun.keys())
+    return f"Key {remaining[0].hex()} is still registered." if remaining else ""

@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from agent.storage.csv.io.framing import room_of
+from agent.storage.csv.io.framing import allocate_buffer
 from agent.storage.csv.io.mount import Mount
 from agent.storage.csv.owner import NOT_OWNER, VolumeOwner
 from agent.storage.csvfs.extents import Extent
-from agent.storage.csvfs.filesystem import Opened
+from agent.storage.csvfs.filesystem import FileInfo
 from agent.storage.csvfs.removal import remove_folder
 from agent.storage.errors import BadRange, BatchFull, DiskError, MediumError, VolumeError
 from protocol import messages
@@ -20,13 +20,13 @@ Reply = tuple[VolumeAnswer, memoryview | None]
 
 
 @dataclass(slots=True)
-class Service:
+class VolumeService:
     """The request handler of one volume at one epoch."""
 
     owner: VolumeOwner
     mount: Mount
     has_lease: Callable[[], bool]
-    under_way: int = 0
+    in_flight: int = 0
     idle: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the last in-flight request ends."""
 
@@ -37,10 +37,10 @@ class Service:
         self, client: Incarnation, request: VolumeRequest, payload: memoryview | None
     ) -> Reply:
         """Return the reply and its file data. `Redirect` and `GoDirect` are handled elsewhere."""
-        denied = self.owner.admits(client, request, self.has_lease())
+        denied = self.owner.check_request(client, request, self.has_lease())
         if denied is not None:
             return messages.Failed(request.request, denied.code, denied.reason, True), None
-        self.under_way += 1
+        self.in_flight += 1
         try:
             return await self._serve(client, request, payload)
         except VolumeError as error:
@@ -50,23 +50,23 @@ class Service:
                 return messages.Failed(request.request, "MediumError", error.message, False), None
             return messages.Failed(request.request, NOT_OWNER, error.message, False), None
         finally:
-            self.under_way -= 1
-            if not self.under_way:
+            self.in_flight -= 1
+            if not self.in_flight:
                 self.idle.set()
 
     async def _serve(
         self, client: Incarnation, request: VolumeRequest, payload: memoryview | None
     ) -> Reply:
-        number = request.request
+        request_id = request.request
         match request:
             case messages.ReadFile(_, grant, offset, length):
                 if not 0 < length <= PAYLOAD_BYTES_MAX:
                     raise BadRange(
                         f"invalid read length {length}: expected 1 to {PAYLOAD_BYTES_MAX} bytes"
                     )
-                target = room_of(length)
+                target = allocate_buffer(length)
                 await self.mount.read(grant, offset, target)
-                return messages.FileRead(number, length), target
+                return messages.FileRead(request_id, length), target
             case messages.WriteFile(_, grant, offset, durable):
                 assert payload is not None, "a write must carry data"
                 await self._write(grant, offset, payload, durable)
@@ -82,19 +82,23 @@ class Service:
                 for file, ended in tuple(self.writes):
                     if file == int(opened.file):
                         await ended.wait()
-                return _opened(number, opened, 0), None
-            case messages.LookAtFile(_, grant, first):
-                return _opened(number, await self.mount.look(grant), first), None
+                return _file_opened_reply(request_id, opened, 0), None
+            case messages.GetExtents(_, grant, first):
+                return _file_opened_reply(
+                    request_id, await self.mount.file_info(grant), first
+                ), None
             case messages.ConvertExtents(_, grant, offset, length):
-                return _opened(number, await self.mount.convert(grant, offset, length), 0), None
+                return _file_opened_reply(
+                    request_id, await self.mount.convert(grant, offset, length), 0
+                ), None
             case messages.CloseFile(_, grant):
                 await self.mount.change(lambda fs: fs.close(grant))
             case _:
-                return await self._name(request)
-        return messages.Done(number), None
+                return await self._serve_namespace(request)
+        return messages.Done(request_id), None
 
     async def _write(self, grant: int, offset: int, payload: memoryview, durable: bool) -> None:
-        file = int(self.mount.filesystem.look(grant).file)
+        file = int(self.mount.filesystem.file_info(grant).file)
         write = file, asyncio.Event()
         self.writes.add(write)
         try:
@@ -108,16 +112,16 @@ class Service:
 
         Their blocks stay in quarantine until the grant is returned or its holder is fenced.
         """
-        self.under_way += 1
+        self.in_flight += 1
         try:
-            while not await self._removed(path, vm, vm_epoch):
+            while not await self._remove_batch(path, vm, vm_epoch):
                 pass
         finally:
-            self.under_way -= 1
-            if not self.under_way:
+            self.in_flight -= 1
+            if not self.in_flight:
                 self.idle.set()
 
-    async def _removed(self, path: str, vm: VmName, vm_epoch: Epoch) -> bool:
+    async def _remove_batch(self, path: str, vm: VmName, vm_epoch: Epoch) -> bool:
         """Remove as much as fits in one journal record. Return whether removal is complete."""
         try:
             await self.mount.change(lambda fs: remove_folder(fs, path, vm, vm_epoch))
@@ -126,7 +130,7 @@ class Service:
             return False
         return True
 
-    async def _name(self, request: VolumeRequest) -> Reply:
+    async def _serve_namespace(self, request: VolumeRequest) -> Reply:
         """Serve a request that creates, deletes, renames, grows or lists files."""
         change = self.mount.change
         match request:
@@ -141,33 +145,35 @@ class Service:
                 await change(lambda fs: fs.rename(path, to, replace=replaces))
             case messages.GrowFile(_, path, size_bytes):
                 await change(lambda fs: fs.grow(path, size_bytes))
-            case messages.ListFolder(number, path, after):
+            case messages.ListFolder(request_id, path, after):
                 entries = await change(lambda fs: fs.list(path))
-                left = sorted(
+                remaining = sorted(
                     (entry for entry in entries if entry.name > after), key=lambda e: e.name
                 )
                 listed = tuple(
                     messages.FolderEntry(entry.name, entry.is_folder, entry.size_bytes)
-                    for entry in left[:ENTRIES_MAX]
+                    for entry in remaining[:ENTRIES_MAX]
                 )
-                return messages.FolderListed(number, listed, len(left) <= ENTRIES_MAX), None
+                return messages.FolderListed(
+                    request_id, listed, len(remaining) <= ENTRIES_MAX
+                ), None
             case _:
                 raise AssertionError(f"unhandled request {type(request).__name__}")
         return messages.Done(request.request), None
 
 
-def _opened(number: int, opened: Opened, first: int) -> messages.FileOpened:
-    shown = opened.extents[first : first + EXTENTS_MAX] if first >= 0 else ()
+def _file_opened_reply(request_id: int, opened: FileInfo, first: int) -> messages.FileOpened:
+    page = opened.extents[first : first + EXTENTS_MAX] if first >= 0 else ()
     return messages.FileOpened(
-        number,
+        request_id,
         int(opened.grant),
         int(opened.file),
         opened.size_bytes,
         first,
         len(opened.extents),
-        tuple(messages.FileExtent(extent.start, extent.blocks, extent.written) for extent in shown),
+        tuple(messages.FileExtent(extent.start, extent.blocks, extent.written) for extent in page),
     )
 
 
-def extents_of(opened: messages.FileOpened) -> tuple[Extent, ...]:
+def extents_from_reply(opened: messages.FileOpened) -> tuple[Extent, ...]:
     return tuple(Extent(extent.start, extent.blocks, extent.written) for extent in opened.extents)

@@ -3,11 +3,11 @@
 import json
 from pathlib import Path
 
-from protocol.disks import FolderTrouble, VolumeStatus
+from protocol.disks import RootFolderProblem, VolumeStatus
 from protocol.names import VolumeName
 
-LABEL = "volume.json"
-MARK = ".hvlab"
+STATUS_FILE = "volume.json"
+MARKER_FILE = ".hvlab"
 
 
 class VolumeFolders:
@@ -19,29 +19,29 @@ class VolumeFolders:
     def __init__(self, base: Path) -> None:
         self._base = base
         self.root = ""
-        self.trouble = FolderTrouble.NONE
-        self.trouble_text = ""
-        self._shown: dict[VolumeName, str] = {}
+        self.error = RootFolderProblem.NONE
+        self.error_text = ""
+        self._published: dict[VolumeName, str] = {}
 
-    def name_root(self, root: str) -> None:
+    def set_root(self, root: str) -> None:
         """Create or rename the root folder. A foreign folder with that name is moved aside."""
         if not root or root == self.root:
             return
-        self.trouble, self.trouble_text = FolderTrouble.NONE, ""
+        self.error, self.error_text = RootFolderProblem.NONE, ""
         path = self._base / root
         try:
             if self.root and (self._base / self.root).is_dir() and not path.exists():
                 (self._base / self.root).rename(path)
-            elif path.exists() and not (path / MARK).exists():
+            elif path.exists() and not (path / MARKER_FILE).exists():
                 aside = self._free_name(path)
                 path.rename(aside)
-                self.trouble = FolderTrouble.RENAMED
-                self.trouble_text = f"{path.name} already existed and was renamed to {aside.name}."
+                self.error = RootFolderProblem.RENAMED
+                self.error_text = f"{path.name} already existed and was renamed to {aside.name}."
             path.mkdir(mode=0o700, parents=True, exist_ok=True)
-            (path / MARK).touch()
+            (path / MARKER_FILE).touch()
         except OSError as error:
-            self.trouble = FolderTrouble.FAILED
-            self.trouble_text = f"{path} could not be created: {error.strerror}."
+            self.error = RootFolderProblem.FAILED
+            self.error_text = f"{path} could not be created: {error.strerror}."
             return
         self.root = root
 
@@ -51,8 +51,8 @@ class VolumeFolders:
             number += 1
         return aside
 
-    def show(self, status: VolumeStatus, owner: str) -> None:
-        label = json.dumps(
+    def publish(self, status: VolumeStatus, owner: str) -> None:
+        content = json.dumps(
             {
                 "volume": status.volume,
                 "disk": status.disk,
@@ -63,29 +63,29 @@ class VolumeFolders:
             },
             indent=1,
         )
-        if not self.root or self._shown.get(status.volume) == label:
+        if not self.root or self._published.get(status.volume) == content:
             return
         folder = self._base / self.root / status.volume
         try:
             folder.mkdir(mode=0o700, exist_ok=True)
-            fresh = folder / f".{LABEL}"
-            fresh.write_text(label)
-            fresh.replace(folder / LABEL)
+            temp_path = folder / f".{STATUS_FILE}"
+            temp_path.write_text(content)
+            temp_path.replace(folder / STATUS_FILE)
         except OSError as error:
-            self.trouble = FolderTrouble.FAILED
-            self.trouble_text = f"{folder} could not be created: {error.strerror}."
+            self.error = RootFolderProblem.FAILED
+            self.error_text = f"{folder} could not be created: {error.strerror}."
             return
-        self._shown[status.volume] = label
+        self._published[status.volume] = content
 
-    def hide(self, volume: VolumeName) -> None:
+    def unpublish(self, volume: VolumeName) -> None:
         """Remove the volume's status file and folder. Other files are never deleted."""
-        self._shown.pop(volume, None)
+        self._published.pop(volume, None)
         folder = self._base / self.root / volume
         if not self.root or not folder.is_dir():
             return
         try:
-            (folder / LABEL).unlink(missing_ok=True)
+            (folder / STATUS_FILE).unlink(missing_ok=True)
             folder.rmdir()
         except OSError as error:
-            self.trouble = FolderTrouble.FAILED
-            self.trouble_text = f"{folder} could not be removed: {error.strerror}."
+            self.error = RootFolderProblem.FAILED
+            self.error_text = f"{folder} could not be removed: {error.strerror}."

@@ -15,7 +15,7 @@ from agent.io.clock import boottime
 from agent.storage.iscsi.errors import LoginRefused, SessionBroken
 from agent.storage.iscsi.initiator import Session
 from agent.storage.iscsi.login import Identity
-from agent.storage.iscsi.session_states import Patience, Phase
+from agent.storage.iscsi.session_states import Phase, SessionTimeouts
 from agent.storage.iscsi.tasks import Task
 from protocol.iscsi.errors import IscsiError
 from protocol.iscsi.parser import PduParser
@@ -27,7 +27,7 @@ TICK_S = 0.25
 HARD_CLOSE = struct.pack("ii", 1, 0)
 """SO_LINGER with a zero timeout: closing discards unsent data and resets the connection."""
 
-Ended = Callable[["Connection"], None]
+EndCallback = Callable[["Connection"], None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +42,15 @@ class Portal:
 class Connection(asyncio.BufferedProtocol):
     """Runs a `Session` over an asyncio transport."""
 
-    def __init__(self, identity: Identity, patience: Patience, on_end: Ended | None) -> None:
-        self.session = Session(identity, patience)
+    def __init__(
+        self, identity: Identity, timeouts: SessionTimeouts, on_end: EndCallback | None
+    ) -> None:
+        self.session = Session(identity, timeouts)
         self._on_end = on_end
         self._loop = asyncio.get_running_loop()
-        self._parser = PduParser(identity.wishes.receive_bytes_max, self.session.place)
+        self._parser = PduParser(
+            identity.offered_params.receive_bytes_max, self.session.data_in_buffer
+        )
         self._transport: asyncio.Transport | None = None
         self._ready: asyncio.Future[bool] = self._loop.create_future()
         self._closed: asyncio.Future[None] = self._loop.create_future()
@@ -54,16 +58,16 @@ class Connection(asyncio.BufferedProtocol):
         self._logging_in = True
         self._header_digest = False
         self._data_digest = False
-        self._is_over = False
-        self._flushes = False
+        self._has_ended = False
+        self._is_flush_scheduled = False
 
     # ---- public interface
 
-    async def ready(self) -> None:
+    async def wait_ready(self) -> None:
         """Wait for the login. Raises `LoginRefused` or `SessionBroken`."""
         if not await self._ready:
             error = LoginRefused if self.session.refused else SessionBroken
-            raise error(self.session.ended)
+            raise error(self.session.end_reason)
 
     @property
     def is_up(self) -> bool:
@@ -77,44 +81,44 @@ class Connection(asyncio.BufferedProtocol):
             waiter.set_result(False)
             return waiter
         session.submit(task, boottime())
-        if session.outgoing and not self._flushes:
+        if session.outgoing and not self._is_flush_scheduled:
             # Batch all commands of this event loop iteration into one system call.
-            self._flushes = True
+            self._is_flush_scheduled = True
             self._loop.call_soon(self._flush)
         return waiter
 
     async def manage(self, function: TaskFunction, lun: int, task: Task | None = None) -> int:
         """Send a task management request and return the response code."""
         if not self.is_up:
-            raise SessionBroken(self.session.ended or "the session is not up")
+            raise SessionBroken(self.session.end_reason or "the session is not up")
         waiter: asyncio.Future[TaskManagementResponse | None] = self._loop.create_future()
         self.session.manage(function, lun, task, waiter)
         self._send()
-        answer = await waiter
-        if answer is None:
-            raise SessionBroken(self.session.ended)
-        return answer.response
+        response = await waiter
+        if response is None:
+            raise SessionBroken(self.session.end_reason)
+        return response.response
 
-    async def ask(self, text: bytes) -> TextResponse:
+    async def send_text(self, text: bytes) -> TextResponse:
         """Send a text request and return the response."""
         waiter: asyncio.Future[TextResponse | None] = self._loop.create_future()
-        self.session.ask(text, waiter)
+        self.session.send_text(text, waiter)
         self._send()
-        answer = await waiter
-        if answer is None:
-            raise SessionBroken(self.session.ended)
-        return answer
+        response = await waiter
+        if response is None:
+            raise SessionBroken(self.session.end_reason)
+        return response
 
-    async def leave(self) -> None:
+    async def logout(self) -> None:
         """Log out and wait for the connection to close."""
-        self.session.leave()
-        self._settle()
+        self.session.logout()
+        self._process_output()
         await self._closed
 
     def abort(self, reason: str) -> None:
         """End the session at once, discarding unsent data."""
         self.session.end(reason)
-        self._settle()
+        self._process_output()
 
     # ---- asyncio callbacks
 
@@ -133,27 +137,27 @@ class Connection(asyncio.BufferedProtocol):
         now = boottime()
         try:
             while (pdu := parser.next_pdu()) is not None:
-                session.received(pdu, now)
+                session.on_pdu(pdu, now)
                 if self._logging_in:
-                    self._switch()
+                    self._finish_login()
         except IscsiError as error:
             session.end(f"invalid iSCSI data: {error.message}")
-        self._settle()
+        self._process_output()
 
     def eof_received(self) -> bool:
         self.session.end("the target closed the connection")
-        self._settle()
+        self._process_output()
         return False
 
     def connection_lost(self, error: Exception | None) -> None:
         self.session.end(f"connection lost: {error}" if error else "connection lost")
-        self._settle()
+        self._process_output()
         if not self._closed.done():
             self._closed.set_result(None)
 
     # ---- internals
 
-    def _switch(self) -> None:
+    def _finish_login(self) -> None:
         """Once the login is complete, apply the negotiated digests from the next PDU on."""
         if self.session.phase is Phase.LOGIN:
             return
@@ -164,7 +168,7 @@ class Connection(asyncio.BufferedProtocol):
         if self.session.phase is Phase.FULL and not self._ready.done():
             self._ready.set_result(True)
 
-    def _settle(self) -> None:
+    def _process_output(self) -> None:
         """Send queued PDUs, wake the waiters of completed requests, and close if ended."""
         session = self.session
         if session.outgoing:
@@ -177,13 +181,13 @@ class Connection(asyncio.BufferedProtocol):
         if session.answered:
             for request in session.answered:
                 if not request.waiter.done():
-                    request.waiter.set_result(request.answer)
+                    request.waiter.set_result(request.response)
             session.answered.clear()
-        if session.phase is Phase.ENDED and not self._is_over:
+        if session.phase is Phase.ENDED and not self._has_ended:
             self._end()
 
     def _flush(self) -> None:
-        self._flushes = False
+        self._is_flush_scheduled = False
         if self.session.outgoing:
             self._send()
 
@@ -205,12 +209,12 @@ class Connection(asyncio.BufferedProtocol):
 
     def _tick(self) -> None:
         self.session.tick(boottime())
-        self._settle()
-        if not self._is_over:
+        self._process_output()
+        if not self._has_ended:
             self._timer = self._loop.call_later(TICK_S, self._tick)
 
     def _end(self) -> None:
-        self._is_over = True
+        self._has_ended = True
         if self._timer is not None:
             self._timer.cancel()
         if self._transport is not None:
@@ -219,10 +223,10 @@ class Connection(asyncio.BufferedProtocol):
             self._closed.set_result(None)
         if not self._ready.done():
             self._ready.set_result(False)
-        for task in self.session.drop():
+        for task in self.session.take_unanswered():
             if not task.waiter.done():
                 task.waiter.set_result(False)
-        for request in self.session.drop_requests():
+        for request in self.session.take_unanswered_requests():
             if not request.waiter.done():
                 request.waiter.set_result(None)
         if self._on_end is not None:
@@ -241,29 +245,29 @@ def _reset(transport: asyncio.Transport) -> None:
     return None
 
 
-async def connected(
+async def connect(
     portal: Portal,
     identity: Identity,
-    patience: Patience,
-    on_end: Ended | None = None,
-    connect_s: float = 3.0,
+    timeouts: SessionTimeouts,
+    on_end: EndCallback | None = None,
+    connect_timeout_s: float = 3.0,
 ) -> Connection:
     """Connect and log in. Raises `LoginRefused` or `SessionBroken`."""
     loop = asyncio.get_running_loop()
     local = (portal.local_host, 0) if portal.local_host else None
     try:
-        async with asyncio.timeout(connect_s):
+        async with asyncio.timeout(connect_timeout_s):
             _, connection = await loop.create_connection(
-                lambda: Connection(identity, patience, on_end),
+                lambda: Connection(identity, timeouts, on_end),
                 portal.host,
                 portal.port,
                 local_addr=local,
             )
     except (OSError, TimeoutError) as error:
-        reason = str(error) or f"no response within {connect_s:g} s"
+        reason = str(error) or f"no response within {connect_timeout_s:g} s"
         raise SessionBroken(f"{portal.host}:{portal.port}: {reason}") from None
     try:
-        await connection.ready()
+        await connection.wait_ready()
     except BaseException:
         connection.abort("the login was abandoned")
         await asyncio.shield(connection._closed)

@@ -7,8 +7,16 @@ from typing import TYPE_CHECKING
 from agent.storage.errors import Conflict, DiskError, MediumError, OutOfRange, PathLost
 from agent.storage.iscsi import commands
 from agent.storage.iscsi.io.connection import Connection
-from agent.storage.iscsi.registration import Enrolment, Registration, Step
-from agent.storage.iscsi.tasks import NOTHING, Ending, Task, Verdict, ending, flat, pieces_of
+from agent.storage.iscsi.registration import PathRegistration, Registration, Step
+from agent.storage.iscsi.tasks import (
+    EMPTY_BUFFER,
+    Completion,
+    Task,
+    Verdict,
+    as_byte_view,
+    coalesce_buffers,
+    interpret_status,
+)
 from protocol.disks import KEY_BYTES, NO_KEY, DiskId, RegistrationKey
 from protocol.iscsi.digests import Buffer
 from protocol.iscsi.names import lun_field
@@ -18,9 +26,9 @@ from protocol.scsi.persistent import Keys, Reservation
 if TYPE_CHECKING:
     from agent.storage.iscsi.io.targets import IscsiLuns
 
-REPEATS_MAX = 50
-BUSY_FIRST_S, BUSY_MAX_S = 0.01, 0.5
-PIECE_BYTES = 4 << 20
+ATTEMPTS_MAX = 50
+BUSY_BACKOFF_FIRST_S, BUSY_BACKOFF_MAX_S = 0.01, 0.5
+TRANSFER_BYTES_MAX = 4 << 20
 """Longer transfers are split into several commands. Those of a read run concurrently."""
 
 
@@ -42,35 +50,39 @@ class IscsiLun:
         self.reason = ""
         self.registration = Registration()
         self._pool = pool
-        self._piece_blocks = PIECE_BYTES // self.block_bytes
+        self._transfer_blocks_max = TRANSFER_BYTES_MAX // self.block_bytes
         if unit.transfer_blocks_max:
-            self._piece_blocks = min(self._piece_blocks, unit.transfer_blocks_max)
-        self._fields: dict[int, int] = {}
+            self._transfer_blocks_max = min(self._transfer_blocks_max, unit.transfer_blocks_max)
+        self._lun_fields: dict[int, int] = {}
         """The encoded LUN field for each path on which the disk was discovered."""
 
-        self._fit: tuple[int, ...] = ()
-        self._let_go = False
-        self._era = 0
+        self._known_paths: tuple[int, ...] = ()
+        self._is_stopped = False
+        self._stop_count = 0
         """Incremented by `stop_using`. Commands started earlier fail, even if a new key follows."""
 
-        self._under_way: dict[Task, int] = {}
-        self._enrolling = asyncio.Lock()
+        self._in_flight: dict[Task, int] = {}
+        self._register_lock = asyncio.Lock()
 
     # ---- state
 
     @property
     def paths(self) -> int:
-        return len(self._fields)
+        return len(self._lun_fields)
 
     @property
     def paths_up(self) -> int:
-        return len(self._up())
+        return len(self._up_paths())
 
     @property
     def key(self) -> RegistrationKey:
         registration = self.registration
-        if registration.key and not registration.lost and registration.covers(self._up()):
-            return _key(registration.key)
+        if (
+            registration.key
+            and not registration.lost_reason
+            and registration.covers(self._up_paths())
+        ):
+            return _key_from_int(registration.key)
         return NO_KEY
 
     @property
@@ -79,39 +91,39 @@ class IscsiLun:
 
     @property
     def is_usable(self) -> bool:
-        return any(self.registration.may_write(path) for path in self._up())
+        return any(self.registration.may_write(path) for path in self._up_paths())
 
     def use(self, key: RegistrationKey) -> None:
         if self.registration.use(int.from_bytes(key, "big")):
-            self._let_go = False
-            for path in self._up():
-                self._pool.enrol(self, path)
+            self._is_stopped = False
+            for path in self._up_paths():
+                self._pool.start_registration(self, path)
 
-    def let_go(self) -> None:
-        self.registration.let_go()
-        self._let_go = True
-        self._era += 1
+    def stop_using(self) -> None:
+        self.registration.give_up_key()
+        self._is_stopped = True
+        self._stop_count += 1
         # The callers get their buffers back, so the sessions must stop sending from them.
-        for path in set(self._under_way.values()):
-            self._pool.cut(path, "this node stopped using the disk")
-        self._pool.changed()
+        for path in set(self._in_flight.values()):
+            self._pool.abort_path(path, "this node stopped using the disk")
+        self._pool.notify_change()
 
     def admit(self, registrations: int) -> None:
         self.registration.admit(registrations)
-        self._pool.changed()
+        self._pool.notify_change()
 
     # ---- reads and writes
 
     async def read_into(self, lba: int, target: memoryview) -> None:
-        view = flat(target)
-        blocks = self._checked(lba, len(view))
-        if blocks <= self._piece_blocks:
+        view = as_byte_view(target)
+        blocks = self._check_range(lba, len(view))
+        if blocks <= self._transfer_blocks_max:
             await self._read(lba, blocks, view)
             return
         size = self.block_bytes
         parts = [
             self._read(lba + at, count, view[at * size : (at + count) * size])
-            for at, count in self._parts(blocks)
+            for at, count in self._split_transfer(blocks)
         ]
         for result in await asyncio.gather(*parts, return_exceptions=True):
             if result is not None:  # all parts have ended, so nothing writes to the buffer now
@@ -120,29 +132,31 @@ class IscsiLun:
     async def write(
         self, lba: int, buffers: Sequence[bytes | memoryview], fua: bool = False
     ) -> None:
-        pieces = pieces_of(buffers)
-        blocks = self._checked(lba, sum(map(len, pieces)))
-        if blocks <= self._piece_blocks:
-            await self._write(lba, blocks, pieces, fua)
+        write_buffers = coalesce_buffers(buffers)
+        blocks = self._check_range(lba, sum(map(len, write_buffers)))
+        if blocks <= self._transfer_blocks_max:
+            await self._write(lba, blocks, write_buffers, fua)
             return
         size = self.block_bytes
-        whole = Task(0, b"", NOTHING, pieces)
-        for at, count in self._parts(blocks):
-            cut = whole.cut(at * size, count * size, count * size)
-            await self._write(lba + at, count, tuple(piece for _, piece in cut), fua)
+        whole = Task(0, b"", EMPTY_BUFFER, write_buffers)
+        for at, count in self._split_transfer(blocks):
+            segments = whole.segments(at * size, count * size, count * size)
+            await self._write(lba + at, count, tuple(piece for _, piece in segments), fua)
 
     async def flush(self) -> None:
-        await self._transfer(commands.SYNCHRONIZE, NOTHING, (), writes=True)
+        await self._transfer(commands.SYNCHRONIZE, EMPTY_BUFFER, (), writes=True)
 
     async def _read(self, lba: int, blocks: int, view: memoryview) -> None:
         await self._transfer(commands.read_cdb(lba, blocks), view, (), writes=False)
 
     async def _write(
-        self, lba: int, blocks: int, pieces: tuple[memoryview, ...], fua: bool
+        self, lba: int, blocks: int, write_buffers: tuple[memoryview, ...], fua: bool
     ) -> None:
-        await self._transfer(commands.write_cdb(lba, blocks, fua), NOTHING, pieces, writes=True)
+        await self._transfer(
+            commands.write_cdb(lba, blocks, fua), EMPTY_BUFFER, write_buffers, writes=True
+        )
 
-    def _checked(self, lba: int, length: int) -> int:
+    def _check_range(self, lba: int, length: int) -> int:
         blocks, rest = divmod(length, self.block_bytes)
         if rest or not blocks or lba < 0 or lba + blocks > self.blocks:
             raise OutOfRange(
@@ -151,77 +165,83 @@ class IscsiLun:
             )
         return blocks
 
-    def _parts(self, blocks: int) -> list[tuple[int, int]]:
-        most = self._piece_blocks
-        return [(at, min(most, blocks - at)) for at in range(0, blocks, most)]
+    def _split_transfer(self, blocks: int) -> list[tuple[int, int]]:
+        limit = self._transfer_blocks_max
+        return [(at, min(limit, blocks - at)) for at in range(0, blocks, limit)]
 
     async def _transfer(
-        self, cdb: bytes, target: memoryview, pieces: tuple[memoryview, ...], writes: bool
+        self, cdb: bytes, target: memoryview, write_buffers: tuple[memoryview, ...], writes: bool
     ) -> None:
         """Run a data command, retrying on any usable path until its outcome is known."""
-        era = self._era
-        for repeat in range(REPEATS_MAX):
-            if era != self._era:
+        stop_count = self._stop_count
+        for attempt in range(ATTEMPTS_MAX):
+            if stop_count != self._stop_count:
                 raise PathLost("the key was given up while the command was in flight")
-            path = self._choose(writes)
+            path = self._choose_path(writes)
             if path is None:
-                path = await self._pool.path_for(lambda: self._choose(writes), self._why_not)
-                if era != self._era:
+                path = await self._pool.wait_for_path(
+                    lambda: self._choose_path(writes), self._no_path_reason
+                )
+                if stop_count != self._stop_count:
                     continue
-            task = Task(self._fields[path], cdb, target, pieces)
+            task = Task(self._lun_fields[path], cdb, target, write_buffers)
             try:
-                found = await self._execute(path, task)
+                result = await self._execute(path, task)
             except Unanswered:
-                if writes and era == self._era:
-                    await self._pool.settled(path)
+                if writes and stop_count == self._stop_count:
+                    await self._pool.wait_settled(path)
                 continue
-            if found.verdict is Verdict.FINE:
-                if task.got_bytes != len(target):
-                    raise MediumError(f"received {task.got_bytes} bytes, expected {len(target)}")
+            if result.verdict is Verdict.FINE:
+                if task.received_bytes != len(target):
+                    raise MediumError(
+                        f"received {task.received_bytes} bytes, expected {len(target)}"
+                    )
                 return
-            if found.is_attention and path not in self.registration.numbers:
+            if result.is_unit_attention and path not in self.registration.numbers:
                 # it concerns a former key: this path is not yet registered with the current one
                 continue
-            self._raise_unless_again(found)
-            if found.verdict is Verdict.LATER:
-                await asyncio.sleep(min(BUSY_MAX_S, BUSY_FIRST_S * 2 ** min(repeat, 8)))
-        raise PathLost(f"a command did not succeed in {REPEATS_MAX} attempts")
+            self._raise_unless_retryable(result)
+            if result.verdict is Verdict.LATER:
+                await asyncio.sleep(
+                    min(BUSY_BACKOFF_MAX_S, BUSY_BACKOFF_FIRST_S * 2 ** min(attempt, 8))
+                )
+        raise PathLost(f"a command did not succeed in {ATTEMPTS_MAX} attempts")
 
-    def _raise_unless_again(self, found: Ending) -> None:
-        if found.verdict is Verdict.PREEMPTED:
-            assert found.error is not None
-            self._lose(found.error.message)
-            raise found.error
-        if found.verdict is Verdict.FAILED:
-            assert found.error is not None
-            raise found.error
+    def _raise_unless_retryable(self, result: Completion) -> None:
+        if result.verdict is Verdict.PREEMPTED:
+            assert result.error is not None
+            self._lose(result.error.message)
+            raise result.error
+        if result.verdict is Verdict.FAILED:
+            assert result.error is not None
+            raise result.error
 
-    def _choose(self, writes: bool) -> int | None:
+    def _choose_path(self, writes: bool) -> int | None:
         """Return a usable path, or None if one may still come up. Raise if none can."""
         registration = self.registration
-        if registration.lost:
-            raise Conflict(registration.lost)
-        if self._let_go:
+        if registration.lost_reason:
+            raise Conflict(registration.lost_reason)
+        if self._is_stopped:
             raise PathLost("this node stopped using the disk")
         if not writes:
-            return self._pool.paths.for_read(self._fit)
+            return self._pool.paths.for_read(self._known_paths)
         if self._pool.unguarded and not registration.key:
-            return self._pool.paths.for_write(self._fields)
+            return self._pool.paths.for_write(self._lun_fields)
         return self._pool.paths.for_write(
-            [path for path in self._fit if registration.may_write(path)]
+            [path for path in self._known_paths if registration.may_write(path)]
         )
 
-    def _why_not(self) -> str:
+    def _no_path_reason(self) -> str:
         if self.paths_up:
             return f"no path to disk {self.disk} is registered and admitted"
-        return f"no path to disk {self.disk} is up: {self._pool.why_down}"
+        return f"no path to disk {self.disk} is up: {self._pool.down_reason}"
 
-    async def _execute(self, path: int, task: Task) -> Ending:
+    async def _execute(self, path: int, task: Task) -> Completion:
         """Send the command once on this path. Raises `Unanswered`."""
         connection = self._pool.connection(path)
         if connection is None:
             raise Unanswered(path)
-        self._under_way[task] = path
+        self._in_flight[task] = path
         try:
             answered = await connection.execute(task)
         except asyncio.CancelledError:
@@ -230,41 +250,45 @@ class IscsiLun:
                 connection.abort("a command was cancelled")
             raise
         finally:
-            del self._under_way[task]
+            del self._in_flight[task]
         if not answered:
             raise Unanswered(path)
-        return ending(task)
+        return interpret_status(task)
 
     # ---- reservations
 
     async def keys(self) -> tuple[RegistrationKey, ...]:
-        path = await self._pool.path_for(lambda: self._choose(False), self._why_not)
-        return tuple(_key(number) for number in await self._keys(path))
+        path = await self._pool.wait_for_path(
+            lambda: self._choose_path(False), self._no_path_reason
+        )
+        return tuple(_key_from_int(number) for number in await self._read_keys(path))
 
     async def holder(self) -> RegistrationKey | None:
-        path = await self._pool.path_for(lambda: self._choose(False), self._why_not)
-        data = await self._ask(path, commands.READ_RESERVATION, 255)
+        path = await self._pool.wait_for_path(
+            lambda: self._choose_path(False), self._no_path_reason
+        )
+        data = await self._query(path, commands.READ_RESERVATION, 255)
         try:
-            found = Reservation.read(data)
+            result = Reservation.read(data)
         except BadResponse as error:
             raise MediumError(error.message) from None
-        return None if found.kind is None else _key(found.key)
+        return None if result.kind is None else _key_from_int(result.key)
 
     async def reserve(self) -> None:
-        await self._change(commands.reserve(self.registration.key))
+        await self._reserve_out(commands.reserve(self.registration.key))
 
     async def preempt(self, key: RegistrationKey, abort: bool) -> None:
         if key not in await self.keys():
             return
         victim = int.from_bytes(key, "big")
-        await self._change(commands.preempt(self.registration.key, victim, abort), key)
+        await self._reserve_out(commands.preempt(self.registration.key, victim, abort), key)
 
     async def clear(self) -> None:
-        await self._change(commands.clear(self.registration.key))
-        self.registration.let_go()
-        self._pool.changed()
+        await self._reserve_out(commands.clear(self.registration.key))
+        self.registration.give_up_key()
+        self._pool.notify_change()
 
-    async def _change(
+    async def _reserve_out(
         self, request: tuple[bytes, bytes], victim: RegistrationKey | None = None
     ) -> None:
         """Run an idempotent PERSISTENT RESERVE OUT with this node's key.
@@ -275,112 +299,112 @@ class IscsiLun:
         registered = self.registration.numbers
 
         def choose() -> int | None:
-            self._choose(False)
+            self._choose_path(False)
             return self._pool.paths.for_write(registered)
 
-        for _ in range(REPEATS_MAX):
-            path = await self._pool.path_for(choose, self._why_not)
+        for _ in range(ATTEMPTS_MAX):
+            path = await self._pool.wait_for_path(choose, self._no_path_reason)
             try:
-                found = await self._command(path, request[0], b"", request[1])
+                result = await self._command(path, request[0], b"", request[1])
             except Unanswered:
                 continue
-            if found.verdict is Verdict.FINE:
+            if result.verdict is Verdict.FINE:
                 return
-            if found.verdict is not Verdict.PREEMPTED:
-                raise found.error or MediumError("the reservation was refused")
+            if result.verdict is not Verdict.PREEMPTED:
+                raise result.error or MediumError("the reservation was refused")
             keys = await self.keys()
-            mine = _key(self.registration.key)
-            if mine not in keys:
+            own_key = _key_from_int(self.registration.key)
+            if own_key not in keys:
                 self._lose("the node's key is no longer registered with the disk")
-                raise Conflict(self.registration.lost)
+                raise Conflict(self.registration.lost_reason)
             if victim is not None and victim not in keys:
                 return
             if victim is None:
                 raise MediumError(f"another initiator holds the reservation of disk {self.disk}")
         raise PathLost("a reservation command did not complete despite retries")
 
-    async def _keys(self, path: int) -> tuple[int, ...]:
-        data = await self._ask(path, commands.READ_KEYS, commands.KEYS_BYTES)
+    async def _read_keys(self, path: int) -> tuple[int, ...]:
+        data = await self._query(path, commands.READ_KEYS, commands.KEYS_BYTES)
         try:
             return Keys.read(data).keys
         except BadResponse as error:
             raise MediumError(error.message) from None
 
-    async def _ask(self, path: int, cdb: bytes, most: int) -> bytes:
-        target = bytearray(most)
+    async def _query(self, path: int, cdb: bytes, limit: int) -> bytes:
+        target = bytearray(limit)
         try:
-            task, found = await self._asked(path, cdb, target, b"")
+            task, result = await self._execute_with_retry(path, cdb, target, b"")
         except Unanswered:
             raise PathLost("the session ended before the disk responded") from None
-        if found.verdict is not Verdict.FINE:
-            raise found.error or MediumError("the disk did not answer the query")
-        return bytes(target[: task.got_bytes])
+        if result.verdict is not Verdict.FINE:
+            raise result.error or MediumError("the disk did not answer the query")
+        return bytes(target[: task.received_bytes])
 
-    async def _command(self, path: int, cdb: bytes, target: Buffer, out: Buffer) -> Ending:
-        return (await self._asked(path, cdb, target, out))[1]
+    async def _command(self, path: int, cdb: bytes, target: Buffer, out: Buffer) -> Completion:
+        return (await self._execute_with_retry(path, cdb, target, out))[1]
 
-    async def _asked(
+    async def _execute_with_retry(
         self, path: int, cdb: bytes, target: Buffer, out: Buffer
-    ) -> tuple[Task, Ending]:
+    ) -> tuple[Task, Completion]:
         """Run one command on this path, retrying after unit attentions and busy responses."""
-        for _ in range(REPEATS_MAX):
-            pieces = pieces_of([out]) if len(out) else ()
-            task = Task(self._fields[path], cdb, memoryview(target), pieces)
-            found = await self._execute(path, task)
-            if found.verdict is Verdict.LATER:
-                await asyncio.sleep(BUSY_FIRST_S)
-            elif found.verdict is not Verdict.AGAIN and not found.is_attention:
+        for _ in range(ATTEMPTS_MAX):
+            write_buffers = coalesce_buffers([out]) if len(out) else ()
+            task = Task(self._lun_fields[path], cdb, memoryview(target), write_buffers)
+            result = await self._execute(path, task)
+            if result.verdict is Verdict.LATER:
+                await asyncio.sleep(BUSY_BACKOFF_FIRST_S)
+            elif result.verdict is not Verdict.AGAIN and not result.is_unit_attention:
                 break
-        return task, found
+        return task, result
 
     # ---- paths
 
-    def _up(self) -> tuple[int, ...]:
+    def _up_paths(self) -> tuple[int, ...]:
         up = self._pool.paths.up
-        return tuple(path for path in self._fields if path in up)
+        return tuple(path for path in self._lun_fields if path in up)
 
-    def seen(self, path: int, lun: int) -> None:
+    def add_path(self, path: int, lun: int) -> None:
         """Record that the disk was discovered as `lun` on this path."""
-        self._fields[path] = lun_field(lun)
-        self._fit = tuple(sorted(self._fields))
+        self._lun_fields[path] = lun_field(lun)
+        self._known_paths = tuple(sorted(self._lun_fields))
 
-    async def enrol(self, path: int, connection: Connection) -> None:
+    async def register_path(self, path: int, connection: Connection) -> None:
         """Register this path, and detect whether the key has been preempted."""
-        async with self._enrolling:
+        async with self._register_lock:
             registration = self.registration
-            if not registration.key or registration.lost:
+            if not registration.key or registration.lost_reason:
                 return
-            enrolment = Enrolment(registration, path)
+            path_registration = PathRegistration(registration, path)
             try:
-                while not enrolment.is_over and connection.is_up:
-                    await self._enrol_step(path, enrolment)
+                while not path_registration.is_finished and connection.is_up:
+                    await self._run_registration_step(path, path_registration)
             except (Unanswered, DiskError) as error:
                 if isinstance(error, DiskError):
                     self.reason = error.message
                 return
-            if enrolment.step is Step.LOST and registration.key == enrolment.key:
-                self._lose(enrolment.reason)
-            self.reason = registration.lost
-            self._pool.changed()
+            if path_registration.step is Step.LOST and registration.key == path_registration.key:
+                self._lose(path_registration.reason)
+            self.reason = registration.lost_reason
+            self._pool.notify_change()
 
-    async def _enrol_step(self, path: int, enrolment: Enrolment) -> None:
-        match enrolment.step:
+    async def _run_registration_step(self, path: int, path_registration: PathRegistration) -> None:
+        match path_registration.step:
             case Step.COLLECT:
-                task = Task(self._fields[path], commands.TEST_UNIT_READY)
-                enrolment.ended((await self._execute(path, task)).verdict)
+                task = Task(self._lun_fields[path], commands.TEST_UNIT_READY)
+                path_registration.on_result((await self._execute(path, task)).verdict)
             case Step.READ_KEYS:
-                enrolment.ended(Verdict.FINE, await self._keys(path))
+                path_registration.on_result(Verdict.FINE, await self._read_keys(path))
             case _:
-                keys = (enrolment.replaced_key, enrolment.key)
+                keys = (path_registration.replaced_key, path_registration.key)
                 cdb, data = commands.register(*keys, await self._can_persist(path))
-                found = await self._command(path, cdb, b"", data)
-                if found.error is not None and found.verdict is not Verdict.PREEMPTED:
-                    raise found.error
-                enrolment.ended(found.verdict)
+                result = await self._command(path, cdb, b"", data)
+                if result.error is not None and result.verdict is not Verdict.PREEMPTED:
+                    raise result.error
+                path_registration.on_result(result.verdict)
 
     async def _can_persist(self, path: int) -> bool:
         try:
-            data = await self._ask(path, commands.READ_CAPABILITIES, 255)
+            data = await self._query(path, commands.READ_CAPABILITIES, 255)
         except MediumError:
             return False  # REPORT CAPABILITIES is not supported
         return commands.can_persist(data)
@@ -389,11 +413,11 @@ class IscsiLun:
         registration = self.registration
         if not registration.key:
             return
-        key = _key(registration.key)
+        key = _key_from_int(registration.key)
         if registration.lose(reason):
             self.reason = reason
-            self._pool.conflicted(self.disk, key, reason)
+            self._pool.notify_conflict(self.disk, key, reason)
 
 
-def _key(number: int) -> RegistrationKey:
+def _key_from_int(number: int) -> RegistrationKey:
     return RegistrationKey(number.to_bytes(KEY_BYTES, "big"))

@@ -43,7 +43,7 @@ class Lun(BlockDevice, Protocol):
     def use(self, key: RegistrationKey) -> None:
         """Register `key` on every path, including paths that come up later."""
 
-    def let_go(self) -> None:
+    def stop_using(self) -> None:
         """Give up the key. In-flight I/O fails at once with `PathLost`."""
 
     def admit(self, registrations: int) -> None: ...
@@ -70,13 +70,13 @@ class Luns(Protocol):
     def luns(self) -> Mapping[DiskId, Lun]: ...
 
     @property
-    def why_down(self) -> str:
+    def down_reason(self) -> str:
         """Why paths are down; empty if all are up."""
 
     def watch(
         self,
-        changed: Callable[[], None],
-        conflicted: Callable[[DiskId, RegistrationKey, str], None],
+        on_change: Callable[[], None],
+        on_conflict: Callable[[DiskId, RegistrationKey, str], None],
     ) -> None:
         """Set the callbacks.
 

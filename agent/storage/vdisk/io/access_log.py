@@ -21,13 +21,13 @@ from dataclasses import dataclass
 
 import xxhash
 
-from agent.guests.disk_queue import Deed
+from agent.guests.disk_queue import DiskOp
 
-PLACES = 8192
+LOG_ENTRIES = 8192
 _COUNT, _BLOCK_BYTES = range(2)
 _HEAD_BYTES = 16
 _ENTRY = struct.Struct("=5Q")
-LOG_BYTES = _HEAD_BYTES + PLACES * _ENTRY.size
+LOG_BYTES = _HEAD_BYTES + LOG_ENTRIES * _ENTRY.size
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Access:
     """A read or write of one block. `ended_ns` is None if the guest never saw it complete."""
 
     block: int
-    deed: Deed
+    operation: DiskOp
     value: int
     began_ns: int
     ended_ns: int | None = None
@@ -53,38 +53,47 @@ class AccessLog:
         """The total number of entries ever written."""
         return self._head[_COUNT]
 
-    def blocks(
-        self, deed: Deed, offset: int, data: memoryview, began_ns: int, ended_ns: int | None = None
+    def split_request(
+        self,
+        operation: DiskOp,
+        offset: int,
+        data: memoryview,
+        began_ns: int,
+        ended_ns: int | None = None,
     ) -> Iterator[Access]:
         """Split a disk request into one access per block. A request without data yields none."""
         size = self._head[_BLOCK_BYTES]
-        if deed is Deed.FLUSH or not size:
+        if operation is DiskOp.FLUSH or not size:
             return
         for at in range(0, len(data), size):
             value = xxhash.xxh64_intdigest(data[at : at + size])
-            yield Access((offset + at) // size, deed, value, began_ns, ended_ns)
+            yield Access((offset + at) // size, operation, value, began_ns, ended_ns)
 
-    def since(self, seen: int) -> tuple[int, list[Access]]:
+    def read_since(self, seen: int) -> tuple[int, list[Access]]:
         """Return the number of lost entries after the first `seen`, and the rest in order."""
         count = self.count
-        first = max(seen, count - PLACES)
-        found = [_ENTRY.unpack_from(self._bytes, _place(number)) for number in range(first, count)]
+        first = max(seen, count - LOG_ENTRIES)
+        entries = [
+            _ENTRY.unpack_from(self._bytes, _entry_offset(number)) for number in range(first, count)
+        ]
         # The writer may have overwritten some entries while they were being read.
-        lost = min(max(0, self.count - PLACES - first), len(found))
-        left = [Access(block, Deed(deed), *rest) for block, deed, *rest in found[lost:]]
-        return first + lost - seen, left
+        lost = min(max(0, self.count - LOG_ENTRIES - first), len(entries))
+        retained = [
+            Access(block, DiskOp(operation), *rest) for block, operation, *rest in entries[lost:]
+        ]
+        return first + lost - seen, retained
 
     # ---- worker side
 
-    def begin(self, block_bytes: int) -> None:
+    def set_block_size(self, block_bytes: int) -> None:
         self._head[_BLOCK_BYTES] = block_bytes
 
     def write(self, accesses: Iterable[Access]) -> None:
         """Append completed accesses."""
         count = self.count
-        for one in accesses:
-            row = (one.block, one.deed, one.value, one.began_ns, one.ended_ns)
-            _ENTRY.pack_into(self._bytes, _place(count), *row)
+        for access in accesses:
+            row = (access.block, access.operation, access.value, access.began_ns, access.ended_ns)
+            _ENTRY.pack_into(self._bytes, _entry_offset(count), *row)
             count += 1
         self._head[_COUNT] = count
 
@@ -93,5 +102,5 @@ class AccessLog:
         self._bytes.release()
 
 
-def _place(number: int) -> int:
-    return _HEAD_BYTES + number % PLACES * _ENTRY.size
+def _entry_offset(number: int) -> int:
+    return _HEAD_BYTES + number % LOG_ENTRIES * _ENTRY.size

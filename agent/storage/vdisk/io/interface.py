@@ -6,7 +6,7 @@ from typing import Any, Protocol, TypeVar
 
 from protocol.names import Epoch, VmName, VolumeName
 
-Done = TypeVar("Done")
+T = TypeVar("T")
 
 
 class VirtualDisk(Protocol):
@@ -63,4 +63,4 @@ class DiskThread(Protocol):
     @property
     def loop(self) -> asyncio.AbstractEventLoop: ...
 
-    async def run(self, work: Coroutine[Any, Any, Done]) -> Done: ...
+    async def run(self, work: Coroutine[Any, Any, T]) -> T: ...

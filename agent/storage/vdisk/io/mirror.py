@@ -12,59 +12,59 @@ from typing import Any
 from agent.storage.vdisk.io.interface import VirtualDisk
 from protocol.errors import ClusterError
 
-PIECE_BYTES = 1 << 20
-LATE_S = 5.0
+CHUNK_BYTES = 1 << 20
+STALL_TIMEOUT_S = 5.0
 """A destination that has not responded for this long is reported as failing."""
 
-LATE = f"the destination has not responded for {LATE_S:g} s"
-AGAIN_S = 0.5
-NOTHING = bytes(PIECE_BYTES)
+STALL_MESSAGE = f"the destination has not responded for {STALL_TIMEOUT_S:g} s"
+RETRY_INTERVAL_S = 0.5
+ZERO_CHUNK = bytes(CHUNK_BYTES)
 
 Work = Coroutine[Any, Any, None]
-Trouble = Callable[[str], None]
+ErrorCallback = Callable[[str], None]
 
 
-def _meet(one: range, other: range) -> bool:
+def _overlaps(one: range, other: range) -> bool:
     return one.start < other.stop and other.start < one.stop
 
 
-async def _cut(legs: Sequence[asyncio.Task[None]]) -> None:
+async def _cancel_and_wait(tasks: Sequence[asyncio.Task[None]]) -> None:
     """Cancel the tasks, and wait until none of their I/O can reach a disk."""
-    left = {leg for leg in legs if not leg.done()}
-    for leg in left:
-        leg.cancel()
-    if left:
-        await asyncio.wait(left)
+    pending = {task for task in tasks if not task.done()}
+    for task in pending:
+        task.cancel()
+    if pending:
+        await asyncio.wait(pending)
 
 
-class _Place:
+class _Replica:
     """One replica of the disk and its in-flight I/O."""
 
     def __init__(self, disk: VirtualDisk) -> None:
         self.disk = disk
-        self.is_left = False
-        self.plain = 0
+        self.is_retired = False
+        self.unmirrored_requests = 0
         """Number of in-flight requests that started while the disk was not mirrored."""
 
-        self._legs: set[asyncio.Task[None]] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
 
-    def begin(self, work: Work) -> asyncio.Task[None]:
-        leg = asyncio.create_task(work)
-        self._legs.add(leg)
-        leg.add_done_callback(self._ended)
-        return leg
+    def spawn(self, work: Work) -> asyncio.Task[None]:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._on_task_done)
+        return task
 
-    def _ended(self, leg: asyncio.Task[None]) -> None:
-        self._legs.discard(leg)
-        if not leg.cancelled():
-            leg.exception()  # mark it as retrieved; the waiter handles it
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled():
+            task.exception()  # mark it as retrieved; the waiter handles it
 
-    async def end(self) -> None:
+    async def cancel_all(self) -> None:
         """Cancel this replica's tasks and wait for them to end."""
-        for leg in self._legs:
-            leg.cancel()
-        if self._legs:
-            await asyncio.wait(self._legs)
+        for task in self._tasks:
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks)
 
 
 class MirroredDisk:
@@ -72,177 +72,190 @@ class MirroredDisk:
 
     def __init__(self, disk: VirtualDisk) -> None:
         self.size_bytes = disk.size_bytes
-        self._main = _Place(disk)
-        self._mirror: _Place | None = None
-        self._trouble: Trouble | None = None
+        self._main = _Replica(disk)
+        self._mirror: _Replica | None = None
+        self._on_error: ErrorCallback | None = None
         self._writing: list[range] = []
         """Byte ranges of the guest's in-flight writes."""
 
         self._copying = range(0)
         """The byte range being copied."""
 
-        self._news: set[asyncio.Future[None]] = set()
+        self._waiters: set[asyncio.Future[None]] = set()
 
     # ---- guest I/O
 
     async def read_into(self, offset: int, into: memoryview) -> None:
         while True:
-            place = self._main
+            replica = self._main
             if self._mirror is None:
-                return await self._plainly(place, place.disk.read_into(offset, into))
-            leg = place.begin(place.disk.read_into(offset, into))
+                return await self._run_unmirrored(replica, replica.disk.read_into(offset, into))
+            task = replica.spawn(replica.disk.read_into(offset, into))
             try:
-                await asyncio.wait({leg})
+                await asyncio.wait({task})
             finally:
-                await _cut([leg])
-            if not (place.is_left and leg.cancelled()):
-                return await leg
+                await _cancel_and_wait([task])
+            if not (replica.is_retired and task.cancelled()):
+                return await task
 
     async def write(self, offset: int, buffers: Sequence[memoryview], fua: bool = False) -> None:
         """Write to all replicas.
 
         Overlapping writes are serialised, or the replicas could diverge.
         """
-        here = range(offset, offset + sum(memoryview(buffer).nbytes for buffer in buffers))
-        while _meet(here, self._copying) or any(_meet(here, other) for other in self._writing):
-            await self._changed()
-        self._writing.append(here)
+        byte_range = range(offset, offset + sum(memoryview(buffer).nbytes for buffer in buffers))
+        while _overlaps(byte_range, self._copying) or any(
+            _overlaps(byte_range, other) for other in self._writing
+        ):
+            await self._wait_for_change()
+        self._writing.append(byte_range)
         try:
-            await self._everywhere(lambda disk: disk.write(offset, buffers, fua))
+            await self._run_on_replicas(lambda disk: disk.write(offset, buffers, fua))
         finally:
-            self._writing.remove(here)
-            self._tell()
+            self._writing.remove(byte_range)
+            self._notify()
 
     async def flush(self) -> None:
-        await self._everywhere(lambda disk: disk.flush())
+        await self._run_on_replicas(lambda disk: disk.flush())
 
     async def close(self) -> None:
         """Close the disk. All users must have stopped, and any mirror must have been aborted."""
-        await self._main.end()
+        await self._main.cancel_all()
         await self._main.disk.close()
 
     # ---- mirroring
 
-    def mirror(self, disk: VirtualDisk, trouble: Trouble) -> None:
+    def mirror(self, disk: VirtualDisk, on_error: ErrorCallback) -> None:
         """Start mirroring writes to `disk`. `on_error` is called when it fails or stalls."""
         assert self._mirror is None, "the disk is already mirrored"
-        self._mirror, self._trouble = _Place(disk), trouble
+        self._mirror, self._on_error = _Replica(disk), on_error
 
     def is_mirrored_in(self, disk: VirtualDisk) -> bool:
         return self._mirror is not None and self._mirror.disk is disk
 
-    async def leave(self) -> None:
+    async def abort_mirror(self) -> None:
         """Drop the destination and release requests that are waiting for it."""
         if self._mirror is not None:
-            place, self._mirror = self._mirror, None
-            await self._left(place)
+            replica, self._mirror = self._mirror, None
+            await self._retire(replica)
 
     async def switch(self) -> None:
         """Make the destination the only replica and close the source."""
         assert self._mirror is not None, "cannot switch a disk that is not mirrored"
-        place, self._main, self._mirror = self._main, self._mirror, None
-        await self._left(place)
+        replica, self._main, self._mirror = self._main, self._mirror, None
+        await self._retire(replica)
 
-    async def _left(self, place: _Place) -> None:
-        place.is_left, self._trouble = True, None
-        self._tell()
-        await place.end()
-        while place.plain:
-            await self._changed()
-        await place.disk.close()
+    async def _retire(self, replica: _Replica) -> None:
+        replica.is_retired, self._on_error = True, None
+        self._notify()
+        await replica.cancel_all()
+        while replica.unmirrored_requests:
+            await self._wait_for_change()
+        await replica.disk.close()
 
-    async def copy(self, copied: Callable[[int], None]) -> None:
+    async def copy(self, on_progress: Callable[[int], None]) -> None:
         """Copy the whole disk, calling `on_progress` with the size of each finished chunk.
 
         Returns when the replicas are identical and the destination is flushed. Cancel it before
         calling `abort_mirror`.
         """
-        piece = memoryview(bytearray(min(PIECE_BYTES, self.size_bytes)))
-        found = memoryview(bytearray(len(piece)))
-        for number in range(-(-self.size_bytes // PIECE_BYTES)):
-            offset = number * PIECE_BYTES
-            length = min(PIECE_BYTES, self.size_bytes - offset)
-            while not await self._copied(number, piece[:length], found[:length]):  # noqa: ASYNC110
-                await asyncio.sleep(AGAIN_S)
-            copied(length)
-        while not await self._patiently(lambda disk: disk.flush()):  # noqa: ASYNC110 - retry loop
-            await asyncio.sleep(AGAIN_S)
+        chunk = memoryview(bytearray(min(CHUNK_BYTES, self.size_bytes)))
+        existing = memoryview(bytearray(len(chunk)))
+        for number in range(-(-self.size_bytes // CHUNK_BYTES)):
+            offset = number * CHUNK_BYTES
+            length = min(CHUNK_BYTES, self.size_bytes - offset)
+            while not await self._copy_chunk(number, chunk[:length], existing[:length]):  # noqa: ASYNC110
+                await asyncio.sleep(RETRY_INTERVAL_S)
+            on_progress(length)
+        while not await self._run_on_mirror(lambda disk: disk.flush()):  # noqa: ASYNC110 - retry loop
+            await asyncio.sleep(RETRY_INTERVAL_S)
 
-    async def _copied(self, number: int, piece: memoryview, found: memoryview) -> bool:
+    async def _copy_chunk(self, number: int, chunk: memoryview, existing: memoryview) -> bool:
         """Copy one chunk with guest writes to it blocked. Return False if it must be retried."""
-        offset = number * PIECE_BYTES
-        self._copying = range(offset, offset + len(piece))
+        offset = number * CHUNK_BYTES
+        self._copying = range(offset, offset + len(chunk))
         try:
-            while any(_meet(self._copying, other) for other in self._writing):
-                await self._changed()
+            while any(_overlaps(self._copying, other) for other in self._writing):
+                await self._wait_for_change()
             try:
-                await self._main.disk.read_into(offset, piece)
+                await self._main.disk.read_into(offset, chunk)
             except (ClusterError, OSError):
                 return False  # the guest's own requests report errors on the source
-            if piece.tobytes() == NOTHING[: len(piece)]:
+            if chunk.tobytes() == ZERO_CHUNK[: len(chunk)]:
                 # Skip writing zeros if possible: unwritten blocks of a new file are read without
                 # disk I/O.
-                read = await self._patiently(lambda disk: disk.read_into(offset, found))
-                if read and found.tobytes() == piece.tobytes():
+                read = await self._run_on_mirror(lambda disk: disk.read_into(offset, existing))
+                if read and existing.tobytes() == chunk.tobytes():
                     return True
-            return await self._patiently(lambda disk: disk.write(offset, (piece,)))
+            return await self._run_on_mirror(lambda disk: disk.write(offset, (chunk,)))
         finally:
             self._copying = range(0)
-            self._tell()
+            self._notify()
 
-    async def _patiently(self, do: Callable[[VirtualDisk], Work]) -> bool:
+    async def _run_on_mirror(self, operation: Callable[[VirtualDisk], Work]) -> bool:
         """Run `operation` on the destination. Return False on failure, and report any error."""
-        place = self._mirror
-        if place is None:
+        replica = self._mirror
+        if replica is None:
             return False
-        leg = place.begin(do(place.disk))
-        await self._awaited(leg)
-        if leg.cancelled():
+        task = replica.spawn(operation(replica.disk))
+        await self._wait_reporting_stalls(task)
+        if task.cancelled():
             return False
-        if error := leg.exception():
-            self._complain(str(error))
+        if error := task.exception():
+            self._report_error(str(error))
         return error is None
 
-    async def _awaited(self, leg: asyncio.Task[None]) -> None:
+    async def _wait_reporting_stalls(self, task: asyncio.Task[None]) -> None:
         try:
-            while not leg.done():
-                done, _ = await asyncio.wait({leg}, timeout=LATE_S)
+            while not task.done():
+                done, _ = await asyncio.wait({task}, timeout=STALL_TIMEOUT_S)
                 if not done:
-                    self._complain(LATE)
+                    self._report_error(STALL_MESSAGE)
         finally:
-            await _cut([leg])
+            await _cancel_and_wait([task])
 
     # ---- running a request on each replica
 
-    async def _plainly(self, place: _Place, work: Work) -> None:
-        place.plain += 1
+    async def _run_unmirrored(self, replica: _Replica, work: Work) -> None:
+        replica.unmirrored_requests += 1
         try:
             await work
         finally:
-            place.plain -= 1
-            if place.is_left:
-                self._tell()
+            replica.unmirrored_requests -= 1
+            if replica.is_retired:
+                self._notify()
 
-    async def _everywhere(self, do: Callable[[VirtualDisk], Work]) -> None:
+    async def _run_on_replicas(self, operation: Callable[[VirtualDisk], Work]) -> None:
         if self._mirror is None:
-            return await self._plainly(self._main, do(self._main.disk))
-        legs = {place: place.begin(do(place.disk)) for place in (self._main, self._mirror)}
+            return await self._run_unmirrored(self._main, operation(self._main.disk))
+        tasks = {
+            replica: replica.spawn(operation(replica.disk))
+            for replica in (self._main, self._mirror)
+        }
         try:
-            while not self._is_done(legs):
-                waiting = [leg for place, leg in legs.items() if not (leg.done() or place.is_left)]
-                news = self._listen()
+            while not self._is_done(tasks):
+                waiting = [
+                    task
+                    for replica, task in tasks.items()
+                    if not (task.done() or replica.is_retired)
+                ]
+                waiter = self._add_waiter()
                 try:
-                    told, _ = await asyncio.wait(
-                        {*waiting, news}, timeout=LATE_S, return_when=asyncio.FIRST_COMPLETED
+                    completed, _ = await asyncio.wait(
+                        {*waiting, waiter},
+                        timeout=STALL_TIMEOUT_S,
+                        return_when=asyncio.FIRST_COMPLETED,
                     )
                 finally:
-                    self._news.discard(news)
-                if not told and waiting and legs[self._main].done():
-                    self._complain(LATE)
+                    self._waiters.discard(waiter)
+                if not completed and waiting and tasks[self._main].done():
+                    self._report_error(STALL_MESSAGE)
         finally:
-            await _cut([leg for place, leg in legs.items() if not place.is_left])
+            await _cancel_and_wait(
+                [task for replica, task in tasks.items() if not replica.is_retired]
+            )
 
-    def _is_done(self, legs: dict[_Place, asyncio.Task[None]]) -> bool:
+    def _is_done(self, tasks: dict[_Replica, asyncio.Task[None]]) -> bool:
         """Return whether the request has succeeded on every active replica.
 
         An error on the main replica is raised. An error on the mirror is reported, and the request
@@ -250,38 +263,38 @@ class MirroredDisk:
         replica.
         """
         done = True
-        for place, leg in legs.items():
-            if place.is_left:
+        for replica, task in tasks.items():
+            if replica.is_retired:
                 continue
-            if not leg.done():
+            if not task.done():
                 done = False
-            elif error := leg.exception():
-                if place is self._main:
+            elif error := task.exception():
+                if replica is self._main:
                     raise error
-                self._complain(str(error))
+                self._report_error(str(error))
                 done = False
         return done
 
-    def _complain(self, reason: str) -> None:
-        if self._trouble is not None:
-            self._trouble(reason)
+    def _report_error(self, reason: str) -> None:
+        if self._on_error is not None:
+            self._on_error(reason)
 
     # ---- change notification
 
-    def _listen(self) -> asyncio.Future[None]:
-        news = asyncio.get_running_loop().create_future()
-        self._news.add(news)
-        return news
+    def _add_waiter(self) -> asyncio.Future[None]:
+        waiter = asyncio.get_running_loop().create_future()
+        self._waiters.add(waiter)
+        return waiter
 
-    async def _changed(self) -> None:
-        news = self._listen()
+    async def _wait_for_change(self) -> None:
+        waiter = self._add_waiter()
         try:
-            await news
+            await waiter
         finally:
-            self._news.discard(news)
+            self._waiters.discard(waiter)
 
-    def _tell(self) -> None:
-        for news in self._news:
-            if not news.done():
-                news.set_result(None)
-        self._news.clear()
+    def _notify(self) -> None:
+        for waiter in self._waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+        self._waiters.clear()

@@ -25,7 +25,7 @@ import os
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from agent.guests.disk_queue import BUFFER_BYTES, SLOTS, Deed
+from agent.guests.disk_queue import BUFFER_BYTES, SLOTS, DiskOp
 from agent.io.clock import boottime_ns
 from agent.storage.vdisk.io.access_log import LOG_BYTES, Access, AccessLog
 from protocol.io.kernel import memfd_create
@@ -33,12 +33,12 @@ from protocol.names import Epoch
 
 _HEAD_BYTES = 4096
 _SLOT_WORDS = 8
-_STATE, _DEED, _OFFSET, _LENGTH, _EPOCH, _BEGAN = range(6)
+_STATE, _OPERATION, _OFFSET, _LENGTH, _EPOCH, _BEGAN = range(6)
 _LOG_BYTE = _HEAD_BYTES + SLOTS * BUFFER_BYTES
 RING_BYTES = _LOG_BYTE + LOG_BYTES
 
 
-class Turn(enum.IntEnum):
+class SlotState(enum.IntEnum):
     """The state of a slot, which determines the side that owns it."""
 
     FREE = 0
@@ -47,11 +47,11 @@ class Turn(enum.IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class RingRequest:
     """A request as the agent sees it. `data` holds the bytes to write or receives those read."""
 
     slot: int
-    deed: Deed
+    operation: DiskOp
     offset: int
     epoch: Epoch
     data: memoryview
@@ -73,13 +73,13 @@ class Ring:
         os.ftruncate(fd, RING_BYTES)
         return cls(fd)
 
-    def turn(self, slot: int) -> Turn:
-        return Turn(self._words[slot * _SLOT_WORDS + _STATE])
+    def state(self, slot: int) -> SlotState:
+        return SlotState(self._words[slot * _SLOT_WORDS + _STATE])
 
     @property
-    def unanswered(self) -> int:
+    def in_flight(self) -> int:
         """The number of requests whose completion has not yet been delivered to the guest."""
-        return sum(self.turn(slot) is not Turn.FREE for slot in range(SLOTS))
+        return sum(self.state(slot) is not SlotState.FREE for slot in range(SLOTS))
 
     def data(self, slot: int, length_bytes: int) -> memoryview:
         start = _HEAD_BYTES + slot * BUFFER_BYTES
@@ -87,55 +87,55 @@ class Ring:
 
     # ---- worker side
 
-    def hand_over(
-        self, slot: int, deed: Deed, offset: int, length_bytes: int, epoch: Epoch
+    def submit(
+        self, slot: int, operation: DiskOp, offset: int, length_bytes: int, epoch: Epoch
     ) -> None:
         """Hand a request to the agent. For a write, fill `data` first."""
         at = slot * _SLOT_WORDS
         for word, value in (
-            (_DEED, int(deed)),
+            (_OPERATION, int(operation)),
             (_OFFSET, offset),
             (_LENGTH, length_bytes),
             (_EPOCH, epoch),
             (_BEGAN, boottime_ns()),
         ):
             self._words[at + word] = value
-        self._words[at + _STATE] = Turn.ASKED
+        self._words[at + _STATE] = SlotState.ASKED
 
     def free(self, slot: int) -> None:
         """Log and free a slot whose completion has been delivered to the guest."""
         self.log.write(self._accesses(slot, boottime_ns()))
-        self._words[slot * _SLOT_WORDS + _STATE] = Turn.FREE
+        self._words[slot * _SLOT_WORDS + _STATE] = SlotState.FREE
 
     def length_bytes(self, slot: int) -> int:
         return min(self._words[slot * _SLOT_WORDS + _LENGTH], BUFFER_BYTES)
 
-    def deed(self, slot: int) -> Deed:
-        return Deed(self._words[slot * _SLOT_WORDS + _DEED])
+    def operation(self, slot: int) -> DiskOp:
+        return DiskOp(self._words[slot * _SLOT_WORDS + _OPERATION])
 
     # ---- observers
 
-    def left(self) -> list[Access]:
+    def unfinished_writes(self) -> list[Access]:
         """Return the writes that an exited worker left in flight. They may have been applied."""
-        slots = [slot for slot in range(SLOTS) if self.turn(slot) is not Turn.FREE]
-        writes = [slot for slot in slots if self.deed(slot) is not Deed.READ]
+        slots = [slot for slot in range(SLOTS) if self.state(slot) is not SlotState.FREE]
+        writes = [slot for slot in slots if self.operation(slot) is not DiskOp.READ]
         return [access for slot in writes for access in self._accesses(slot, None)]
 
     def _accesses(self, slot: int, ended_ns: int | None) -> Iterator[Access]:
         at, data = slot * _SLOT_WORDS, self.data(slot, self.length_bytes(slot))
         offset, began_ns = self._words[at + _OFFSET], self._words[at + _BEGAN]
-        return self.log.blocks(self.deed(slot), offset, data, began_ns, ended_ns)
+        return self.log.split_request(self.operation(slot), offset, data, began_ns, ended_ns)
 
     # ---- agent side
 
-    def wanted(self, slot: int) -> Wanted:
+    def request(self, slot: int) -> RingRequest:
         at = slot * _SLOT_WORDS
         offset, epoch = self._words[at + _OFFSET], Epoch(self._words[at + _EPOCH])
         data = self.data(slot, self.length_bytes(slot))
-        return Wanted(slot, self.deed(slot), offset, epoch, data)
+        return RingRequest(slot, self.operation(slot), offset, epoch, data)
 
-    def answer(self, slot: int) -> None:
-        self._words[slot * _SLOT_WORDS + _STATE] = Turn.ANSWERED
+    def complete(self, slot: int) -> None:
+        self._words[slot * _SLOT_WORDS + _STATE] = SlotState.ANSWERED
 
     def close(self) -> None:
         """Close the ring. Outstanding views of its data stay valid."""

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from http import HTTPStatus
 
-from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.responses import Cluster, ClusterNamed
@@ -26,36 +26,36 @@ from coordinator.requests import (
     StartNode,
     StopNode,
 )
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from protocol.names import NetworkName, NodeName, Timing, Witness
 
 OK, CREATED, ACCEPTED = HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.ACCEPTED
-ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
-class ClusterOperations:
-    def __init__(self, asker: Asker, timing: Timing) -> None:
-        self._asker = asker
+class ClusterHandlers:
+    def __init__(self, core: CoreClient, timing: Timing) -> None:
+        self._core = core
         self._timing = timing
 
     @property
-    def picture(self) -> Picture:
-        return self._asker.picture
+    def snapshot(self) -> StatusSnapshot:
+        return self._core.snapshot
 
     async def status(self, call: Call) -> Reply:
-        return Reply(OK, from_status.status(self._asker.picture))
+        return Reply(OK, from_status.status(self._core.snapshot))
 
     async def cluster(self, call: Call) -> Reply:
-        found = from_status.cluster(self._asker.picture)
+        found = from_status.cluster(self._core.snapshot)
         if found is None:
-            return self._asker.missing("no-cluster", "There is no cluster yet: form one first.")
+            return self._core.not_found("no-cluster", "There is no cluster yet: form one first.")
         return Reply(OK, found)
 
     async def form(self, call: Call) -> Reply:
         body: requests.FormBody = call.body
         delay_s = self._timing.delay_s if body.delay_s is None else body.delay_s
         threshold = self._timing.threshold if body.threshold is None else body.threshold
-        wanted = FormCluster(
+        request = FormCluster(
             body.name,
             _names(body.nodes),
             replace(self._timing, delay_s=delay_s, threshold=threshold),
@@ -64,123 +64,127 @@ class ClusterOperations:
             body.personality,
             body.force,
         )
-        return await self._with_status(await self._asker.ask(wanted, CREATED))
+        return await self._with_status(await self._core.ask(request, CREATED))
 
     async def remove(self, call: Call) -> Reply:
-        return await self._asker.ask(RemoveCluster(), OK)
+        return await self._core.ask(RemoveCluster(), OK)
 
     async def join(self, call: Call) -> Reply:
-        wanted = JoinNode(NodeName(call.body.node), call.body.force)
-        joined = await self._asker.ask(wanted, CREATED)
+        request = JoinNode(NodeName(call.body.node), call.body.force)
+        joined = await self._core.ask(request, CREATED)
         return await self._with_status(joined)
 
     async def _with_status(self, reply: Reply) -> Reply:
         return (
-            Reply(reply.status, from_status.status(self._asker.picture)) if done(reply) else reply
+            Reply(reply.status, from_status.status(self._core.snapshot))
+            if is_success(reply)
+            else reply
         )
 
     # ---- Properties
 
     async def properties(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.properties)
+        return Reply(OK, self._core.snapshot.properties)
 
     async def set_properties(self, call: Call) -> Reply:
         body: requests.PropertiesBody = call.body
-        reply = await self._asker.ask(SetProperties(tuple(body.root.items())), OK)
-        return Reply(OK, self._asker.picture.properties) if done(reply) else reply
+        reply = await self._core.ask(SetProperties(tuple(body.root.items())), OK)
+        return Reply(OK, self._core.snapshot.properties) if is_success(reply) else reply
 
     # ---- Quorum
 
     async def quorum(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.quorum)
+        return Reply(OK, self._core.snapshot.quorum)
 
     async def set_quorum(self, call: Call) -> Reply:
         body: requests.QuorumBody = call.body
-        return await self._voted(SetQuorum(body.mode, _witness(body.witness)))
+        return await self._change_quorum(SetQuorum(body.mode, _witness(body.witness)))
 
     async def force(self, call: Call) -> Reply:
         body: requests.ForceBody = call.body
-        return await self._voted(ForceQuorum(_names(body.nodes), body.oath))
+        return await self._change_quorum(ForceQuorum(_names(body.nodes), body.oath))
 
-    async def weigh(self, call: Call) -> Reply:
-        return await self._voted(SetWeight(_node(call.names), call.body.weight))
+    async def set_weight(self, call: Call) -> Reply:
+        return await self._change_quorum(SetWeight(_node(call.path_params), call.body.weight))
 
-    async def _voted(self, request: Request) -> Reply:
-        reply = await self._asker.ask(request, OK)
-        return Reply(OK, self._asker.picture.quorum) if done(reply) else reply
+    async def _change_quorum(self, request: Request) -> Reply:
+        reply = await self._core.ask(request, OK)
+        return Reply(OK, self._core.snapshot.quorum) if is_success(reply) else reply
 
     # ---- Nodes
 
     async def nodes(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.nodes)
+        return Reply(OK, self._core.snapshot.nodes)
 
     async def node(self, call: Call) -> Reply:
-        return self._one_node(call.names["node"])
+        return self._node_reply(call.path_params["node"])
 
-    def _one_node(self, name: str) -> Reply:
-        found = from_status.one(self._asker.picture.nodes, "name", name)
+    def _node_reply(self, name: str) -> Reply:
+        found = from_status.find(self._core.snapshot.nodes, "name", name)
         if found is None:
-            return self._asker.unknown("node", name, self._asker.picture.nodes)
+            return self._core.unknown_name("node", name, self._core.snapshot.nodes)
         return Reply(OK, found)
 
-    async def limit(self, call: Call) -> Reply:
-        node = _node(call.names)
-        reply = await self._asker.ask(LimitNode(node, call.body.rate), OK)
-        return self._one_node(node) if done(reply) else reply
+    async def set_rate_limit(self, call: Call) -> Reply:
+        node = _node(call.path_params)
+        reply = await self._core.ask(LimitNode(node, call.body.rate), OK)
+        return self._node_reply(node) if is_success(reply) else reply
 
     async def pause(self, call: Call) -> Reply:
-        return await self._of_node(call.names, PauseNode(_node(call.names), call.body.drain))
+        return await self._change_node(
+            call.path_params, PauseNode(_node(call.path_params), call.body.drain)
+        )
 
     async def resume(self, call: Call) -> Reply:
-        return await self._of_node(call.names, ResumeNode(_node(call.names)))
+        return await self._change_node(call.path_params, ResumeNode(_node(call.path_params)))
 
     async def stop(self, call: Call) -> Reply:
-        return await self._of_node(call.names, StopNode(_node(call.names)))
+        return await self._change_node(call.path_params, StopNode(_node(call.path_params)))
 
     async def start(self, call: Call) -> Reply:
-        return await self._of_node(call.names, StartNode(_node(call.names)))
+        return await self._change_node(call.path_params, StartNode(_node(call.path_params)))
 
-    async def _of_node(self, names: Mapping[str, str], request: Request) -> Reply:
-        reply = await self._asker.ask(request, ACCEPTED)
-        return Reply(ACCEPTED, {"node": names["node"]}) if done(reply) else reply
+    async def _change_node(self, names: Mapping[str, str], request: Request) -> Reply:
+        reply = await self._core.ask(request, ACCEPTED)
+        return Reply(ACCEPTED, {"node": names["node"]}) if is_success(reply) else reply
 
     async def evict(self, call: Call) -> Reply:
-        node = _node(call.names)
-        reply = await self._asker.ask(EvictNode(node), OK)
-        return Reply(OK, {"node": node}) if done(reply) else reply
+        node = _node(call.path_params)
+        reply = await self._core.ask(EvictNode(node), OK)
+        return Reply(OK, {"node": node}) if is_success(reply) else reply
 
     # ---- Networks
 
     async def networks(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.networks)
+        return Reply(OK, self._core.snapshot.networks)
 
     async def network(self, call: Call) -> Reply:
-        return self._one_network(call.names["network"])
+        return self._network_reply(call.path_params["network"])
 
-    def _one_network(self, name: str) -> Reply:
-        found = from_status.one(self._asker.picture.networks, "name", name)
+    def _network_reply(self, name: str) -> Reply:
+        found = from_status.find(self._core.snapshot.networks, "name", name)
         if found is None:
-            return self._asker.unknown("network", name, self._asker.picture.networks)
+            return self._core.unknown_name("network", name, self._core.snapshot.networks)
         return Reply(OK, found)
 
     async def set_network(self, call: Call) -> Reply:
         body: requests.NetworkBody = call.body
-        name = call.names["network"]
-        wanted = SetNetwork(
+        name = call.path_params["network"]
+        request = SetNetwork(
             NetworkName(name), body.role, body.metric, body.auto_metric, body.migration_rate
         )
-        reply = await self._asker.ask(wanted, OK)
-        return self._one_network(name) if done(reply) else reply
+        reply = await self._core.ask(request, OK)
+        return self._network_reply(name) if is_success(reply) else reply
 
     async def migration_networks(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.migration)
+        return Reply(OK, self._core.snapshot.migration)
 
     async def set_migration_networks(self, call: Call) -> Reply:
         body: requests.MigrationNetworksBody = call.body
         order = tuple(NetworkName(name) for name in body.order)
         exclude = tuple(NetworkName(name) for name in body.exclude)
-        reply = await self._asker.ask(SetMigrationNetworks(order, exclude), OK)
-        return Reply(OK, self._asker.picture.migration) if done(reply) else reply
+        reply = await self._core.ask(SetMigrationNetworks(order, exclude), OK)
+        return Reply(OK, self._core.snapshot.migration) if is_success(reply) else reply
 
 
 def _node(names: Mapping[str, str]) -> NodeName:
@@ -195,21 +199,28 @@ def _witness(body: requests.WitnessBody | None) -> Witness | None:
     return None if body is None else Witness(body.name, body.kind, body.path)
 
 
-def cluster_routes(do: ClusterOperations) -> tuple[Route, ...]:
-    return (*_of_the_cluster(do), *_of_quorum(do), *_of_nodes(do), *_of_networks(do))
-
-
-def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
+def cluster_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/status", "status", "Get the cluster status", responses.Status, do.status),
+        *_lifecycle_routes(handlers),
+        *_quorum_routes(handlers),
+        *_node_routes(handlers),
+        *_network_routes(handlers),
+    )
+
+
+def _lifecycle_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
+    return (
+        Route(
+            "GET", "/status", "status", "Get the cluster status", responses.Status, handlers.status
+        ),
         Route(
             "GET",
             "/cluster",
             "cluster",
             "Get the cluster and its nodes' validation results",
             Cluster,
-            do.cluster,
-            refusals=(ABSENT,),
+            handlers.cluster,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "POST",
@@ -217,10 +228,10 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "formCluster",
             "Form a cluster; returns when its first view is committed",
             responses.Status,
-            do.form,
+            handlers.form,
             CREATED,
             body=requests.FormBody,
-            refusals=(REFUSED,),
+            error_statuses=(CONFLICT,),
         ),
         Route(
             "DELETE",
@@ -228,8 +239,8 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "removeCluster",
             "Remove the cluster and release its nodes",
             ClusterNamed,
-            do.remove,
-            refusals=(REFUSED,),
+            handlers.remove,
+            error_statuses=(CONFLICT,),
         ),
         Route(
             "GET",
@@ -237,7 +248,7 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "properties",
             "List cluster properties with ranges and defaults",
             list[responses.Property],
-            do.properties,
+            handlers.properties,
         ),
         Route(
             "PATCH",
@@ -245,14 +256,14 @@ def _of_the_cluster(do: ClusterOperations) -> tuple[Route, ...]:
             "setProperties",
             "Set cluster properties atomically",
             list[responses.Property],
-            do.set_properties,
+            handlers.set_properties,
             body=requests.PropertiesBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )
 
 
-def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
+def _quorum_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "GET",
@@ -260,7 +271,7 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "quorum",
             "Get the voters, vote counts and failure tolerance",
             responses.QuorumInFull,
-            do.quorum,
+            handlers.quorum,
         ),
         Route(
             "PUT",
@@ -268,9 +279,9 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "setQuorum",
             "Change the quorum mode and witness online",
             responses.QuorumInFull,
-            do.set_quorum,
+            handlers.set_quorum,
             body=requests.QuorumBody,
-            refusals=(REFUSED,),
+            error_statuses=(CONFLICT,),
         ),
         Route(
             "POST",
@@ -278,26 +289,26 @@ def _of_quorum(do: ClusterOperations) -> tuple[Route, ...]:
             "forceQuorum",
             "Force the cluster to run on the given nodes without quorum",
             responses.QuorumInFull,
-            do.force,
+            handlers.force,
             body=requests.ForceBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )
 
 
-def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
+def _node_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/nodes", "nodes", "List nodes", list[responses.Node], do.nodes),
+        Route("GET", "/nodes", "nodes", "List nodes", list[responses.Node], handlers.nodes),
         Route(
             "POST",
             "/nodes",
             "joinNode",
             "Add a node; returns when the new view is committed",
             responses.Status,
-            do.join,
+            handlers.join,
             CREATED,
             body=requests.JoinBody,
-            refusals=(REFUSED,),
+            error_statuses=(CONFLICT,),
         ),
         Route(
             "GET",
@@ -305,8 +316,8 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "node",
             "Get a node",
             responses.Node,
-            do.node,
-            refusals=(ABSENT,),
+            handlers.node,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "PATCH",
@@ -314,9 +325,9 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "weighNode",
             "Remove or restore a node's vote",
             responses.QuorumInFull,
-            do.weigh,
+            handlers.set_weight,
             body=requests.WeightBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "PUT",
@@ -324,9 +335,9 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "limitNode",
             "Set a node's migration rate limit",
             responses.Node,
-            do.limit,
+            handlers.set_rate_limit,
             body=requests.LimitBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "DELETE",
@@ -334,8 +345,8 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "evictNode",
             "Evict a node and remove its vote",
             responses.NodeNamed,
-            do.evict,
-            refusals=(ABSENT, REFUSED),
+            handlers.evict,
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -343,10 +354,10 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "pauseNode",
             "Pause a node; `drain` also migrates its VMs away",
             responses.NodeNamed,
-            do.pause,
+            handlers.pause,
             ACCEPTED,
             body=requests.PauseBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -354,9 +365,9 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "resumeNode",
             "Resume a paused node",
             responses.NodeNamed,
-            do.resume,
+            handlers.resume,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -364,9 +375,9 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "stopNode",
             "Stop a node's cluster service and move its groups",
             responses.NodeNamed,
-            do.stop,
+            handlers.stop,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -374,17 +385,22 @@ def _of_nodes(do: ClusterOperations) -> tuple[Route, ...]:
             "startNode",
             "Start a node's cluster service so that it can rejoin",
             responses.NodeNamed,
-            do.start,
+            handlers.start,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )
 
 
-def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
+def _network_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
     return (
         Route(
-            "GET", "/networks", "networks", "List networks", list[responses.Network], do.networks
+            "GET",
+            "/networks",
+            "networks",
+            "List networks",
+            list[responses.Network],
+            handlers.networks,
         ),
         Route(
             "GET",
@@ -392,8 +408,8 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "network",
             "Get a network",
             responses.Network,
-            do.network,
-            refusals=(ABSENT,),
+            handlers.network,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "PATCH",
@@ -401,9 +417,9 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "setNetwork",
             "Change a network's role, metric or rate limit",
             responses.Network,
-            do.set_network,
+            handlers.set_network,
             body=requests.NetworkBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "GET",
@@ -411,7 +427,7 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "migrationNetworks",
             "Get the migration networks in order of preference",
             responses.MigrationNetworks,
-            do.migration_networks,
+            handlers.migration_networks,
         ),
         Route(
             "PUT",
@@ -419,8 +435,8 @@ def _of_networks(do: ClusterOperations) -> tuple[Route, ...]:
             "setMigrationNetworks",
             "Set the order and exclusions of migration networks",
             responses.MigrationNetworks,
-            do.set_migration_networks,
+            handlers.set_migration_networks,
             body=requests.MigrationNetworksBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )

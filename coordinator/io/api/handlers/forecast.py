@@ -2,8 +2,8 @@
 
 from http import HTTPStatus
 
-from coordinator.io.api.core_client import Asker
-from coordinator.io.api.handlers.migration_options import choices
+from coordinator.io.api.core_client import CoreClient
+from coordinator.io.api.handlers.migration_options import option_overrides
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import forecast
 from coordinator.io.api.schemas.forecast import EstimateBody
@@ -11,23 +11,27 @@ from coordinator.requests import EstimateDrain, EstimateVm
 from protocol.names import NodeName, VmName
 
 
-class ForecastOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class ForecastHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     async def vm(self, call: Call) -> Reply:
         body: EstimateBody = call.body
         target = None if body.to is None else NodeName(body.to)
-        travel = tuple(choices(body))
-        asked = EstimateVm(VmName(call.names["vm"]), target, body.policy or "", travel, body.window)
-        return await self._asker.ask(asked, HTTPStatus.OK)
+        options = tuple(option_overrides(body))
+        request = EstimateVm(
+            VmName(call.path_params["vm"]), target, body.policy or "", options, body.window
+        )
+        return await self._core.ask(request, HTTPStatus.OK)
 
     async def drain(self, call: Call) -> Reply:
-        return await self._asker.ask(EstimateDrain(NodeName(call.names["node"])), HTTPStatus.OK)
+        return await self._core.ask(
+            EstimateDrain(NodeName(call.path_params["node"])), HTTPStatus.OK
+        )
 
 
-def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
-    refusals = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
+def forecast_routes(handlers: ForecastHandlers) -> tuple[Route, ...]:
+    errors = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
     return (
         Route(
             "POST",
@@ -35,9 +39,9 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "estimateVm",
             "Predict the migration of a running VM",
             forecast.Estimate,
-            do.vm,
+            handlers.vm,
             body=EstimateBody,
-            refusals=refusals,
+            error_statuses=errors,
         ),
         Route(
             "POST",
@@ -45,7 +49,7 @@ def forecast_routes(do: ForecastOperations) -> tuple[Route, ...]:
             "estimateDrain",
             "Predict the drain of a node",
             forecast.DrainEstimate,
-            do.drain,
-            refusals=refusals,
+            handlers.drain,
+            error_statuses=errors,
         ),
     )

@@ -3,7 +3,7 @@
 from http import HTTPStatus
 from typing import Any
 
-from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import requests, responses
 from coordinator.requests import (
@@ -18,74 +18,84 @@ from coordinator.requests import (
 from protocol.names import NodeName, VmName
 
 OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
-ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
-class GroupOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class GroupHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     async def groups(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.groups)
+        return Reply(OK, self._core.snapshot.groups)
 
     async def group(self, call: Call) -> Reply:
-        return self._group(call.names["group"], OK)
+        return self._group_reply(call.path_params["group"], OK)
 
-    def _group(self, name: str, status: int) -> Reply:
-        found = self._asker.picture.group(name)
+    def _group_reply(self, name: str, status: int) -> Reply:
+        found = self._core.snapshot.group(name)
         if found is None:
-            return self._asker.unknown("group", name, self._asker.picture.groups)
+            return self._core.unknown_name("group", name, self._core.snapshot.groups)
         return Reply(status, found)
 
     async def set_group(self, call: Call) -> Reply:
         body: requests.SettingsBody = call.body
-        return await self._of_group(call, SetGroup(_vm(call), _pairs(body)), OK)
+        return await self._change_group(call, SetGroup(_vm(call), _pairs(body)), OK)
 
     async def move(self, call: Call) -> Reply:
         to = call.body.to
-        wanted = MoveGroup(_vm(call), None if to is None else NodeName(to))
-        reply = await self._asker.ask(wanted, ACCEPTED)
-        group = self._group(call.names["group"], ACCEPTED) if done(reply) else reply
-        if not done(group):
+        request = MoveGroup(_vm(call), None if to is None else NodeName(to))
+        reply = await self._core.ask(request, ACCEPTED)
+        group = (
+            self._group_reply(call.path_params["group"], ACCEPTED) if is_success(reply) else reply
+        )
+        if not is_success(group):
             return group
         return Reply(ACCEPTED, {**group.data, "node": reply.data["node"], "how": reply.data["how"]})
 
     async def start(self, call: Call) -> Reply:
-        return await self._of_group(call, StartVm(_vm(call)), ACCEPTED)
+        return await self._change_group(call, StartVm(_vm(call)), ACCEPTED)
 
     async def stop(self, call: Call) -> Reply:
-        return await self._of_group(call, StopGroup(_vm(call)), ACCEPTED)
+        return await self._change_group(call, StopGroup(_vm(call)), ACCEPTED)
 
-    async def _of_group(self, call: Call, request: Request, status: int) -> Reply:
-        reply = await self._asker.ask(request, status)
-        return self._group(call.names["group"], status) if done(reply) else reply
+    async def _change_group(self, call: Call, request: Request, status: int) -> Reply:
+        reply = await self._core.ask(request, status)
+        return self._group_reply(call.path_params["group"], status) if is_success(reply) else reply
 
     async def resources(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.resources)
+        return Reply(OK, self._core.snapshot.resources)
 
     async def resource(self, call: Call) -> Reply:
-        return self._resource(call.names["resource"], OK)
+        return self._resource_reply(call.path_params["resource"], OK)
 
-    def _resource(self, name: str, status: int) -> Reply:
-        found = self._asker.picture.resource(name)
+    def _resource_reply(self, name: str, status: int) -> Reply:
+        found = self._core.snapshot.resource(name)
         if found is None:
-            return self._asker.unknown("resource", name, self._asker.picture.resources)
+            return self._core.unknown_name("resource", name, self._core.snapshot.resources)
         return Reply(status, found)
 
     async def set_resource(self, call: Call) -> Reply:
         body: requests.SettingsBody = call.body
-        return await self._of_resource(call, SetResource(call.names["resource"], _pairs(body)), OK)
+        return await self._change_resource(
+            call, SetResource(call.path_params["resource"], _pairs(body)), OK
+        )
 
     async def fail(self, call: Call) -> Reply:
-        return await self._of_resource(call, FailResource(call.names["resource"]), ACCEPTED)
+        return await self._change_resource(
+            call, FailResource(call.path_params["resource"]), ACCEPTED
+        )
 
-    async def _of_resource(self, call: Call, request: Request, status: int) -> Reply:
-        reply = await self._asker.ask(request, status)
-        return self._resource(call.names["resource"], status) if done(reply) else reply
+    async def _change_resource(self, call: Call, request: Request, status: int) -> Reply:
+        reply = await self._core.ask(request, status)
+        return (
+            self._resource_reply(call.path_params["resource"], status)
+            if is_success(reply)
+            else reply
+        )
 
 
 def _vm(call: Call) -> VmName:
-    return VmName(call.names["group"])
+    return VmName(call.path_params["group"])
 
 
 def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
@@ -96,17 +106,17 @@ def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
     )
 
 
-def group_routes(do: GroupOperations) -> tuple[Route, ...]:
+def group_routes(handlers: GroupHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/groups", "groups", "List groups", list[responses.Group], do.groups),
+        Route("GET", "/groups", "groups", "List groups", list[responses.Group], handlers.groups),
         Route(
             "GET",
             "/groups/{group}",
             "group",
             "Get a group",
             responses.Group,
-            do.group,
-            refusals=(ABSENT,),
+            handlers.group,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "PATCH",
@@ -114,9 +124,9 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "setGroup",
             "Change a group's settings atomically",
             responses.Group,
-            do.set_group,
+            handlers.set_group,
             body=requests.SettingsBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -124,10 +134,10 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "moveGroup",
             "Take a group offline and bring it online on another node",
             responses.Moved,
-            do.move,
+            handlers.move,
             ACCEPTED,
             body=requests.MoveBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -135,9 +145,9 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "startGroup",
             "Bring a group online",
             responses.Group,
-            do.start,
+            handlers.start,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -145,9 +155,9 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "stopGroup",
             "Take a group offline",
             responses.Group,
-            do.stop,
+            handlers.stop,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "GET",
@@ -155,7 +165,7 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "resources",
             "List resources",
             list[responses.Resource],
-            do.resources,
+            handlers.resources,
         ),
         Route(
             "GET",
@@ -163,8 +173,8 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "resource",
             "Get a resource",
             responses.Resource,
-            do.resource,
-            refusals=(ABSENT,),
+            handlers.resource,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "PATCH",
@@ -172,9 +182,9 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "setResource",
             "Change a resource's settings atomically",
             responses.Resource,
-            do.set_resource,
+            handlers.set_resource,
             body=requests.SettingsBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -182,8 +192,8 @@ def group_routes(do: GroupOperations) -> tuple[Route, ...]:
             "failResource",
             "Simulate a failure of a resource",
             responses.Resource,
-            do.fail,
+            handlers.fail,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )

@@ -6,7 +6,7 @@ from http import HTTPStatus
 
 from pydantic import Field
 
-from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas.base import Answered
@@ -15,7 +15,7 @@ from coordinator.requests import SetInstallation
 from protocol.installation import Edition, Management
 from protocol.names import NodeName
 
-WAYS = ", ".join(way.value for way in Management)
+MANAGEMENT_METHODS = ", ".join(way.value for way in Management)
 
 
 class InstallationBody(Body):
@@ -23,7 +23,9 @@ class InstallationBody(Body):
         None, description="true to install the Failover Clustering feature, or false to remove it"
     )
     remote_management: dict[Management, bool] = Field(
-        {}, description=f"a map from management methods ({WAYS}) to true (on) or false (off)"
+        {},
+        description=f"a map from management methods ({MANAGEMENT_METHODS}) to true (on) or false "
+        "(off)",
     )
 
 
@@ -33,7 +35,7 @@ class Installation(Answered):
     edition: str = Field(description=", ".join(edition.value for edition in Edition))
     failover_clustering: bool = Field(description="the Failover Clustering feature is installed")
     remote_management: dict[str, bool] = Field(
-        description=f"whether each method is enabled: {WAYS}"
+        description=f"whether each method is enabled: {MANAGEMENT_METHODS}"
     )
     addresses: dict[str, str] = Field(description="adapter addresses by network")
     services: dict[str, str] = Field(
@@ -41,34 +43,34 @@ class Installation(Answered):
     )
 
 
-class InstallationOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class InstallationHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
-    async def all(self, call: Call) -> Reply:
-        return Reply(HTTPStatus.OK, self._asker.picture.installations)
+    async def installations(self, call: Call) -> Reply:
+        return Reply(HTTPStatus.OK, self._core.snapshot.installations)
 
-    async def one(self, call: Call) -> Reply:
-        return self._one(call.names["node"])
+    async def installation(self, call: Call) -> Reply:
+        return self._installation_reply(call.path_params["node"])
 
-    def _one(self, name: str) -> Reply:
-        found = from_status.one(self._asker.picture.installations, "node", name)
+    def _installation_reply(self, name: str) -> Reply:
+        found = from_status.find(self._core.snapshot.installations, "node", name)
         if found is None:
             message = f"Node {name!r} is not connected: start its agent, or check the name."
-            return self._asker.missing("unknown-node", message)
+            return self._core.not_found("unknown-node", message)
         return Reply(HTTPStatus.OK, found)
 
     async def change(self, call: Call) -> Reply:
         body: InstallationBody = call.body
-        node = NodeName(call.names["node"])
-        wanted = SetInstallation(
+        node = NodeName(call.path_params["node"])
+        request = SetInstallation(
             node, body.failover_clustering, tuple(body.remote_management.items())
         )
-        reply = await self._asker.ask(wanted, HTTPStatus.OK)
-        return self._one(node) if done(reply) else reply
+        reply = await self._core.ask(request, HTTPStatus.OK)
+        return self._installation_reply(node) if is_success(reply) else reply
 
 
-def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
+def installation_routes(handlers: InstallationHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "GET",
@@ -76,7 +78,7 @@ def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
             "installations",
             "List the installation settings of connected nodes",
             list[Installation],
-            do.all,
+            handlers.installations,
         ),
         Route(
             "GET",
@@ -84,8 +86,8 @@ def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
             "installation",
             "Get a node's installation settings",
             Installation,
-            do.one,
-            refusals=(HTTPStatus.NOT_FOUND,),
+            handlers.installation,
+            error_statuses=(HTTPStatus.NOT_FOUND,),
         ),
         Route(
             "PATCH",
@@ -93,8 +95,8 @@ def installation_routes(do: InstallationOperations) -> tuple[Route, ...]:
             "setInstallation",
             "Change a node's installation settings",
             Installation,
-            do.change,
+            handlers.change,
             body=InstallationBody,
-            refusals=(HTTPStatus.CONFLICT,),
+            error_statuses=(HTTPStatus.CONFLICT,),
         ),
     )

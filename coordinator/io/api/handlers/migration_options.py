@@ -5,7 +5,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-TRAVEL = {
+OPTION_FIELDS = {
     **{name: name for name in ("streams", "stripe", "compress", "level", "kept", "marking")},
     **{"delta": "delta_bytes", "checksum": "checked", "encrypt": "encrypted"},
     **{"rate": "rate_bytes_per_s", "downtime": "downtime_s"},
@@ -13,8 +13,8 @@ TRAVEL = {
 """Option names by request field."""
 
 
-def choices(body: BaseModel) -> Iterator[tuple[str, Any]]:
+def option_overrides(body: BaseModel) -> Iterator[tuple[str, Any]]:
     """Yield the options that the request sets. The others keep the cluster's defaults."""
-    for field, name in TRAVEL.items():
+    for field, name in OPTION_FIELDS.items():
         if (value := getattr(body, field, None)) is not None:
             yield name, value

@@ -3,8 +3,8 @@
 from http import HTTPStatus
 from typing import Any
 
-from coordinator.io.api.core_client import Asker
-from coordinator.io.api.handlers.migration_options import choices
+from coordinator.io.api.core_client import CoreClient
+from coordinator.io.api.handlers.migration_options import option_overrides
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import attempts, from_status, requests, responses
 from coordinator.requests import (
@@ -14,31 +14,33 @@ from coordinator.requests import (
 from protocol.names import AttemptId, NodeName, VmName
 
 ACCEPTED = HTTPStatus.ACCEPTED
-ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
-class MigrationOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class MigrationHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     async def migrate(self, call: Call) -> Reply:
         body: requests.MigrateBody = call.body
-        vm = VmName(call.names["vm"])
+        vm = VmName(call.path_params["vm"])
         target = None if body.to is None else NodeName(body.to)
-        reply = await self._asker.ask(
-            MigrateVm(vm, target, body.policy, body.verify, tuple(choices(body)), body.priority),
+        reply = await self._core.ask(
+            MigrateVm(
+                vm, target, body.policy, body.verify, tuple(option_overrides(body)), body.priority
+            ),
             HTTPStatus.ACCEPTED,
         )
-        record = self._refused(vm, reply)
+        record = self._refusal_record(vm, reply)
         return reply if record is None else Reply(reply.status, {**reply.data, "record": record})
 
-    def _refused(self, vm: str, reply: Reply) -> dict[str, Any] | None:
+    def _refusal_record(self, vm: str, reply: Reply) -> dict[str, Any] | None:
         """Return the record of the refused attempt, or None if the request did not create one."""
         if reply.status < HTTPStatus.BAD_REQUEST or reply.status == HTTPStatus.GATEWAY_TIMEOUT:
             return None
-        why = (vm, "refused", reply.data["error"]["message"])
-        for data in reversed(self._asker.picture.attempts):
-            if (data["vm"], data["outcome"], data["reason"]) == why:
+        expected = (vm, "refused", reply.data["error"]["message"])
+        for data in reversed(self._core.snapshot.attempts):
+            if (data["vm"], data["outcome"], data["reason"]) == expected:
                 return from_status.attempt(data)
         return None
 
@@ -46,31 +48,31 @@ class MigrationOperations:
         query: requests.AttemptsQuery = call.query
         found = [
             data
-            for data in reversed(self._asker.picture.attempts)
+            for data in reversed(self._core.snapshot.attempts)
             if query.vm in (None, data["vm"])
         ]
         return Reply(HTTPStatus.OK, [from_status.attempt(data) for data in found[: query.limit]])
 
     async def attempt(self, call: Call) -> Reply:
-        number = call.names["attempt"]
-        known = self._asker.picture.attempts
-        found = from_status.one(known, "attempt", int(number)) if _is_number(number) else None
+        number = call.path_params["attempt"]
+        known = self._core.snapshot.attempts
+        found = from_status.find(known, "attempt", int(number)) if _is_number(number) else None
         if found is None:
-            return self._asker.unknown_attempt(number)
+            return self._core.unknown_attempt(number)
         return Reply(HTTPStatus.OK, from_status.attempt(found))
 
     async def cancel(self, call: Call) -> Reply:
-        number = call.names["attempt"]
+        number = call.path_params["attempt"]
         if not _is_number(number):
-            return self._asker.unknown_attempt(number)
-        return await self._asker.ask(CancelAttempt(AttemptId(int(number))), HTTPStatus.ACCEPTED)
+            return self._core.unknown_attempt(number)
+        return await self._core.ask(CancelAttempt(AttemptId(int(number))), HTTPStatus.ACCEPTED)
 
 
 def _is_number(text: str) -> bool:
     return text.isascii() and text.isdigit() and len(text) <= 9
 
 
-def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
+def migration_routes(handlers: MigrationHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "POST",
@@ -78,10 +80,10 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "migrateVm",
             "Start a live migration of a running VM",
             responses.Asked,
-            do.migrate,
+            handlers.migrate,
             ACCEPTED,
             body=requests.MigrateBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "GET",
@@ -89,7 +91,7 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "attempts",
             "List migration attempts, newest first",
             list[attempts.Attempt],
-            do.attempts,
+            handlers.attempts,
             query=requests.AttemptsQuery,
         ),
         Route(
@@ -98,8 +100,8 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "attempt",
             "Get a migration attempt",
             attempts.Attempt,
-            do.attempt,
-            refusals=(ABSENT,),
+            handlers.attempt,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "POST",
@@ -107,8 +109,8 @@ def migration_routes(do: MigrationOperations) -> tuple[Route, ...]:
             "cancelAttempt",
             "Cancel a migration that is not yet committed or aborted",
             responses.Asked,
-            do.cancel,
+            handlers.cancel,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )

@@ -4,41 +4,41 @@ from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Protocol
 
-from coordinator.io.api.handlers.cluster import ClusterOperations
+from coordinator.io.api.handlers.cluster import ClusterHandlers
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.responses import Cluster
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 
 
-class House(Protocol):
+class ClusterSlots(Protocol):
     """The manager of a coordinator's cluster slots."""
 
-    def pictures(self) -> Sequence[Picture]:
+    def pictures(self) -> Sequence[StatusSnapshot]:
         """Return a status snapshot of each slot, including empty ones."""
 
     async def form(self, call: Call) -> Reply:
         """Form a cluster in an empty slot."""
 
 
-class ClustersOperations:
-    def __init__(self, own: ClusterOperations, house: House | None) -> None:
+class MulticlusterHandlers:
+    def __init__(self, own: ClusterHandlers, slots: ClusterSlots | None) -> None:
         """Without `slots`, the coordinator serves only the cluster of `own`."""
         self._own = own
-        self._house = house
+        self._slots = slots
 
-    async def all(self, call: Call) -> Reply:
-        pictures = (self._own.picture,) if self._house is None else self._house.pictures()
-        found = [from_status.cluster(picture) for picture in pictures]
+    async def clusters(self, call: Call) -> Reply:
+        snapshots = (self._own.snapshot,) if self._slots is None else self._slots.pictures()
+        found = [from_status.cluster(snapshot) for snapshot in snapshots]
         return Reply(HTTPStatus.OK, [one for one in found if one is not None])
 
     async def form(self, call: Call) -> Reply:
-        if self._house is None:
+        if self._slots is None:
             return await self._own.form(call)
-        return await self._house.form(call)
+        return await self._slots.form(call)
 
 
-def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
+def multicluster_routes(handlers: MulticlusterHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "GET",
@@ -46,7 +46,7 @@ def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
             "clusters",
             "List this coordinator's clusters",
             list[Cluster],
-            do.all,
+            handlers.clusters,
         ),
         Route(
             "POST",
@@ -54,9 +54,9 @@ def clusters_routes(do: ClustersOperations) -> tuple[Route, ...]:
             "addCluster",
             "Form an additional cluster",
             responses.Status,
-            do.form,
+            handlers.form,
             HTTPStatus.CREATED,
             body=requests.FormBody,
-            refusals=(HTTPStatus.CONFLICT,),
+            error_statuses=(HTTPStatus.CONFLICT,),
         ),
     )

@@ -2,7 +2,7 @@
 
 from http import HTTPStatus
 
-from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.requests import (
@@ -22,112 +22,118 @@ from protocol.disks import DiskId
 from protocol.names import NodeName
 
 OK, CREATED, ACCEPTED = HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.ACCEPTED
-ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
-BOTH = (ABSENT, REFUSED)
+NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+NOT_FOUND_OR_CONFLICT = (NOT_FOUND, CONFLICT)
 
 
-class StorageOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class StorageHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     # ---- Disks
 
     async def disks(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.disks)
+        return Reply(OK, self._core.snapshot.disks)
 
     async def disk(self, call: Call) -> Reply:
-        return self._disk(call.names["disk"], OK)
+        return self._disk_reply(call.path_params["disk"], OK)
 
-    def _disk(self, word: str, status: int) -> Reply:
-        found = from_status.named(self._asker.picture.disks, word, "name", "id", "volume")
+    def _disk_reply(self, query: str, status: int) -> Reply:
+        found = from_status.find_by_name(self._core.snapshot.disks, query, "name", "id", "volume")
         if found is None:
-            rows = self._asker.picture.disks
-            return self._asker.unknown("disk", word, rows, "see `hvlab disk list`")
+            rows = self._core.snapshot.disks
+            return self._core.unknown_name("disk", query, rows, "see `hvlab disk list`")
         return Reply(status, found)
 
     async def add_disk(self, call: Call) -> Reply:
         disk = call.body.disk
-        return await self._of_disk(AddClusterDisk(DiskId(disk)), disk, CREATED)
+        return await self._change_disk(AddClusterDisk(DiskId(disk)), disk, CREATED)
 
     async def remove_disk(self, call: Call) -> Reply:
-        disk = call.names["disk"]
-        reply = await self._asker.ask(RemoveClusterDisk(disk), ACCEPTED)
-        return Reply(ACCEPTED, {"disk": disk, "volume": ""}) if done(reply) else reply
+        disk = call.path_params["disk"]
+        reply = await self._core.ask(RemoveClusterDisk(disk), ACCEPTED)
+        return Reply(ACCEPTED, {"disk": disk, "volume": ""}) if is_success(reply) else reply
 
     async def move_disk(self, call: Call) -> Reply:
-        disk = call.names["disk"]
-        return await self._of_disk(MoveClusterDisk(disk, _to(call)), disk, ACCEPTED)
+        disk = call.path_params["disk"]
+        return await self._change_disk(MoveClusterDisk(disk, _target_node(call)), disk, ACCEPTED)
 
     async def maintain_disk(self, call: Call) -> Reply:
-        disk = call.names["disk"]
-        return await self._of_disk(MaintainDisk(disk, call.body.on), disk, OK)
+        disk = call.path_params["disk"]
+        return await self._change_disk(MaintainDisk(disk, call.body.on), disk, OK)
 
     async def force_disk(self, call: Call) -> Reply:
-        disk = call.names["disk"]
-        return await self._of_disk(ForceDisk(disk, call.body.oath), disk, OK)
+        disk = call.path_params["disk"]
+        return await self._change_disk(ForceDisk(disk, call.body.oath), disk, OK)
 
-    async def _of_disk(self, request: Request, disk: str, status: int) -> Reply:
-        reply = await self._asker.ask(request, status)
-        return self._disk(disk, status) if done(reply) else reply
+    async def _change_disk(self, request: Request, disk: str, status: int) -> Reply:
+        reply = await self._core.ask(request, status)
+        return self._disk_reply(disk, status) if is_success(reply) else reply
 
     # ---- Volumes
 
     async def volumes(self, call: Call) -> Reply:
-        return Reply(OK, self._asker.picture.volumes)
+        return Reply(OK, self._core.snapshot.volumes)
 
     async def volume(self, call: Call) -> Reply:
-        return self._volume(call.names["volume"], OK)
+        return self._volume_reply(call.path_params["volume"], OK)
 
-    def _volume(self, word: str, status: int) -> Reply:
-        found = from_status.named(self._asker.picture.volumes, word, "disk", "name", "disk_id")
+    def _volume_reply(self, query: str, status: int) -> Reply:
+        found = from_status.find_by_name(
+            self._core.snapshot.volumes, query, "disk", "name", "disk_id"
+        )
         if found is None:
-            rows, otherwise = self._asker.picture.volumes, "see `hvlab csv show`"
-            return self._asker.unknown("shared volume", word, rows, otherwise)
+            rows, hint = self._core.snapshot.volumes, "see `hvlab csv show`"
+            return self._core.unknown_name("shared volume", query, rows, hint)
         return Reply(status, found)
 
     async def add_volume(self, call: Call) -> Reply:
         body: requests.AddVolumeBody = call.body
-        reply = await self._asker.ask(AddSharedVolume(body.disk, body.force), CREATED)
-        return self._volume(reply.data["volume"], CREATED) if done(reply) else reply
+        reply = await self._core.ask(AddSharedVolume(body.disk, body.force), CREATED)
+        return self._volume_reply(reply.data["volume"], CREATED) if is_success(reply) else reply
 
     async def remove_volume(self, call: Call) -> Reply:
-        volume = call.names["volume"]
-        reply = await self._asker.ask(RemoveSharedVolume(volume), ACCEPTED)
-        return Reply(ACCEPTED, {"disk": "", "volume": volume}) if done(reply) else reply
+        volume = call.path_params["volume"]
+        reply = await self._core.ask(RemoveSharedVolume(volume), ACCEPTED)
+        return Reply(ACCEPTED, {"disk": "", "volume": volume}) if is_success(reply) else reply
 
     async def move_volume(self, call: Call) -> Reply:
-        volume = call.names["volume"]
-        return await self._of_volume(MoveClusterDisk(volume, _to(call), True), volume, ACCEPTED)
+        volume = call.path_params["volume"]
+        return await self._change_volume(
+            MoveClusterDisk(volume, _target_node(call), True), volume, ACCEPTED
+        )
 
     async def maintain_volume(self, call: Call) -> Reply:
-        volume = call.names["volume"]
-        return await self._of_volume(MaintainDisk(volume, call.body.on, True), volume, OK)
+        volume = call.path_params["volume"]
+        return await self._change_volume(MaintainDisk(volume, call.body.on, True), volume, OK)
 
     async def redirect_volume(self, call: Call) -> Reply:
-        volume = call.names["volume"]
-        return await self._of_volume(RedirectVolume(volume, call.body.on), volume, OK)
+        volume = call.path_params["volume"]
+        return await self._change_volume(RedirectVolume(volume, call.body.on), volume, OK)
 
     async def rename_volume(self, call: Call) -> Reply:
         name = call.body.name
-        return await self._of_volume(RenameSharedVolume(call.names["volume"], name), name, OK)
+        return await self._change_volume(
+            RenameSharedVolume(call.path_params["volume"], name), name, OK
+        )
 
     async def check_volume(self, call: Call) -> Reply:
-        return await self._asker.ask(CheckSharedVolume(call.names["volume"]), OK)
+        return await self._core.ask(CheckSharedVolume(call.path_params["volume"]), OK)
 
-    async def _of_volume(self, request: Request, volume: str, status: int) -> Reply:
-        reply = await self._asker.ask(request, status)
-        return self._volume(volume, status) if done(reply) else reply
+    async def _change_volume(self, request: Request, volume: str, status: int) -> Reply:
+        reply = await self._core.ask(request, status)
+        return self._volume_reply(volume, status) if is_success(reply) else reply
 
 
-def _to(call: Call) -> NodeName | None:
+def _target_node(call: Call) -> NodeName | None:
     return None if call.body.to is None else NodeName(call.body.to)
 
 
-def storage_routes(do: StorageOperations) -> tuple[Route, ...]:
-    return (*_of_disks(do), *_of_volumes(do))
+def storage_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
+    return (*_disk_routes(handlers), *_volume_routes(handlers))
 
 
-def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
+def _disk_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "GET",
@@ -135,7 +141,7 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "disks",
             "List clustered disks and disks that can be added",
             list[responses.Disk],
-            do.disks,
+            handlers.disks,
         ),
         Route(
             "POST",
@@ -143,10 +149,10 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "addDisk",
             "Add a disk that all nodes see to Available Storage",
             responses.Disk,
-            do.add_disk,
+            handlers.add_disk,
             CREATED,
             body=requests.AddDiskBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "GET",
@@ -154,8 +160,8 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "disk",
             "Get a disk by name or id",
             responses.Disk,
-            do.disk,
-            refusals=(ABSENT,),
+            handlers.disk,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "DELETE",
@@ -163,9 +169,9 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "removeDisk",
             "Remove a disk from the cluster",
             responses.Named,
-            do.remove_disk,
+            handlers.remove_disk,
             ACCEPTED,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -173,10 +179,10 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "moveDisk",
             "Move a disk to another owner",
             responses.Disk,
-            do.move_disk,
+            handlers.move_disk,
             ACCEPTED,
             body=requests.OwnerBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -184,9 +190,9 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "maintainDisk",
             "Turn a disk's maintenance mode on or off",
             responses.Disk,
-            do.maintain_disk,
+            handlers.maintain_disk,
             body=requests.SwitchBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -194,14 +200,14 @@ def _of_disks(do: StorageOperations) -> tuple[Route, ...]:
             "forceDisk",
             "Skip fencing, after confirming that the unfenced nodes are powered off",
             responses.Disk,
-            do.force_disk,
+            handlers.force_disk,
             body=requests.OathBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
     )
 
 
-def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
+def _volume_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "GET",
@@ -209,7 +215,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "volumes",
             "List shared volumes",
             list[responses.Volume],
-            do.volumes,
+            handlers.volumes,
         ),
         Route(
             "POST",
@@ -217,10 +223,10 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "addVolume",
             "Convert a disk in Available Storage to a shared volume",
             responses.Volume,
-            do.add_volume,
+            handlers.add_volume,
             CREATED,
             body=requests.AddVolumeBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "GET",
@@ -228,8 +234,8 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "volume",
             "Get a shared volume and each node's access to it",
             responses.Volume,
-            do.volume,
-            refusals=(ABSENT,),
+            handlers.volume,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "DELETE",
@@ -237,9 +243,9 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "removeVolume",
             "Return a shared volume to Available Storage",
             responses.Named,
-            do.remove_volume,
+            handlers.remove_volume,
             ACCEPTED,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -247,10 +253,10 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "moveVolume",
             "Move a shared volume to another owner",
             responses.Volume,
-            do.move_volume,
+            handlers.move_volume,
             ACCEPTED,
             body=requests.OwnerBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -258,9 +264,9 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "redirectVolume",
             "Turn redirected access on or off",
             responses.Volume,
-            do.redirect_volume,
+            handlers.redirect_volume,
             body=requests.SwitchBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -268,9 +274,9 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "maintainVolume",
             "Turn a shared volume's maintenance mode on or off",
             responses.Volume,
-            do.maintain_volume,
+            handlers.maintain_volume,
             body=requests.SwitchBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -278,9 +284,9 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "renameVolume",
             "Rename a shared volume's folder",
             responses.Volume,
-            do.rename_volume,
+            handlers.rename_volume,
             body=requests.RenameBody,
-            refusals=BOTH,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
         Route(
             "POST",
@@ -288,7 +294,7 @@ def _of_volumes(do: StorageOperations) -> tuple[Route, ...]:
             "checkVolume",
             "Check a shared volume for errors on its owner",
             responses.Checked,
-            do.check_volume,
-            refusals=BOTH,
+            handlers.check_volume,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
     )

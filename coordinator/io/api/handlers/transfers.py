@@ -5,8 +5,8 @@ from typing import Annotated
 
 from pydantic import Field
 
-from coordinator.io.api.core_client import Asker, done
-from coordinator.io.api.handlers.vms import wanted
+from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.handlers.vms import create_vm_request
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, responses
 from coordinator.io.api.schemas.requests import PATH_CHARS_MAX, Body, CreateBody, Name
@@ -44,40 +44,44 @@ class ImportBody(CreateBody):
     )
 
 
-class TransferOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class TransferHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     async def save(self, call: Call) -> Reply:
-        return await self._of_vm(call, SaveVm(_vm(call)), ACCEPTED)
+        return await self._change_vm(call, SaveVm(_vm(call)), ACCEPTED)
 
     async def discard(self, call: Call) -> Reply:
-        return await self._of_vm(call, DiscardState(_vm(call)), HTTPStatus.OK)
+        return await self._change_vm(call, DiscardState(_vm(call)), HTTPStatus.OK)
 
-    async def _of_vm(self, call: Call, request: Request, status: int) -> Reply:
-        reply = await self._asker.ask(request, status)
-        found = from_status.one(self._asker.picture.vms, "name", call.names["vm"])
-        return Reply(status, from_status.vm(found)) if done(reply) and found is not None else reply
+    async def _change_vm(self, call: Call, request: Request, status: int) -> Reply:
+        reply = await self._core.ask(request, status)
+        found = from_status.find(self._core.snapshot.vms, "name", call.path_params["vm"])
+        return (
+            Reply(status, from_status.vm(found))
+            if is_success(reply) and found is not None
+            else reply
+        )
 
     async def export(self, call: Call) -> Reply:
-        return await self._asker.ask(ExportVm(_vm(call), call.body.folder), ACCEPTED)
+        return await self._core.ask(ExportVm(_vm(call), call.body.folder), ACCEPTED)
 
-    async def bring_in(self, call: Call) -> Reply:
+    async def import_vm(self, call: Call) -> Reply:
         body: ImportBody = call.body
         saved = None if body.saved is None else Epoch(body.saved)
-        request = ImportVm(wanted(body), body.folder, body.processor or "", saved)
-        return await self._asker.ask(request, ACCEPTED)
+        request = ImportVm(create_vm_request(body), body.folder, body.processor or "", saved)
+        return await self._core.ask(request, ACCEPTED)
 
     async def cancel(self, call: Call) -> Reply:
-        return await self._asker.ask(CancelTransfer(_vm(call)), ACCEPTED)
+        return await self._core.ask(CancelTransfer(_vm(call)), ACCEPTED)
 
 
 def _vm(call: Call) -> VmName:
-    return VmName(call.names["vm"])
+    return VmName(call.path_params["vm"])
 
 
-def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
-    refusals = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
+def transfer_routes(handlers: TransferHandlers) -> tuple[Route, ...]:
+    errors = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
     return (
         Route(
             "POST",
@@ -85,9 +89,9 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "saveVm",
             "Save a VM's memory to a file and stop the VM",
             responses.Vm,
-            do.save,
+            handlers.save,
             ACCEPTED,
-            refusals=refusals,
+            error_statuses=errors,
         ),
         Route(
             "POST",
@@ -95,8 +99,8 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "discardState",
             "Discard a VM's saved state",
             responses.Vm,
-            do.discard,
-            refusals=refusals,
+            handlers.discard,
+            error_statuses=errors,
         ),
         Route(
             "POST",
@@ -104,10 +108,10 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "exportVm",
             "Export a stopped VM to a folder",
             responses.TransferAsked,
-            do.export,
+            handlers.export,
             ACCEPTED,
             body=ExportBody,
-            refusals=refusals,
+            error_statuses=errors,
         ),
         Route(
             "POST",
@@ -115,10 +119,10 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "importVm",
             "Import a VM from an exported folder",
             responses.TransferAsked,
-            do.bring_in,
+            handlers.import_vm,
             ACCEPTED,
             body=ImportBody,
-            refusals=refusals,
+            error_statuses=errors,
         ),
         Route(
             "POST",
@@ -126,8 +130,8 @@ def transfer_routes(do: TransferOperations) -> tuple[Route, ...]:
             "cancelTransfer",
             "Cancel an export or import",
             responses.TransferAsked,
-            do.cancel,
+            handlers.cancel,
             ACCEPTED,
-            refusals=refusals,
+            error_statuses=errors,
         ),
     )

@@ -2,7 +2,7 @@
 
 from http import HTTPStatus
 
-from coordinator.io.api.core_client import Asker
+from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.route import Call, Reply, Route, error
 from coordinator.io.api.schemas import from_status, validation
 from coordinator.requests import CancelValidation, ValidateNodes
@@ -13,31 +13,31 @@ from protocol.names import NodeName
 OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
 
 
-class ValidationOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class ValidationHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     async def tests(self, call: Call) -> Reply:
         return Reply(
-            OK, [_known(test.category.value, test.name, test.description) for test in TESTS]
+            OK, [_test_data(test.category.value, test.name, test.description) for test in TESTS]
         )
 
-    async def begin(self, call: Call) -> Reply:
+    async def start(self, call: Call) -> Reply:
         body: validation.ValidateBody = call.body
         nodes = tuple(map(NodeName, body.nodes))
-        wanted = ValidateNodes(nodes, tuple(body.include), tuple(body.ignore), body.report)
-        return await self._asker.ask(wanted, ACCEPTED)
+        request = ValidateNodes(nodes, tuple(body.include), tuple(body.ignore), body.report)
+        return await self._core.ask(request, ACCEPTED)
 
-    async def all(self, call: Call) -> Reply:
-        rows = [_counted(row) for row in reversed(self._asker.picture.validations)]
+    async def validations(self, call: Call) -> Reply:
+        rows = [_with_tested_count(row) for row in reversed(self._core.snapshot.validations)]
         return Reply(OK, [{key: row[key] for key in row if key != "tests"} for row in rows])
 
-    async def one(self, call: Call) -> Reply:
-        row = self._row(call)
-        return row if isinstance(row, Reply) else Reply(OK, _counted(row))
+    async def get(self, call: Call) -> Reply:
+        row = self._find_row(call)
+        return row if isinstance(row, Reply) else Reply(OK, _with_tested_count(row))
 
     async def report(self, call: Call) -> Reply:
-        row = self._row(call)
+        row = self._find_row(call)
         if isinstance(row, Reply):
             return row
         if row["state"] == RUNNING:
@@ -45,37 +45,37 @@ class ValidationOperations:
                 f"Validation {row['validation']} is still running: request the report when it ends."
             )
             return error(HTTPStatus.CONFLICT, "validation-runs", message)
-        from coordinator.validation.report import page  # lazy: imports jinja2
+        from coordinator.validation.report import render_report  # lazy: imports jinja2
 
-        return Reply(OK, {"report": row["report"], "html": page(row)})
+        return Reply(OK, {"report": row["report"], "html": render_report(row)})
 
     async def cancel(self, call: Call) -> Reply:
-        row = self._row(call)
+        row = self._find_row(call)
         if isinstance(row, Reply):
             return row
-        return await self._asker.ask(CancelValidation(row["validation"]), ACCEPTED)
+        return await self._core.ask(CancelValidation(row["validation"]), ACCEPTED)
 
-    def _row(self, call: Call) -> from_status.Data | Reply:
-        number = call.names["validation"]
-        rows = self._asker.picture.validations
+    def _find_row(self, call: Call) -> from_status.Data | Reply:
+        number = call.path_params["validation"]
+        rows = self._core.snapshot.validations
         row = next((row for row in rows if str(row["validation"]) == number), None)
         if row is None:
             message = f"There is no validation {number!r}: check the validation number."
-            return self._asker.missing("unknown-validation", message)
+            return self._core.not_found("unknown-validation", message)
         return row
 
 
-def _known(category: str, name: str, description: str) -> from_status.Data:
+def _test_data(category: str, name: str, description: str) -> from_status.Data:
     return {"category": category, "name": name, "description": description}
 
 
-def _counted(row: from_status.Data) -> from_status.Data:
+def _with_tested_count(row: from_status.Data) -> from_status.Data:
     tested = [test for test in row["tests"] if test["begun_at"] is not None]
     return {**{k: v for k, v in row.items() if k != "term"}, "tested": len(tested)}
 
 
-def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
-    absent, refused = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+def validation_routes(handlers: ValidationHandlers) -> tuple[Route, ...]:
+    not_found, conflict = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
     return (
         Route(
             "GET",
@@ -83,7 +83,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "validationTests",
             "List the validation tests",
             list[validation.KnownTest],
-            do.tests,
+            handlers.tests,
         ),
         Route(
             "POST",
@@ -91,10 +91,10 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "validate",
             "Start validating nodes, before or after they form a cluster",
             validation.Begun,
-            do.begin,
+            handlers.start,
             ACCEPTED,
             body=validation.ValidateBody,
-            refusals=(absent, refused),
+            error_statuses=(not_found, conflict),
         ),
         Route(
             "GET",
@@ -102,7 +102,7 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "validations",
             "List validations, newest first",
             list[validation.ValidationShort],
-            do.all,
+            handlers.validations,
         ),
         Route(
             "GET",
@@ -110,8 +110,8 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "validation",
             "Get a validation with its results so far",
             validation.Validation,
-            do.one,
-            refusals=(absent,),
+            handlers.get,
+            error_statuses=(not_found,),
         ),
         Route(
             "GET",
@@ -119,8 +119,8 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "validationReport",
             "Get a validation's HTML report",
             validation.Report,
-            do.report,
-            refusals=(absent, refused),
+            handlers.report,
+            error_statuses=(not_found, conflict),
         ),
         Route(
             "POST",
@@ -128,8 +128,8 @@ def validation_routes(do: ValidationOperations) -> tuple[Route, ...]:
             "cancelValidation",
             "Cancel a validation",
             validation.Begun,
-            do.cancel,
+            handlers.cancel,
             ACCEPTED,
-            refusals=(absent, refused),
+            error_statuses=(not_found, conflict),
         ),
     )

@@ -4,7 +4,7 @@ import secrets
 from dataclasses import replace
 from http import HTTPStatus
 
-from coordinator.io.api.core_client import Asker, done
+from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.requests import CreateBody
@@ -27,64 +27,64 @@ from protocol.names import (
 )
 
 CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
-ABSENT, REFUSED = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
-class VmOperations:
-    def __init__(self, asker: Asker) -> None:
-        self._asker = asker
+class VmHandlers:
+    def __init__(self, core: CoreClient) -> None:
+        self._core = core
 
     async def vms(self, call: Call) -> Reply:
-        return Reply(HTTPStatus.OK, [from_status.vm(vm) for vm in self._asker.picture.vms])
+        return Reply(HTTPStatus.OK, [from_status.vm(vm) for vm in self._core.snapshot.vms])
 
     async def vm(self, call: Call) -> Reply:
-        return self._vm(call.names["vm"], HTTPStatus.OK)
+        return self._vm_reply(call.path_params["vm"], HTTPStatus.OK)
 
-    def _vm(self, name: str, status: int) -> Reply:
-        found = from_status.one(self._asker.picture.vms, "name", name)
+    def _vm_reply(self, name: str, status: int) -> Reply:
+        found = from_status.find(self._core.snapshot.vms, "name", name)
         if found is None:
-            return self._asker.unknown("VM", name, self._asker.picture.vms)
+            return self._core.unknown_name("VM", name, self._core.snapshot.vms)
         return Reply(status, from_status.vm(found))
 
     async def create(self, call: Call) -> Reply:
         body: requests.CreateBody = call.body
-        created = await self._asker.ask(wanted(body), HTTPStatus.CREATED)
+        created = await self._core.ask(create_vm_request(body), HTTPStatus.CREATED)
         return self._with_vm(created, body.name)
 
     async def set_vm(self, call: Call) -> Reply:
         body: requests.VmSettingsBody = call.body
-        vm = VmName(call.names["vm"])
+        vm = VmName(call.path_params["vm"])
         return self._with_vm(
-            await self._asker.ask(SetCompatible(vm, body.compatible), HTTPStatus.OK), vm
+            await self._core.ask(SetCompatible(vm, body.compatible), HTTPStatus.OK), vm
         )
 
     async def start(self, call: Call) -> Reply:
-        vm = VmName(call.names["vm"])
-        return self._with_vm(await self._asker.ask(StartVm(vm), HTTPStatus.ACCEPTED), vm)
+        vm = VmName(call.path_params["vm"])
+        return self._with_vm(await self._core.ask(StartVm(vm), HTTPStatus.ACCEPTED), vm)
 
     async def stop(self, call: Call) -> Reply:
-        vm = VmName(call.names["vm"])
-        return self._with_vm(await self._asker.ask(StopVm(vm), HTTPStatus.ACCEPTED), vm)
+        vm = VmName(call.path_params["vm"])
+        return self._with_vm(await self._core.ask(StopVm(vm), HTTPStatus.ACCEPTED), vm)
 
     def _with_vm(self, reply: Reply, vm: str) -> Reply:
-        return self._vm(vm, reply.status) if done(reply) else reply
+        return self._vm_reply(vm, reply.status) if is_success(reply) else reply
 
     async def delete(self, call: Call) -> Reply:
-        return await self._asker.ask(DeleteVm(VmName(call.names["vm"])), HTTPStatus.OK)
+        return await self._core.ask(DeleteVm(VmName(call.path_params["vm"])), HTTPStatus.OK)
 
     # ---- Storage moves
 
     async def move_storage(self, call: Call) -> Reply:
-        vm = VmName(call.names["vm"])
+        vm = VmName(call.path_params["vm"])
         body: requests.MoveStorageBody = call.body
-        return await self._asker.ask(MoveVmStorage(vm, body.to), HTTPStatus.ACCEPTED)
+        return await self._core.ask(MoveVmStorage(vm, body.to), HTTPStatus.ACCEPTED)
 
     async def cancel_storage_move(self, call: Call) -> Reply:
-        vm = VmName(call.names["vm"])
-        return await self._asker.ask(CancelStorageMove(vm), HTTPStatus.ACCEPTED)
+        vm = VmName(call.path_params["vm"])
+        return await self._core.ask(CancelStorageMove(vm), HTTPStatus.ACCEPTED)
 
 
-def wanted(body: CreateBody) -> CreateVm:
+def create_vm_request(body: CreateBody) -> CreateVm:
     """Build the core request for a new VM, with a random seed if the body has none."""
     spec = VmSpec(
         body.memory,
@@ -96,10 +96,10 @@ def wanted(body: CreateBody) -> CreateVm:
     )
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""
-    return CreateVm(vm, _on_volume(body, spec), node, body.start, body.local, disk)
+    return CreateVm(vm, _with_storage(body, spec), node, body.start, body.local, disk)
 
 
-def _on_volume(body: CreateBody, spec: VmSpec) -> VmSpec:
+def _with_storage(body: CreateBody, spec: VmSpec) -> VmSpec:
     """Place the VM's configuration and disk files on the requested volume.
 
     Without a volume in the request, the core chooses one.
@@ -112,23 +112,23 @@ def _on_volume(body: CreateBody, spec: VmSpec) -> VmSpec:
     return replace(spec, disks=disks, home=volume)
 
 
-def vm_routes(do: VmOperations) -> tuple[Route, ...]:
-    return (*_of_vms(do), *_of_files(do))
+def vm_routes(handlers: VmHandlers) -> tuple[Route, ...]:
+    return (*_lifecycle_routes(handlers), *_storage_move_routes(handlers))
 
 
-def _of_vms(do: VmOperations) -> tuple[Route, ...]:
+def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/vms", "vms", "List VMs", list[responses.Vm], do.vms),
+        Route("GET", "/vms", "vms", "List VMs", list[responses.Vm], handlers.vms),
         Route(
             "POST",
             "/vms",
             "createVm",
             "Create a VM and, by default, start it",
             responses.Vm,
-            do.create,
+            handlers.create,
             CREATED,
             body=requests.CreateBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "GET",
@@ -136,8 +136,8 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "vm",
             "Get a VM",
             responses.Vm,
-            do.vm,
-            refusals=(ABSENT,),
+            handlers.vm,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "PATCH",
@@ -145,9 +145,9 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "setVm",
             "Change the settings of a stopped VM",
             responses.Vm,
-            do.set_vm,
+            handlers.set_vm,
             body=requests.VmSettingsBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "DELETE",
@@ -155,8 +155,8 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "deleteVm",
             "Delete a stopped VM",
             responses.VmNamed,
-            do.delete,
-            refusals=(ABSENT, REFUSED),
+            handlers.delete,
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -164,9 +164,9 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "startVm",
             "Start a VM; returns before it is running",
             responses.Vm,
-            do.start,
+            handlers.start,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -174,14 +174,14 @@ def _of_vms(do: VmOperations) -> tuple[Route, ...]:
             "stopVm",
             "Stop a VM; returns before it has stopped",
             responses.Vm,
-            do.stop,
+            handlers.stop,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )
 
 
-def _of_files(do: VmOperations) -> tuple[Route, ...]:
+def _storage_move_routes(handlers: VmHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "POST",
@@ -189,10 +189,10 @@ def _of_files(do: VmOperations) -> tuple[Route, ...]:
             "moveStorage",
             "Move a VM's files to another volume",
             responses.StorageMoveAsked,
-            do.move_storage,
+            handlers.move_storage,
             ACCEPTED,
             body=requests.MoveStorageBody,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",
@@ -200,8 +200,8 @@ def _of_files(do: VmOperations) -> tuple[Route, ...]:
             "cancelStorageMove",
             "Cancel a storage move",
             responses.StorageMoveAsked,
-            do.cancel_storage_move,
+            handlers.cancel_storage_move,
             ACCEPTED,
-            refusals=(ABSENT, REFUSED),
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )

@@ -3,25 +3,25 @@
 from collections.abc import Mapping
 from typing import Any
 
-from coordinator.status.snapshot import Picture
+from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Row
 from protocol.names import Workload
 from protocol.workload import format_workload
 
 Data = dict[str, Any]
 
-LIVE = ("step", "round", "pages_sent", "pages_total")
+LIVE_FIELDS = ("step", "round", "pages_sent", "pages_total")
 
 
-def status(picture: Picture) -> Data:
-    available = [node["name"] for node in picture.available]
-    more = {"available": available, "waiting": picture.waiting, "view": picture.view}
-    return {**picture.status, **more}
+def status(snapshot: StatusSnapshot) -> Data:
+    available = [node["name"] for node in snapshot.available]
+    more = {"available": available, "waiting": snapshot.waiting, "view": snapshot.view}
+    return {**snapshot.status, **more}
 
 
-def cluster(picture: Picture) -> Data | None:
+def cluster(snapshot: StatusSnapshot) -> Data | None:
     """Return the cluster with each node's validation result, or None if no cluster is formed."""
-    status = picture.status
+    status = snapshot.status
     if status["cluster"] is None:
         return None
     keys = ("name", "state", "validation")
@@ -29,7 +29,7 @@ def cluster(picture: Picture) -> Data | None:
         "name": status["cluster"],
         "id": status["cluster_id"],
         "has_quorum": status["quorum"]["has_quorum"],
-        "nodes": [{key: node[key] for key in keys} for node in picture.nodes],
+        "nodes": [{key: node[key] for key in keys} for node in snapshot.nodes],
     }
 
 
@@ -39,25 +39,25 @@ def vm(data: Data) -> Data:
 
 def attempt(data: Data) -> Data:
     """Return an attempt's record. `live` holds its progress until both nodes have cleaned up."""
-    record = {key: value for key, value in data.items() if key not in (*LIVE, "since_s")}
+    record = {key: value for key, value in data.items() if key not in (*LIVE_FIELDS, "since_s")}
     live = None
     if "since_s" in data:
-        live = {**{key: data[key] for key in LIVE}, "seconds": data["since_s"]}
+        live = {**{key: data[key] for key in LIVE_FIELDS}, "seconds": data["since_s"]}
     return {**record, "live": live}
 
 
-def one(rows: tuple[Data, ...], key: str, value: object) -> Data | None:
+def find(rows: tuple[Data, ...], key: str, value: object) -> Data | None:
     return next((row for row in rows if row[key] == value), None)
 
 
-def named(rows: tuple[Data, ...], word: str, name: str, *exact: str) -> Data | None:
+def find_by_name(rows: tuple[Data, ...], query: str, name: str, *exact: str) -> Data | None:
     """Find the row whose field `name` equals `query` ignoring case, or whose `exact` field equals
     it.
 
     The core looks up disks and volumes the same way (`storage.disks.queries`).
     """
     for row in rows:
-        if row[name].lower() == word.lower() or word in [row[key] for key in exact]:
+        if row[name].lower() == query.lower() or query in [row[key] for key in exact]:
             return row
     return None
 

@@ -31,31 +31,31 @@ PATH_CHARS_MAX = 1024
 MODES = ", ".join(mode.value for mode in QuorumMode)
 KINDS = " or ".join(kind.value for kind in WitnessKind)
 NODES_MAX = 64
-PAGE_OF_EVENTS = 200
-PAGE_OF_ATTEMPTS = 100
+DEFAULT_EVENT_LIMIT = 200
+DEFAULT_ATTEMPT_LIMIT = 100
 PAGE_MAX = 1000
 DISKS_MAX = 16
 
 
-def _size(value: object) -> object:
-    return parse_size(_short(value)) if isinstance(value, str) else value
+def _parse_size(value: object) -> object:
+    return parse_size(_check_length(value)) if isinstance(value, str) else value
 
 
-def _rate(value: object) -> object:
-    return parse_rate(_short(value)) if isinstance(value, str) else value
+def _parse_rate(value: object) -> object:
+    return parse_rate(_check_length(value)) if isinstance(value, str) else value
 
 
-def _seconds(value: object) -> object:
-    return parse_seconds(_short(value)) if isinstance(value, str) else value
+def _parse_seconds(value: object) -> object:
+    return parse_seconds(_check_length(value)) if isinstance(value, str) else value
 
 
-def _workload(value: object) -> Workload:
+def _parse_workload(value: object) -> Workload:
     if not isinstance(value, str):
         raise ValueError("not a string")
-    return parse_workload(_short(value))
+    return parse_workload(_check_length(value))
 
 
-def _moment(value: object) -> object:
+def _parse_timestamp(value: object) -> object:
     """Parse seconds since 1970 or an ISO 8601 time, which is UTC unless it has a zone.
 
     A space before the zone is read as a plus sign, which URL decoding may have replaced.
@@ -63,7 +63,7 @@ def _moment(value: object) -> object:
     if not isinstance(value, str):
         return value
     try:
-        seconds = float(_short(value))
+        seconds = float(_check_length(value))
     except ValueError:
         date, zone = value[:11], value[11:].replace(" ", "+")
         at = datetime.fromisoformat(date + zone)
@@ -73,16 +73,16 @@ def _moment(value: object) -> object:
     return seconds
 
 
-def _ids(value: object) -> object:
+def _parse_ids(value: object) -> object:
     if not isinstance(value, str):
         return value
-    words = _short(value).split(",")
-    if not all(word.isascii() and word.isdigit() for word in words):
+    parts = _check_length(value).split(",")
+    if not all(part.isascii() and part.isdigit() for part in parts):
         raise ValueError("not a number")
-    return tuple(map(int, words))
+    return tuple(map(int, parts))
 
 
-def _short(text: str) -> str:
+def _check_length(text: str) -> str:
     """Limit the length of a value, because error messages quote it."""
     if len(text) > TEXT_CHARS_MAX:
         raise ValueError(f"longer than {TEXT_CHARS_MAX} characters")
@@ -93,14 +93,14 @@ Name = Annotated[str, Field(min_length=1, max_length=NAME_CHARS_MAX)]
 PolicyName = Annotated[str, Field(min_length=1, max_length=POLICY_CHARS_MAX)]
 Size = Annotated[
     int,
-    BeforeValidator(_size),
+    BeforeValidator(_parse_size),
     WithJsonSchema(
         {"anyOf": [{"type": "string"}, {"type": "integer", "minimum": 1}], "examples": ["1GiB"]}
     ),
 ]
 Bytes = Annotated[
     int,
-    BeforeValidator(_size),
+    BeforeValidator(_parse_size),
     Field(ge=0, lt=2**63),
     WithJsonSchema(
         {"anyOf": [{"type": "string"}, {"type": "integer", "minimum": 0}], "examples": ["64MiB"]}
@@ -108,7 +108,7 @@ Bytes = Annotated[
 ]
 Rate = Annotated[
     int,
-    BeforeValidator(_rate),
+    BeforeValidator(_parse_rate),
     Field(ge=0, lt=2**63),
     WithJsonSchema(
         {"anyOf": [{"type": "string"}, {"type": "integer", "minimum": 0}], "examples": ["118MB/s"]}
@@ -116,7 +116,7 @@ Rate = Annotated[
 ]
 Seconds = Annotated[
     float,
-    BeforeValidator(_seconds),
+    BeforeValidator(_parse_seconds),
     Field(ge=0),
     WithJsonSchema(
         {"anyOf": [{"type": "string"}, {"type": "number", "minimum": 0}], "examples": ["20ms"]}
@@ -124,19 +124,19 @@ Seconds = Annotated[
 ]
 WorkloadText = Annotated[
     Workload,
-    PlainValidator(_workload),
+    PlainValidator(_parse_workload),
     WithJsonSchema({"type": "string", "examples": ["hotspot:rate=50MB/s,set=64MiB", "idle"]}),
 ]
 Count = Annotated[int, Field(ge=0, lt=2**31)]
-Moment = Annotated[
+Timestamp = Annotated[
     float,
-    BeforeValidator(_moment),
+    BeforeValidator(_parse_timestamp),
     WithJsonSchema({"anyOf": [{"type": "number"}, {"type": "string", "format": "date-time"}]}),
 ]
-MOMENT = "seconds since 1970, or a time such as 2026-03-01T12:00:00Z"
+TIMESTAMP_DESCRIPTION = "seconds since 1970, or a time such as 2026-03-01T12:00:00Z"
 EventIds = Annotated[
     tuple[int, ...],
-    BeforeValidator(_ids),
+    BeforeValidator(_parse_ids),
     WithJsonSchema({"type": "string", "examples": ["1135", "1069,1205"]}),
 ]
 Limit = Annotated[int, Field(ge=1, le=PAGE_MAX, description=f"1 to {PAGE_MAX}")]
@@ -166,7 +166,7 @@ class WitnessBody(Body):
     )
 
 
-FORCE = "true or false; true accepts nodes whose last validation failed"
+FORCE_DESCRIPTION = "true or false; true accepts nodes whose last validation failed"
 
 
 class FormBody(Body):
@@ -190,12 +190,12 @@ class FormBody(Body):
     personality: Personality = Field(
         Personality.R2008, description="2008r2 (static votes), 2012 or 2012r2 (dynamic quorum)"
     )
-    force: bool = Field(False, description=FORCE)
+    force: bool = Field(False, description=FORCE_DESCRIPTION)
 
 
 class JoinBody(Body):
     node: Name = Field(description="the name of a node that belongs to no cluster")
-    force: bool = Field(False, description=FORCE)
+    force: bool = Field(False, description=FORCE_DESCRIPTION)
 
 
 class PauseBody(Body):
@@ -304,9 +304,13 @@ class LogQuery(Query):
         None,
         description="the index of the event to start after (default: return the newest events)",
     )
-    limit: Limit = PAGE_OF_EVENTS
-    since: Moment | None = Field(None, description=f"{MOMENT}; earlier events are omitted")
-    until: Moment | None = Field(None, description=f"{MOMENT}; later events are omitted")
+    limit: Limit = DEFAULT_EVENT_LIMIT
+    since: Timestamp | None = Field(
+        None, description=f"{TIMESTAMP_DESCRIPTION}; earlier events are omitted"
+    )
+    until: Timestamp | None = Field(
+        None, description=f"{TIMESTAMP_DESCRIPTION}; later events are omitted"
+    )
     level: Literal["info", "warning", "error", "critical"] | None = Field(
         None, description="the minimum severity: info, warning, error or critical"
     )
@@ -323,7 +327,7 @@ class FeedQuery(Query):
 
 class AttemptsQuery(Query):
     vm: Name | None = Field(None, description="the name of a VM")
-    limit: Limit = PAGE_OF_ATTEMPTS
+    limit: Limit = DEFAULT_ATTEMPT_LIMIT
 
 
 # ---- Settings

@@ -5,12 +5,12 @@ from pathlib import Path
 
 from agent.actions import SampleWrites, SendRound
 from agent.config import Limits
-from agent.events import Answered, Connected, ReserveDone, RoundSent
+from agent.events import Connected, QueryAnswered, ReserveDone, RoundSent
 from agent.forecast.io.sampler import Sampler
 from agent.policies import BUILT_IN
 from protocol import messages
-from protocol.messages import Spread, WayAhead, Window
-from protocol.migration_options import AS_USUAL, Compress, MigrationOptions
+from protocol.messages import PathEstimate, Spread, Window
+from protocol.migration_options import DEFAULT_MIGRATION_OPTIONS, Compress, MigrationOptions
 from protocol.names import ClusterId, Epoch, Fill, Incarnation, Term, VmName, Workload
 from tests.agent.io.machine import (
     VM,
@@ -25,7 +25,7 @@ from tests.agent.io.machine import (
 )
 
 MB = 1_000_000
-WAY = WayAhead(
+WAY = PathEstimate(
     Spread(1000 * MB, 900 * MB, 1100 * MB),
     Spread(0.001, 0.0, 0.002),
     Spread(0.1, 0.05, 0.2),
@@ -36,7 +36,7 @@ WRITER = spec_of(64 << 20, Workload("uniform", 40 * MB, 16 << 20))
 
 
 def order(
-    longest_s: float = 0.3, vm: VmName = VM, travel: MigrationOptions = AS_USUAL
+    longest_s: float = 0.3, vm: VmName = VM, travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
 ) -> SampleWrites:
     asked = messages.SampleWrites(
         ClusterId("c"), Term(1), Incarnation("a"), 7, vm, Epoch(E), (), WAY, longest_s, travel
@@ -46,7 +46,7 @@ def order(
 
 async def sampled(one: Machine, action: SampleWrites) -> messages.WritesForecast:
     Sampler(one.vms, one.feed, one.spawn).sample(action)
-    return (await one.heard(Answered)).answer
+    return (await one.heard(QueryAnswered)).answer
 
 
 def at(windows: tuple[Window, ...], seconds: float) -> Window:
@@ -104,12 +104,12 @@ async def test_a_migration_ends_the_watch_and_has_the_tracker_to_itself(tmp_path
         await one.heard(Connected)
 
         one.source.send_round(SendRound(A, 0))
-        told = (await one.heard(Answered)).answer
+        told = (await one.heard(QueryAnswered)).answer
         await one.heard(RoundSent)
 
         assert told.windows, "what was seen until then is told"
         assert told.windows[-1].seconds < 15
-        assert not one.vms[VM].watches
+        assert not one.vms[VM].samplers
 
 
 async def test_a_vm_that_goes_ends_its_watch(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ async def test_a_vm_that_goes_ends_its_watch(tmp_path: Path) -> None:
         async with asyncio.timeout(5):
             await one.vms.destroy(VM)
 
-            assert (await one.heard(Answered)).answer.reason
+            assert (await one.heard(QueryAnswered)).answer.reason
 
 
 async def test_what_is_not_there_is_not_watched(tmp_path: Path) -> None:

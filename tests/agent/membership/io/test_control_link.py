@@ -7,16 +7,9 @@ import pytest
 
 from agent.events import Event, LinkDown, LinkUp, MessageReceived
 from agent.membership.io.control_link import ControlLink
-from agent.membership.leader_discovery import GATHERING_S
+from agent.membership.leader_discovery import WELCOME_TIMEOUT_S
 from protocol.io.link import Link, serve_links
-from protocol.messages import (
-    Heartbeat,
-    Hello,
-    Message,
-    Ping,
-    TurnedAway,
-    Welcome,
-)
+from protocol.messages import Heartbeat, Hello, HelloRejected, Message, Ping, Welcome
 from protocol.names import (
     ClusterId,
     Endpoint,
@@ -67,7 +60,7 @@ class Agent:
     def _heard(self, event: Event) -> None:
         self.heard.put_nowait(event)
         if isinstance(event, LinkUp):
-            self.link.tell(HELLO)
+            self.link.send(HELLO)
 
     async def next(self) -> Event:
         return await asyncio.wait_for(self.heard.get(), PATIENCE_S)
@@ -144,13 +137,13 @@ async def test_hanging_up_ends_this_link_and_the_next_one_is_new() -> None:
         await coordinator.link()
         await agent.next()
 
-        agent.link.hang_up()
+        agent.link.disconnect()
 
         assert await agent.next() == LinkDown("this node closed the link")
         assert await agent.next() == LinkUp()
         link = await coordinator.link()
-        await link.send(TurnedAway("go"))
-        assert await agent.next() == MessageReceived(TurnedAway("go"))
+        await link.send(HelloRejected("go"))
+        assert await agent.next() == MessageReceived(HelloRejected("go"))
 
 
 async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
@@ -159,8 +152,8 @@ async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
         await agent.next()
 
         long = replace(HELLO, node=NodeName("n" * 4000))
-        while not agent.link._hung_up.is_set():
-            agent.link.tell(long)
+        while not agent.link._disconnect_requested.is_set():
+            agent.link.send(long)
 
         assert await agent.next() == LinkDown("this node closed the link")
         assert await agent.next() == LinkUp()
@@ -168,8 +161,8 @@ async def test_a_coordinator_that_does_not_read_is_hung_up_on() -> None:
 
 async def test_what_is_told_without_a_link_is_lost() -> None:
     async with both() as (agent, coordinator):
-        agent.link.tell(HELLO)
-        agent.link.hang_up()
+        agent.link.send(HELLO)
+        agent.link.disconnect()
         link = await coordinator.link()
         assert await agent.next() == LinkUp()
         assert await said(link) == HELLO
@@ -181,14 +174,14 @@ class Turning(Coordinator):
 
     async def serve(self, link: Link) -> None:
         await link.receive()
-        await link.send(TurnedAway("c2 leads."))
+        await link.send(HelloRejected("c2 leads."))
 
 
 async def test_a_coordinator_that_follows_is_left_for_the_next_at_once() -> None:
     async with await serve_links("127.88.6.249", 0, Turning().serve) as follower:
         async with both((HERE, "127.88.6.249", follower.port)) as (agent, coordinator):
             assert await agent.next() == LinkUp()
-            assert await agent.next() == MessageReceived(TurnedAway("c2 leads."))
+            assert await agent.next() == MessageReceived(HelloRejected("c2 leads."))
             assert isinstance(await agent.next(), LinkDown)
             await coordinator.link()
             assert await agent.next() == LinkUp()
@@ -203,7 +196,7 @@ async def test_a_leader_that_falls_silent_is_left_for_the_next() -> None:
         async with both((HERE, "127.88.6.249", server.port)) as (agent, coordinator):
             link = await frozen.link()
             assert await agent.next() == LinkUp()
-            agent.link.tell(MEMBER)
+            agent.link.send(MEMBER)
             timing = Timing(delay_s=0.1)
             welcome = Welcome(ClusterId("c"), Term(1), Incarnation("a"), timing)
             await link.send(welcome)
@@ -222,5 +215,5 @@ async def test_a_node_of_no_cluster_waits_in_silence_for_as_long_as_it_takes() -
             assert await agent.next() == LinkUp()
             assert await said(link) == HELLO
             with pytest.raises(TimeoutError):
-                await asyncio.wait_for(agent.heard.get(), 2 * GATHERING_S)
+                await asyncio.wait_for(agent.heard.get(), 2 * WELCOME_TIMEOUT_S)
             assert coordinator.links.empty()

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.membership.io.heartbeat_socket import Beats
+from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from protocol.codec import encode
 from protocol.errors import Refused
 from protocol.messages import Heartbeat, HeartbeatAnswer, HeartbeatMessage
@@ -28,7 +28,9 @@ class End:
 
     def __init__(self, log: Path | None = None) -> None:
         self.heard: asyncio.Queue[tuple[NetworkName, HeartbeatMessage]] = asyncio.Queue()
-        self.beats = Beats(lambda network, said: self.heard.put_nowait((network, said)), log)
+        self.beats = HeartbeatSockets(
+            lambda network, said: self.heard.put_nowait((network, said)), log
+        )
 
     async def next(self) -> tuple[NetworkName, HeartbeatMessage]:
         return await asyncio.wait_for(self.heard.get(), PATIENCE_S)

@@ -7,20 +7,20 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.memory.hot_pages import LOOKS_SPARED, STRETCH_PAGES
+from agent.memory.hot_pages import REGION_PAGES, UNPROTECTED_SCANS
 from agent.memory.io.dirty_tracker import (
     KERNEL,
     MAP,
+    DirtyMap,
     DirtyTracker,
     IdleTracker,
     KernelTracker,
     MapTracker,
-    MarkMap,
     choose_tracker,
     probe_kernel,
 )
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.hot_page_tracker import SparingTracker
+from agent.memory.io.hot_page_tracker import HotPageTracker
 from agent.memory.io.uffd_write_protect import track_writes
 from protocol.names import PAGE_BYTES
 
@@ -54,7 +54,7 @@ def tracked(
         kernel.close()
         os.close(uffd)
         return
-    marked = MarkMap.create("test", PAGES)
+    marked = DirtyMap.create("test", PAGES)
 
     def write_and_mark(pages: list[int]) -> None:
         memory.array[pages, 5] += np.uint64(1)
@@ -116,22 +116,22 @@ def test_more_runs_than_one_scan_holds_are_all_found() -> None:
 
 @kernel_tracks
 def test_what_the_kernel_need_not_watch_for_a_while_is_found_all_the_same() -> None:
-    pages = 3 * STRETCH_PAGES
+    pages = 3 * REGION_PAGES
     made = VmMemory.create("test", pages * PAGE_BYTES)
     made.populate()
     memory = VmMemory(made.fd, made.memory_bytes)
     memory.map_populated(lambda _: True)
     uffd = track_writes(memory.address, memory.memory_bytes)
     kernel = KernelTracker(os.getpid(), memory.address, pages)
-    tracker = SparingTracker(kernel, pages, clock=lambda: 0.0)
+    tracker = HotPageTracker(kernel, pages, clock=lambda: 0.0)
     tracker.begin()
-    for look in range(3 * LOOKS_SPARED):
-        memory.array[:STRETCH_PAGES, 0] = look
-        memory.array[STRETCH_PAGES + look, 0] = look
-        assert tracker.collect().numbers().tolist() == [*range(STRETCH_PAGES), STRETCH_PAGES + look]
+    for look in range(3 * UNPROTECTED_SCANS):
+        memory.array[:REGION_PAGES, 0] = look
+        memory.array[REGION_PAGES + look, 0] = look
+        assert tracker.collect().numbers().tolist() == [*range(REGION_PAGES), REGION_PAGES + look]
     memory.array[7, 0] = 1
-    assert 7 in kernel.look().numbers(), "the last look of a migration"
-    clean = [len(tracker.collect()) == 0 for _ in range(LOOKS_SPARED + 2)]
+    assert 7 in kernel.scan().numbers(), "the last look of a migration"
+    clean = [len(tracker.collect()) == 0 for _ in range(UNPROTECTED_SCANS + 2)]
     assert clean[-1]
     tracker.close()
     os.close(uffd)
@@ -156,7 +156,7 @@ class MarkedMeanwhile(np.ndarray[Any, np.dtype[np.uint8]]):
 
 
 def test_a_mark_set_during_a_look_is_found_by_the_next() -> None:
-    marked = MarkMap.create("test", 8)
+    marked = DirtyMap.create("test", 8)
     tracker = MapTracker(marked)
     plain = marked.marks
     plain[2] = 1

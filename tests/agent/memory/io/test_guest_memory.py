@@ -5,9 +5,14 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from agent.memory.io.guest_memory import SAMPLE_EVERY_PAGES, VmMemory, available_bytes, refuse_size
+from agent.memory.io.guest_memory import (
+    SAMPLE_EVERY_PAGES,
+    VmMemory,
+    available_bytes,
+    check_memory_size,
+)
 from agent.vm.io.control_block import Command, ControlBlock, LeasePage, Reply, WorkerState
-from agent.vm.io.fill import filled
+from agent.vm.io.fill import fill_memory
 from protocol.errors import NoMemory, Refused
 from protocol.names import PAGE_BYTES, Epoch, Fill, Hold
 
@@ -38,9 +43,9 @@ def test_a_size_that_no_vm_can_have_is_refused_with_what_would_be_right(
 
 
 def test_the_last_page_that_the_machine_has_free_can_be_had() -> None:
-    refuse_size(MEMORY_BYTES, available=MEMORY_BYTES)
+    check_memory_size(MEMORY_BYTES, available=MEMORY_BYTES)
     with pytest.raises(NoMemory):
-        refuse_size(MEMORY_BYTES, available=MEMORY_BYTES - 1)
+        check_memory_size(MEMORY_BYTES, available=MEMORY_BYTES - 1)
 
 
 def test_whoever_maps_the_descriptor_sees_the_same_pages(memory: VmMemory) -> None:
@@ -100,7 +105,7 @@ def test_a_full_digest_sees_every_byte_and_a_sampled_one_its_sample(memory: VmMe
 def test_the_digests_of_equal_memories_are_equal(memory: VmMemory) -> None:
     other = VmMemory.create("other", MEMORY_BYTES)
     for each in (memory, other):
-        list(filled(each, Fill.RANDOM, seed=4))
+        list(fill_memory(each, Fill.RANDOM, seed=4))
     assert other.digest(sampled=False) == memory.digest(sampled=False)
     other.close()
 
@@ -141,28 +146,28 @@ def test_the_machine_says_how_much_memory_it_has() -> None:
 def test_random_memory_has_no_zero_page_and_no_page_twice_and_follows_the_seed(
     memory: VmMemory,
 ) -> None:
-    assert list(filled(memory, Fill.RANDOM, seed=4))[-1] == MEMORY_BYTES
+    assert list(fill_memory(memory, Fill.RANDOM, seed=4))[-1] == MEMORY_BYTES
     first = memory.array.copy()
     assert len(np.unique(first[:, 0])) == memory.pages
     assert len(np.unique(first)) > 0.999 * first.size
 
-    list(filled(memory, Fill.RANDOM, seed=4))
+    list(fill_memory(memory, Fill.RANDOM, seed=4))
     assert np.array_equal(memory.array, first)
-    list(filled(memory, Fill.RANDOM, seed=5))
+    list(fill_memory(memory, Fill.RANDOM, seed=5))
     assert not np.isin(memory.array, first).any()
 
 
 def test_memory_of_files_is_real_data_from_another_place_for_each_seed(memory: VmMemory) -> None:
-    assert list(filled(memory, Fill.FILES, seed=1))[-1] == MEMORY_BYTES
+    assert list(fill_memory(memory, Fill.FILES, seed=1))[-1] == MEMORY_BYTES
     first = memory.array.copy()
     assert first.any(axis=1).mean() > 0.9
 
-    list(filled(memory, Fill.FILES, seed=2))
+    list(fill_memory(memory, Fill.FILES, seed=2))
     assert not np.array_equal(memory.array, first)
 
 
 def test_memory_of_text_has_no_machine_code(memory: VmMemory) -> None:
-    assert list(filled(memory, Fill.TEXT, seed=1))[-1] == MEMORY_BYTES
+    assert list(fill_memory(memory, Fill.TEXT, seed=1))[-1] == MEMORY_BYTES
 
     content = bytes(memory.view)
     assert b"\x7fELF" not in content
@@ -173,11 +178,11 @@ def test_an_order_and_its_answer_reach_the_other_side_whole() -> None:
     agent = ControlBlock.create("test")
     worker = ControlBlock(os.dup(agent.fd))
 
-    assert agent.order(Hold.LEASE | Hold.FAULT, Epoch(7)) == 1
-    assert agent.order(Hold.OPERATOR, Epoch(8)) == 2
+    assert agent.write_command(Hold.LEASE | Hold.FAULT, Epoch(7)) == 1
+    assert agent.write_command(Hold.OPERATOR, Epoch(8)) == 2
     assert worker.command == Command(2, Hold.OPERATOR)
-    worker.answer(2, WorkerState.PAUSED, worker.granted_epoch, now_ns=11)
-    worker.beat(steps=5, bytes_written=6, now_ns=12)
+    worker.write_reply(2, WorkerState.PAUSED, worker.granted_epoch, now_ns=11)
+    worker.write_progress(steps=5, bytes_written=6, now_ns=12)
     worker.set_address(13)
     worker.set_filled(14)
     worker.set_reason("The disk is gone.")
@@ -193,7 +198,7 @@ def test_an_order_and_its_answer_reach_the_other_side_whole() -> None:
 
 def test_a_lease_begins_ended_and_its_watchers_cannot_change_it() -> None:
     lease = LeasePage.create()
-    watched = LeasePage.watched(os.dup(lease.fd))
+    watched = LeasePage.open_readonly(os.dup(lease.fd))
     assert watched.end_s == 0.0
 
     lease.end_s = 12.5

@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 
 from agent.actions import SendLastPages, SendRound
-from agent.events import Connected, LastPagesSent, ReserveDone, RoundLanded, RoundSent, VmDestroyed
-from agent.memory.image_cache import ImagesKept, hashes_of
+from agent.events import Connected, LastPagesSent, ReserveDone, RoundArrived, RoundSent, VmDestroyed
+from agent.memory.image_cache import ImageCacheChanged, hash_pages
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.image_cache import KeptImages, hash_image
-from protocol.messages import KeptImage, RoundRecord
+from agent.memory.io.image_cache import ImageCache, hash_image
+from protocol.messages import CachedImage, RoundRecord
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId, Verify, VmName, Workload
 from tests.agent.io.machine import (
@@ -49,7 +49,7 @@ async def left_behind(
         await connected(here, there, SPEC)
         here.source.send_last_pages(SendLastPages(A, 0, Verify.OFF))
         await here.heard(LastPagesSent)
-        await there.heard(RoundLanded)
+        await there.heard(RoundArrived)
         for closing in (here.source.close(A), there.target.close(A)):
             assert closing is not None
             await closing
@@ -68,7 +68,7 @@ def memory_of(machine: Machine) -> VmMemory:
 async def comes_back(source: Machine, target: Machine, travel: MigrationOptions) -> RoundRecord:
     """Round 0 of the way back."""
     reserve = reserve_order(SPEC, BACK)
-    connect = replace(connect_order(target, BACK), travel=travel)
+    connect = replace(connect_order(target, BACK), options=travel)
     if travel.encrypted:
         reserve, connect = encrypted(reserve, connect, source, target)
     target.target.reserve(reserve)
@@ -77,7 +77,7 @@ async def comes_back(source: Machine, target: Machine, travel: MigrationOptions)
     await source.heard(Connected)
     source.source.send_round(SendRound(BACK, 0))
     record = (await source.heard(RoundSent)).record
-    await target.heard(RoundLanded)
+    await target.heard(RoundArrived)
     assert np.array_equal(memory_of(source).array, memory_of(target).array)
     return record
 
@@ -133,10 +133,10 @@ async def test_a_vm_that_is_destroyed_for_good_leaves_nothing(tmp_path: Path) ->
 
 
 async def test_what_is_kept_stays_within_the_budget_and_gives_its_memory_back() -> None:
-    images, size = KeptImages(3 * 64 * PAGE_BYTES, 1 << 40), 64 * PAGE_BYTES
+    images, size = ImageCache(3 * 64 * PAGE_BYTES, 1 << 40), 64 * PAGE_BYTES
     memories = [VmMemory.create(f"vm{number}", size) for number in range(10)]
     for number, memory in enumerate(memories):
-        await images.keep(VmName(f"vm{number}"), memory, 0)
+        await images.put(VmName(f"vm{number}"), memory, 0)
     assert images.kept_bytes == 3 * size
     assert [len(memory.array) for memory in memories] == [0] * 7 + [64] * 3
     assert images.take(VmName("vm0"), size) is None
@@ -152,22 +152,22 @@ async def test_an_image_goes_when_vms_need_its_part_of_the_node(tmp_path: Path) 
     """The machine has memory enough; the node has not."""
     size = SPEC.memory_bytes
     async with left_behind(tmp_path, 1 << 30, node_bytes=2 * size) as (here, _):
-        assert kept_now(here) == [KeptImage(VM, size)]
+        assert kept_now(here) == [CachedImage(VM, size)]
         await with_guest(here, SPEC, VmName("other"))
-        assert kept_now(here) == [KeptImage(VM, size)]
+        assert kept_now(here) == [CachedImage(VM, size)]
         await with_guest(here, SPEC, VmName("third"))
         assert kept_now(here) == []
         assert here.kept.kept_bytes == 0
 
 
-def kept_now(machine: Machine) -> list[KeptImage]:
+def kept_now(machine: Machine) -> list[CachedImage]:
     """By what the core was told last."""
-    told = [event for event in machine.events if isinstance(event, ImagesKept)]
+    told = [event for event in machine.events if isinstance(event, ImageCacheChanged)]
     return list(told[-1].images)
 
 
 def test_an_image_is_hashed_page_by_page() -> None:
     memory = VmMemory.create("image", 5000 * PAGE_BYTES)
     memory.array[:] = random_pages(5000)
-    assert np.array_equal(hash_image(memory), hashes_of(random_pages(5000)))
+    assert np.array_equal(hash_image(memory), hash_pages(random_pages(5000)))
     memory.close()

@@ -6,7 +6,7 @@ import pytest
 
 from agent.memory.io.dirty_tracker import KernelTracker
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.mapping import HUGE_BYTES, mapped
+from agent.memory.io.mapping import HUGE_BYTES, map_file
 from agent.memory.io.uffd_write_protect import track_writes
 from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES
@@ -56,7 +56,7 @@ def test_what_a_guest_writes_into_huge_pages_is_found_page_by_page() -> None:
 def test_a_mapping_lasts_as_long_as_a_view_of_it() -> None:
     fd = memfd_create("lasting")
     os.ftruncate(fd, 2 * PAGE_BYTES)
-    part = mapped(fd, 2 * PAGE_BYTES, by_page=True)[PAGE_BYTES:]
+    part = map_file(fd, 2 * PAGE_BYTES, by_page=True)[PAGE_BYTES:]
     os.close(fd)
 
     part[0] = 1
@@ -67,4 +67,4 @@ def test_a_mapping_lasts_as_long_as_a_view_of_it() -> None:
 
 def test_what_is_no_file_is_not_mapped() -> None:
     with pytest.raises(OSError, match="Bad file descriptor"):
-        mapped(-1, PAGE_BYTES, by_page=True)
+        map_file(-1, PAGE_BYTES, by_page=True)

@@ -10,10 +10,10 @@ import pytest
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.mapping import HUGE_BYTES
-from agent.memory.io.uffd_missing import punch
+from agent.memory.io.uffd_missing import punch_holes
 from agent.memory.page_runs import runs_from_numbers
 from agent.migration.postcopy import wire
-from agent.migration.postcopy.events import LateLanded
+from agent.migration.postcopy.events import LatePagesArrived
 from protocol.codec import encode_frame
 from protocol.names import PAGE_BYTES, Workload
 from tests.agent.io.machine import PATIENCE_S, VM, A, Machine, machines, spec_of
@@ -52,7 +52,7 @@ def holes(memory: VmMemory) -> list[int]:
 def test_pages_go_out_of_huge_ones_and_their_neighbours_stay(memory: VmMemory) -> None:
     out = [3, 4, 511, 512, memory.pages - 1]
 
-    punch(memory.fd, runs_from_numbers(np.array(out)))
+    punch_holes(memory.fd, runs_from_numbers(np.array(out)))
 
     assert holes(memory) == out
     assert (np.delete(memory.array, out, axis=0) == 7).all()
@@ -62,10 +62,10 @@ def test_a_page_that_the_kernel_only_cleared_is_not_taken_for_missing(memory: Vm
     out = runs_from_numbers(np.array([5]))
 
     with held(memory, 100), pytest.raises(OSError, match="cannot discard page 5"):
-        punch(memory.fd, out, within_s=0.0)
+        punch_holes(memory.fd, out, timeout_s=0.0)
 
     assert holes(memory) == [], "a guest would have read zeros there"
-    punch(memory.fd, out)
+    punch_holes(memory.fd, out)
     assert holes(memory) == [5]
 
 
@@ -100,5 +100,5 @@ async def test_a_late_page_that_could_not_be_taken_out_goes_when_it_is_named_aga
 
         await asyncio.to_thread(said_to, there, late)
 
-        assert (await there.heard(LateLanded)).pages == before + 1
+        assert (await there.heard(LatePagesArrived)).pages == before + 1
         assert 1500 in holes(memory), "its guest would read zeros there"

@@ -3,10 +3,10 @@ import contextlib
 import socket
 from collections.abc import AsyncIterator
 
-from agent.events import Event, PeerLost, PeerSaid
+from agent.events import Event, PeerLost, PeerMessageReceived
 from agent.migration.io import handshake
-from agent.migration.io.control_stream import Talk
-from agent.migration.reconnect_events import CopyBroke
+from agent.migration.io.control_stream import ControlStream
+from agent.migration.reconnect_events import ConnectionBroken
 from protocol.io.link import Link
 from protocol.messages import Abandoned, Ping, RoundEnded
 from protocol.names import AttemptId, ClusterId, Term
@@ -18,17 +18,19 @@ SAID = RoundEnded(A, 0, 5)
 
 
 @contextlib.asynccontextmanager
-async def talking(heard: list[Event]) -> AsyncIterator[tuple[Talk, Link, "asyncio.Task[None]"]]:
+async def talking(
+    heard: list[Event],
+) -> AsyncIterator[tuple[ControlStream, Link, "asyncio.Task[None]"]]:
     """A talk, the link of its other end, and the task that it runs in."""
     with socket.create_server(("127.88.5.1", 0)) as server:
         here = socket.create_connection(server.getsockname())
         there, _ = server.accept()
     for sock in (here, there):
         sock.setblocking(False)
-    own = await handshake.conversation(here, "node2")
+    own = await handshake.open_link(here, "node2")
     own.send_timeout_s = CLOSE_WITHIN_S
-    talk = Talk(A, own, heard.append, CLOSE_WITHIN_S)
-    link = await handshake.conversation(there, "node1")
+    talk = ControlStream(A, own, heard.append, CLOSE_WITHIN_S)
+    link = await handshake.open_link(there, "node1")
     running = asyncio.create_task(talk.run())
     try:
         yield talk, link, running
@@ -41,19 +43,19 @@ async def talking(heard: list[Event]) -> AsyncIterator[tuple[Talk, Link, "asynci
 async def test_messages_go_both_ways_in_order() -> None:
     heard: list[Event] = []
     async with talking(heard) as (talk, link, _):
-        talk.say(SAID)
-        talk.say(Abandoned(A, "enough"))
+        talk.send(SAID)
+        talk.send(Abandoned(A, "enough"))
         assert [await link.receive(), await link.receive()] == [SAID, Abandoned(A, "enough")]
 
         await link.send(SAID)
         await link.close()
-    assert heard[0] == PeerSaid(A, SAID)
+    assert heard[0] == PeerMessageReceived(A, SAID)
 
 
 async def test_the_last_words_are_said_before_it_hangs_up() -> None:
     heard: list[Event] = []
     async with talking(heard) as (talk, link, running):
-        talk.say(Abandoned(A, "enough"))
+        talk.send(Abandoned(A, "enough"))
         talk.close()
         await asyncio.wait_for(running, PATIENCE_S)
         assert await link.receive() == Abandoned(A, "enough")
@@ -65,7 +67,7 @@ async def test_a_peer_that_goes_is_reported_once() -> None:
     async with talking(heard) as (_, link, running):
         await link.close()
         await asyncio.wait_for(running, PATIENCE_S)
-    assert heard == [CopyBroke(A, "it closed the connection")]
+    assert heard == [ConnectionBroken(A, "it closed the connection")]
 
 
 async def test_words_that_are_not_for_a_migration_end_it() -> None:
@@ -80,7 +82,7 @@ async def test_a_peer_that_reads_nothing_cannot_keep_it_from_ending() -> None:
     heard: list[Event] = []
     async with talking(heard) as (talk, _, running):
         for _ in range(3000):
-            talk.say(Abandoned(A, "x" * 4000))
+            talk.send(Abandoned(A, "x" * 4000))
         await asyncio.sleep(0)
         talk.close()
         await asyncio.wait_for(running, PATIENCE_S)

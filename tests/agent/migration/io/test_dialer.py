@@ -11,7 +11,7 @@ from agent.actions import Connect
 from agent.migration.io import handshake
 from agent.migration.io.dialer import Streams, open_streams
 from protocol.errors import PeerUnreachable
-from protocol.messages import Abandoned, Greeted, Greeting
+from protocol.messages import Abandoned, StreamAccepted, StreamHello
 from protocol.migration_options import MigrationOptions
 from protocol.names import Endpoint, Member, NetworkName, NodeName
 from tests.agent.io.machine import CLUSTER, HERE, THERE, TOKEN, VM, A, E
@@ -36,9 +36,11 @@ async def greeter(networks: Sequence[str], refused: str = "") -> AsyncIterator[i
         while True:
             sock, _ = await loop.sock_accept(listener)
             heard.append(sock)
-            said = await handshake.hear_one(sock, Greeting)
+            said = await handshake.receive_expected(sock, StreamHello)
             away = Abandoned(said.attempt, "no room") if turns_away else None
-            await handshake.say(sock, away or Greeted(said.attempt, said.stream, ()))
+            await handshake.send_message(
+                sock, away or StreamAccepted(said.attempt, said.stream, ())
+            )
 
     for name, listener in zip(networks, listeners, strict=True):
         jobs.append(asyncio.create_task(greet(listener, name == refused)))
@@ -79,7 +81,7 @@ async def test_striped_streams_are_dealt_out_in_the_order_of_preference() -> Non
     async with greeter(NETWORKS) as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=5, stripe=True)), OURS)
 
-        assert streams.left_out == ()
+        assert streams.skipped_networks == ()
         assert networks_of(streams) == ["fast", "fast", "spare", "slow", "fast", "spare"]
 
 
@@ -87,8 +89,8 @@ async def test_a_network_that_does_not_answer_is_left_out_with_a_reason() -> Non
     async with greeter(("fast", "slow")) as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=4, stripe=True)), OURS)
 
-        assert len(streams.left_out) == 1
-        assert streams.left_out[0].startswith("spare: ")
+        assert len(streams.skipped_networks) == 1
+        assert streams.skipped_networks[0].startswith("spare: ")
         assert networks_of(streams) == ["fast", "fast", "fast", "slow", "slow"]
 
 
@@ -96,7 +98,7 @@ async def test_a_network_that_turns_streams_away_carries_none() -> None:
     async with greeter(NETWORKS, refused="slow") as port:
         streams = await open_streams(order_of(port, MigrationOptions(streams=3, stripe=True)), OURS)
 
-        assert streams.left_out == ("slow: node2 refused: no room",)
+        assert streams.skipped_networks == ("slow: node2 refused: no room",)
         assert networks_of(streams) == ["fast", "fast", "spare", "fast"]
 
 
@@ -105,7 +107,7 @@ async def test_the_next_network_carries_all_where_the_first_is_dead() -> None:
         streams = await open_streams(order_of(port, MigrationOptions(streams=2, stripe=True)), OURS)
 
         assert streams.network == "spare"
-        assert streams.left_out[0].startswith("fast: ")
+        assert streams.skipped_networks[0].startswith("fast: ")
         assert networks_of(streams) == ["spare", "spare", "slow"]
 
 

@@ -16,18 +16,18 @@ from hypothesis import strategies as st
 from agent.memory.io.dirty_tracker import (
     KERNEL,
     MAP,
+    DirtyMap,
     DirtyTracker,
     KernelTracker,
     MapTracker,
-    MarkMap,
     probe_kernel,
 )
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import track_writes
 from agent.memory.page_runs import Runs, batches, stripes
 from agent.migration.io.dirty_pages import DirtyPages
-from agent.migration.io.precopy import Pass, send_pass
-from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived
+from agent.migration.io.precopy import RoundRequest, run_round
+from agent.migration.stream.io.receiver import PageReceiver, RoundReceived, StreamEvent
 from agent.migration.stream.io.sender import PageSender
 from protocol.migration_options import Marking
 from protocol.names import PAGE_BYTES, AttemptId
@@ -44,7 +44,7 @@ Write = Callable[[list[int]], None]
 @contextmanager
 def tracked(kind: str, memory: VmMemory) -> Iterator[tuple[DirtyTracker, Write]]:
     """A tracker, and a guest's way to write that it notices."""
-    marked = MarkMap.create("test", memory.pages)
+    marked = DirtyMap.create("test", memory.pages)
 
     def write(pages: list[int]) -> None:
         memory.array[pages, 5] += np.uint64(1)
@@ -87,7 +87,7 @@ def test_a_copy_is_whole_after_the_last_pass_wherever_the_guest_wrote(
                     dirty, len(script), copy, memory, batch_pages, streams, iter([]), write, True
                 )
                 assert np.array_equal(copy, memory.array)
-                assert dirty.left.pages == 0
+                assert dirty.remaining.pages == 0
 
             check()
 
@@ -105,7 +105,7 @@ def copy_pass(
 ) -> None:
     """A sender without a wire; the guest writes before and after each look of it."""
     runs = dirty.begin(number, is_last=is_last)
-    ready = dirty.ready(is_last=is_last)
+    ready = dirty.batch_filter(is_last=is_last)
     shares = [batches(share, batch_pages) for share in stripes(runs, streams, 4)]
     turns = [
         share[at] for at in range(max(map(len, shares))) for share in shares if at < len(share)
@@ -126,13 +126,13 @@ def test_pages_that_are_written_again_are_left_and_sent_by_the_next_pass(kind: s
         with tracked(kind, memory) as (tracker, write):
             dirty = DirtyPages(tracker, Marking.PEEK, PAGES)
             runs = dirty.begin(0, is_last=False)
-            ready = dirty.ready(is_last=False)
+            ready = dirty.batch_filter(is_last=False)
             assert ready is not None
             write([3, 4, 50])
             assert set(range(PAGES)) - set(numbers_of(ready(runs))) == {3, 4, 50}
             assert numbers_of(dirty.end(is_last=False)) == [3, 4, 50]
             assert numbers_of(dirty.begin(1, is_last=True)) == [3, 4, 50]
-            assert dirty.ready(is_last=True) is None
+            assert dirty.batch_filter(is_last=True) is None
 
 
 @trackers
@@ -145,7 +145,7 @@ def test_a_page_that_is_written_before_it_is_sent_is_sent_once_if_marks_go_at_se
             for marking, again in ((Marking.ROUND, [9, 40]), (Marking.SENT, [9])):
                 dirty = DirtyPages(tracker, marking, PAGES)
                 runs = dirty.begin(0, is_last=False)
-                ready = dirty.ready(is_last=False) or (lambda batch: batch)
+                ready = dirty.batch_filter(is_last=False) or (lambda batch: batch)
                 first, second = batches(runs, PAGES // 2 - 10)[:2]
                 ready(first)
                 write([9, 40])  # the one was just read, the other is yet to be
@@ -182,7 +182,7 @@ class Guest:
         os.close(self.says)
 
 
-def start_guest(memory: VmMemory, marked: MarkMap) -> Guest:
+def start_guest(memory: VmMemory, marked: DirtyMap) -> Guest:
     to_child, to_parent = os.pipe(), os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -197,7 +197,7 @@ def start_guest(memory: VmMemory, marked: MarkMap) -> Guest:
     return Guest(pid, address, to_child[1], to_parent[0])
 
 
-def live(memory: VmMemory, marked: MarkMap, told: int, says: int) -> None:
+def live(memory: VmMemory, marked: DirtyMap, told: int, says: int) -> None:
     mine = VmMemory(os.dup(memory.fd), memory.memory_bytes)
     mine.populate()
     if probe_kernel() is None:
@@ -224,13 +224,13 @@ def live(memory: VmMemory, marked: MarkMap, told: int, says: int) -> None:
 @pytest.mark.parametrize("streams", [1, 2])
 def test_a_guest_that_never_rests_arrives_whole(kind: str, marking: Marking, streams: int) -> None:
     pages = 3000
-    arrivals: queue.Queue[Arrival] = queue.Queue()
+    arrivals: queue.Queue[StreamEvent] = queue.Queue()
     with (
         closing(VmMemory.create("here", pages * PAGE_BYTES)) as source,
         closing(VmMemory.create("there", pages * PAGE_BYTES)) as target,
     ):
         source.array[:] = np.random.default_rng(1).integers(0, 9, source.array.shape, np.uint64)
-        marked = MarkMap.create("test", pages)
+        marked = DirtyMap.create("test", pages)
         guest = start_guest(source, marked)
         tracker: DirtyTracker = MapTracker(marked)
         if kind == KERNEL:
@@ -248,9 +248,9 @@ def test_a_guest_that_never_rests_arrives_whole(kind: str, marking: Marking, str
             for receiver in receivers:
                 receiver.start()
             stop = threading.Event()
-            records = [send_pass(Pass(number), dirty, sender, stop) for number in range(4)]
+            records = [run_round(RoundRequest(number), dirty, sender, stop) for number in range(4)]
             guest.pause()
-            records.append(send_pass(Pass(4, is_last=True), dirty, sender, stop))
+            records.append(run_round(RoundRequest(4, is_last=True), dirty, sender, stop))
             for _ in range(5 * streams):
                 assert isinstance(arrivals.get(timeout=PATIENCE_S), RoundReceived)
             assert np.array_equal(source.array, target.array)

@@ -13,7 +13,7 @@ from agent.actions import Connect
 from agent.events import Connected, PeerLost, ReserveDone, SourceConnected
 from agent.migration.stream.io.tls_certificate import Credentials
 from protocol.codec import LENGTH, decode, encode_frame
-from protocol.messages import Abandoned, Greeting
+from protocol.messages import Abandoned, StreamHello
 from protocol.migration_options import MigrationOptions
 from protocol.names import Workload
 from tests.agent.io.machine import (
@@ -49,7 +49,7 @@ async def heard_on_the_wire(tmp_path: Path, travel: MigrationOptions) -> tuple[b
             reserve, connect = reserve_order(SMALL), connect_order(there)
             endpoint = replace(connect.target.endpoint, addresses=((LAN, relay.address),))
             target = replace(connect.target, endpoint=endpoint)
-            connect = replace(connect, target=target, travel=travel)
+            connect = replace(connect, target=target, options=travel)
             if travel.encrypted:
                 reserve, connect = encrypted(reserve, connect, here, there)
             there.target.reserve(reserve)
@@ -84,7 +84,7 @@ async def test_without_encryption_the_same_ears_find_both(tmp_path: Path) -> Non
 
 # ---- strangers
 
-GREETING = Greeting(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, ("zero-pages",))
+GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, ("zero-pages",))
 
 
 async def reserved(here: Machine, there: Machine) -> Connect:

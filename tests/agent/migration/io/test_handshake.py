@@ -7,11 +7,11 @@ import pytest
 from agent.migration.io import handshake
 from protocol.codec import LENGTH, encode_frame
 from protocol.errors import BadFrame, FrameTooBig, FrameTruncated, ProtocolError
-from protocol.messages import Abandoned, Greeted
+from protocol.messages import Abandoned, StreamAccepted
 from protocol.names import AttemptId
 
 PATIENCE_S = 10.0
-GREETED = Greeted(AttemptId(1), 2, ("zero-pages",))
+GREETED = StreamAccepted(AttemptId(1), 2, ("zero-pages",))
 Pair = tuple[socket.socket, socket.socket]
 
 
@@ -26,16 +26,16 @@ def pair() -> Iterator[Pair]:
 
 async def test_a_greeting_leaves_what_follows_it_in_the_socket(pair: Pair) -> None:
     here, there = pair
-    await handshake.say(here, GREETED)
+    await handshake.send_message(here, GREETED)
     here.send(b"pages")
 
-    assert await handshake.hear_one(there, Greeted) == GREETED
+    assert await handshake.receive_expected(there, StreamAccepted) == GREETED
     assert there.recv(100) == b"pages"
 
 
 async def test_a_greeting_may_come_byte_by_byte(pair: Pair) -> None:
     here, there = pair
-    hearing = asyncio.create_task(handshake.hear_one(there, Greeted))
+    hearing = asyncio.create_task(handshake.receive_expected(there, StreamAccepted))
     for number in encode_frame(GREETED):
         here.send(bytes([number]))
         await asyncio.sleep(0)
@@ -61,9 +61,9 @@ async def test_what_is_no_greeting_is_refused_before_it_is_read_on(
     here.sendall(data)
     here.shutdown(socket.SHUT_WR)
     with pytest.raises(error):
-        await asyncio.wait_for(handshake.hear_one(there, Greeted), PATIENCE_S)
+        await asyncio.wait_for(handshake.receive_expected(there, StreamAccepted), PATIENCE_S)
 
 
 def test_both_sides_may_do_only_what_both_can() -> None:
-    assert handshake.common(("later", "zero-pages")) == ("zero-pages",)
-    assert handshake.common(()) == ()
+    assert handshake.common_capabilities(("later", "zero-pages")) == ("zero-pages",)
+    assert handshake.common_capabilities(()) == ()

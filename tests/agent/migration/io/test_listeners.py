@@ -4,14 +4,14 @@ import socket
 
 import pytest
 
-from agent.migration.io.listeners import listeners
+from agent.migration.io.listeners import open_listeners
 from protocol.errors import Refused
 
 HERE, THERE = "127.88.9.1", "127.88.9.2"
 
 
 def test_a_port_of_the_kernels_choice_is_the_same_on_every_address() -> None:
-    socks = listeners([HERE, THERE], 0, 4)
+    socks = open_listeners([HERE, THERE], 0, 4)
 
     (port,) = {sock.getsockname()[1] for sock in socks}
     assert [sock.getsockname()[0] for sock in socks] == [HERE, THERE]
@@ -26,7 +26,7 @@ def test_a_port_that_is_taken_on_one_address_is_refused_and_given_back_on_the_ot
         port = taken.getsockname()[1]
 
         with pytest.raises(Refused, match=f"{THERE} TCP port {port}.*--migration-port"):
-            listeners([HERE, THERE], port, 4)
+            open_listeners([HERE, THERE], port, 4)
 
         socket.create_server((HERE, port)).close()
 
@@ -44,7 +44,7 @@ def test_a_choice_that_turns_out_to_be_taken_elsewhere_is_made_again(
             real(sock, (HERE, taken.getsockname()[1]) if len(bound) == 1 else address)
 
         monkeypatch.setattr(socket.socket, "bind", bind)
-        socks = listeners([HERE, THERE], 0, 4)
+        socks = open_listeners([HERE, THERE], 0, 4)
 
     assert len(bound) == 4
     assert len({sock.getsockname()[1] for sock in socks}) == 1

@@ -22,21 +22,21 @@ from agent.events import (
     LastPagesSent,
     MemoryDigested,
     PeerLost,
-    PeerSaid,
+    PeerMessageReceived,
     ReserveDone,
     ReserveFailed,
-    RoundLanded,
+    RoundArrived,
     RoundSent,
-    StorageDone,
     StorageFailed,
+    StorageReady,
     VmDestroyed,
     VmFailed,
 )
 from agent.guests import Pages, check_wave
 from agent.migration.io import handshake
-from agent.migration.reconnect_events import CopyBroke
+from agent.migration.reconnect_events import ConnectionBroken
 from protocol.codec import LENGTH, decode, encode_frame
-from protocol.messages import Abandoned, Greeted, Greeting, RoundEnded
+from protocol.messages import Abandoned, RoundEnded, StreamAccepted, StreamHello
 from protocol.names import AttemptId, Epoch, Hold, Verify, VmName, VolumeName, Workload
 from tests.agent.io.machine import (
     CLUSTER,
@@ -64,7 +64,7 @@ async def rounds(here: Machine, there: Machine, count: int) -> None:
     for number in range(count):
         here.source.send_round(SendRound(A, number))
         await here.heard(RoundSent)
-        assert (await there.heard(RoundLanded)).round == number
+        assert (await there.heard(RoundArrived)).round == number
 
 
 async def switched(here: Machine, there: Machine, number: int) -> LastPagesSent:
@@ -73,7 +73,7 @@ async def switched(here: Machine, there: Machine, number: int) -> LastPagesSent:
     await here.heard(GuestPaused)
     here.source.send_last_pages(SendLastPages(A, number, Verify.FULL))
     sent = await here.heard(LastPagesSent)
-    await there.heard(RoundLanded)
+    await there.heard(RoundArrived)
     return sent
 
 
@@ -134,11 +134,11 @@ async def test_both_ends_hear_each_other_on_the_conversation(tmp_path: Path) -> 
         await with_guest(here)
         await connected(here, there)
 
-        here.source.say(A, RoundEnded(A, 0, 5))
-        there.target.say(A, Abandoned(A, "no more"))
+        here.source.send(A, RoundEnded(A, 0, 5))
+        there.target.send(A, Abandoned(A, "no more"))
 
-        assert (await there.heard(PeerSaid)).message == RoundEnded(A, 0, 5)
-        assert (await here.heard(PeerSaid)).message == Abandoned(A, "no more")
+        assert (await there.heard(PeerMessageReceived)).message == RoundEnded(A, 0, 5)
+        assert (await here.heard(PeerMessageReceived)).message == Abandoned(A, "no more")
 
 
 @pytest.mark.parametrize("rounds_before", [0, 1, 3])
@@ -154,7 +154,7 @@ async def test_a_peer_that_is_lost_is_reported_once_and_the_guest_works_on(
 
         gone.close(A)
 
-        assert (await left.heard(CopyBroke)).attempt == A
+        assert (await left.heard(ConnectionBroken)).attempt == A
         await works(here)
         here.source.close(A)
         there.target.close(A)
@@ -172,7 +172,7 @@ async def test_a_target_that_leaves_in_the_middle_of_a_round_ends_it(tmp_path: P
         await until(lambda: bool(pages(there)[:, 511].any()))
         there.target.close(A)
 
-        await here.heard(CopyBroke)
+        await here.heard(ConnectionBroken)
         assert not any(isinstance(event, RoundSent) for event in here.events)
         await works(here)
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
@@ -227,7 +227,7 @@ async def test_closing_while_connecting_leaves_nothing_open(tmp_path: Path) -> N
 
 # ---- strangers
 
-GREETING = Greeting(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
+GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
 STRANGERS = {
     "wrong token": encode_frame(replace(GREETING, token="x" * 32)),
     "wrong epoch": encode_frame(replace(GREETING, epoch=Epoch(4))),
@@ -254,7 +254,7 @@ async def test_a_stranger_at_the_port_disturbs_no_migration(tmp_path: Path, word
         assert said == b"" or isinstance(decoded(said), Abandoned)
         here.source.send_round(SendRound(A, 1))
         await here.heard(RoundSent)
-        await there.heard(RoundLanded)
+        await there.heard(RoundArrived)
         await switched(here, there, 2)
         assert np.array_equal(pages(here), pages(there))
         assert not any(isinstance(event, PeerLost) for event in (*here.events, *there.events))
@@ -292,7 +292,7 @@ async def either(machine: Machine) -> object:
 def greet_and_leave(words: bytes, machine: Machine) -> None:
     with closing(socket.create_connection((machine.address, machine.target.port))) as sock:
         sock.sendall(words)
-        assert isinstance(decoded(sock.recv(4096)), Greeted)
+        assert isinstance(decoded(sock.recv(4096)), StreamAccepted)
 
 
 def answer_to(words: bytes, machine: Machine) -> bytes:
@@ -360,7 +360,7 @@ async def test_storage_that_cannot_be_opened_is_reported_with_its_reason(tmp_pat
         await with_guest(here)
         await connected(here, there)
         there.target.open_storage(OpenStorage(A, VM, E))
-        await there.heard(StorageDone)
+        await there.heard(StorageReady)
 
         there.vms[VM].spec = replace(there.vms[VM].spec, home=VolumeName("Volume1"))
         there.target.open_storage(OpenStorage(A, VM, E))
@@ -382,4 +382,4 @@ async def test_a_target_whose_worker_has_died_does_not_say_that_it_is_ready(tmp_
 
         await there.target._open_storage(OpenStorage(A, VM, E), vm)
 
-        assert not any(isinstance(event, StorageDone) for event in there.events)
+        assert not any(isinstance(event, StorageReady) for event in there.events)

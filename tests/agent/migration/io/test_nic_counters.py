@@ -1,12 +1,12 @@
 import socket
 
 from agent.migration.io import nic_counters
-from agent.migration.io.nic_counters import Meter
+from agent.migration.io.nic_counters import NicMeter
 
 
 def test_over_loopback_nobody_can_tell_whose_bytes_they_were() -> None:
-    assert Meter({"127.0.0.1"}).sent_bytes() is None
-    assert Meter(()).sent_bytes() is None
+    assert NicMeter({"127.0.0.1"}).sent_bytes() is None
+    assert NicMeter(()).sent_bytes() is None
 
 
 def test_a_nic_is_found_by_its_address_and_counts_what_leaves_through_it() -> None:

@@ -21,15 +21,20 @@ from agent.events import (
     LastPagesSent,
     PeerLost,
     ReserveDone,
-    RoundLanded,
+    RoundArrived,
     RoundSent,
     SourceConnected,
 )
 from agent.guests import check_wave
 from agent.migration.io import handshake
-from agent.migration.reconnect_events import CopyBroke, Reconnect, Reconnected, SourceReturned
+from agent.migration.reconnect_events import (
+    ConnectionBroken,
+    Reconnect,
+    Reconnected,
+    SourceReconnected,
+)
 from protocol.codec import LENGTH, decode, encode_frame
-from protocol.messages import Abandoned, Greeting, RoundRecord
+from protocol.messages import Abandoned, RoundRecord, StreamHello
 from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import Hold, NetworkName, Verify, Workload
 from tests.agent.io.machine import (
@@ -70,7 +75,7 @@ class Patient(Machine):
 
     def feed(self, event: Event) -> None:
         super().feed(event)
-        if self.is_patient and isinstance(event, CopyBroke) and self.target.has(A):
+        if self.is_patient and isinstance(event, ConnectionBroken) and self.target.has(A):
             self.target.await_source(A)
 
 
@@ -86,7 +91,7 @@ class Lab:
         addresses = ((LAN, self.relay.address), (SAN, "127.88.2.2"))
         endpoint = replace(order.target.endpoint, addresses=addresses)
         target = replace(order.target, endpoint=endpoint)
-        return replace(order, target=target, networks=networks or (LAN,), travel=travel)
+        return replace(order, target=target, networks=networks or (LAN,), options=travel)
 
     def orders(self, travel: MigrationOptions, *networks: NetworkName) -> Orders:
         both = reserve_order(BUSY), self.order(travel, *networks)
@@ -103,21 +108,21 @@ class Lab:
     async def sent(self, number: int) -> RoundRecord:
         self.here.source.send_round(SendRound(A, number))
         record = (await self.here.heard(RoundSent)).record
-        assert (await self.there.heard(RoundLanded)).round == number
+        assert (await self.there.heard(RoundArrived)).round == number
         return record
 
     async def broken(self, number: int, after_bytes: int) -> None:
         """The round is cut on its way."""
         self.relay.cut_after(after_bytes)
         self.here.source.send_round(SendRound(A, number))
-        await self.here.heard(CopyBroke)
+        await self.here.heard(ConnectionBroken)
 
     async def again(self, number: int, broken: NetworkName = LAN) -> NetworkName:
-        self.here.forget(CopyBroke)
+        self.here.forget(ConnectionBroken)
         self.here.forget(RoundSent)  # all may have lain in buffers when the wire was cut
         self.here.source.reconnect(Reconnect(A, number, broken))
         network = (await self.here.heard(Reconnected)).network
-        assert (await self.there.heard(SourceReturned)).round == number
+        assert (await self.there.heard(SourceReconnected)).round == number
         return network
 
     async def switched(self, number: int) -> None:
@@ -125,7 +130,7 @@ class Lab:
         await self.here.heard(GuestPaused)
         self.here.source.send_last_pages(SendLastPages(A, number, Verify.OFF))
         await self.here.heard(LastPagesSent)
-        while (await self.there.heard(RoundLanded)).round != number:
+        while (await self.there.heard(RoundArrived)).round != number:
             pass
         here, there = self.here.vms[VM].memory, self.there.vms[VM].memory
         assert here is not None
@@ -198,7 +203,7 @@ async def test_a_round_that_had_landed_when_its_word_was_lost_is_not_sent_again(
     whole = await lab.sent(0)
 
     lab.relay.cut()
-    await lab.here.heard(CopyBroke)
+    await lab.here.heard(ConnectionBroken)
     await lab.again(0)
     record = await lab.sent(0)
 
@@ -211,7 +216,7 @@ async def test_a_connection_that_breaks_between_two_rounds_costs_no_page(lab: La
     await lab.sent(0)
 
     lab.relay.cut()
-    await lab.here.heard(CopyBroke)
+    await lab.here.heard(ConnectionBroken)
     await lab.again(1)
     await lab.sent(1)
 
@@ -229,7 +234,7 @@ async def test_a_network_that_is_down_for_a_while_is_tried_until_it_is_back(lab:
             await asyncio.sleep(0)
     lab.relay.is_down = False
     await lab.here.heard(Reconnected)
-    await lab.there.heard(SourceReturned)
+    await lab.there.heard(SourceReconnected)
     await lab.sent(0)
 
     await lab.switched(1)
@@ -239,7 +244,7 @@ async def test_a_target_that_has_given_up_is_not_asked_for_long(lab: Lab) -> Non
     await lab.connected(PLAIN)
     lab.there.is_patient = False
     await lab.broken(0, 20 * MIB)
-    await lab.there.heard(CopyBroke)
+    await lab.there.heard(ConnectionBroken)
     lab.there.target.close(A)
 
     lab.here.source.reconnect(Reconnect(A, 0, LAN))
@@ -266,14 +271,14 @@ async def test_closing_while_it_connects_again_leaves_nothing_open(lab: Lab) -> 
 
 # ---- who may go on
 
-GREETING = Greeting(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
+GREETING = StreamHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN, 0, 2, 0, handshake.CAPABILITIES)
 
 
-async def answer(lab: Lab, words: Greeting) -> object:
+async def answer(lab: Lab, words: StreamHello) -> object:
     return await asyncio.to_thread(_answer, lab.there, words)
 
 
-def _answer(there: Machine, words: Greeting) -> object:
+def _answer(there: Machine, words: StreamHello) -> object:
     with closing(socket.create_connection(("127.88.1.2", there.target.port))) as sock:
         sock.settimeout(10)
         sock.sendall(encode_frame(words))
@@ -294,7 +299,7 @@ def _answer(there: Machine, words: Greeting) -> object:
     ids=["token", "life", "the same turn"],
 )
 async def test_a_stranger_does_not_take_the_place_of_a_source(
-    lab: Lab, words: Greeting, why: str
+    lab: Lab, words: StreamHello, why: str
 ) -> None:
     await lab.connected(PLAIN)
 
@@ -316,13 +321,13 @@ async def test_a_stranger_does_not_take_the_place_of_a_source(
     ids=["an old turn", "another round", "another number of streams"],
 )
 async def test_what_would_go_on_elsewhere_is_refused_and_costs_the_attempt_nothing(
-    lab: Lab, words: Greeting, why: str
+    lab: Lab, words: StreamHello, why: str
 ) -> None:
     await lab.connected(PLAIN)
     await lab.sent(0)
     lab.relay.cut()
-    await lab.here.heard(CopyBroke)
-    await lab.there.heard(CopyBroke)
+    await lab.here.heard(ConnectionBroken)
+    await lab.there.heard(ConnectionBroken)
 
     said = await answer(lab, words)
 
@@ -334,7 +339,7 @@ async def test_the_newest_turn_takes_the_place_of_one_that_still_stands(lab: Lab
     """The target has not noticed that anything broke: the source alone has left."""
     await lab.connected(PLAIN, LAN, SAN)
     await lab.sent(0)
-    receivers = list(lab.there.target._attempts[A].now.receivers.values())
+    receivers = list(lab.there.target._attempts[A].current.receivers.values())
 
     await lab.again(1)
 

@@ -14,45 +14,52 @@ from agent.actions import (
     SetHolds,
 )
 from agent.config import Limits
-from agent.events import GuestPaused, MemoryDigested, PeerLost, PeerSaid, RoundSent, VmDestroyed
-from agent.migration.context import DeadlinePassed, LeaderHeard, VmLost
+from agent.events import (
+    GuestPaused,
+    MemoryDigested,
+    PeerLost,
+    PeerMessageReceived,
+    RoundSent,
+    VmDestroyed,
+)
+from agent.migration.context import DeadlinePassed, LeaderConnected, VmLost
 from agent.migration.postcopy.events import (
-    EndGuest,
-    MapDrawn,
-    NameAgain,
-    OpenPull,
+    DiscardBitmapReady,
+    OpenPostcopy,
     PeerLeft,
-    PullBroke,
-    PullJoined,
-    PullServed,
-    SendLate,
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyServed,
+    RescanDirty,
+    SendLatePages,
     ServePages,
+    StopWorker,
     Superseded,
 )
-from agent.migration.postcopy.source import late
-from agent.migration.source import DIFFERS, step
+from agent.migration.postcopy.source import build_late_pages_action
+from agent.migration.source import DIGEST_MISMATCH, step
 from agent.migration.source_states import (
+    AbortedLocally,
+    AwaitingDecision,
+    CleaningUp,
     Copying,
-    Deciding,
     Done,
-    GivenUp,
-    Leaving,
-    Listing,
     OpeningStorage,
     Pausing,
-    Serving,
+    PreparingPostcopy,
+    ServingPages,
     State,
     deadline_s,
 )
 from protocol.messages import (
-    Consented,
+    BlackoutPart,
+    CommitRequest,
     DeviceState,
+    DiscardReply,
+    DiscardRequest,
     Ended,
-    MissingNamed,
     MissingPages,
-    MissingTaken,
     OpenStorage,
-    Part,
     Progress,
     StateReceived,
     StorageOpened,
@@ -74,49 +81,49 @@ from tests.agent.migration.test_source import (
 
 AFTER_ONE = replace(ORDER, policy="post-copy:rounds=1", verify=Verify.OFF)
 EARLY = (MissingPages(A, 0, b"\x03"),)
-NAMED_AGAIN = Listing(LEAVING, 1.0, again=True)
-SERVING = Serving(ENDED_WELL, TRIP)
+NAMED_AGAIN = PreparingPostcopy(LEAVING, 1.0, second_bitmap=True)
+SERVING = ServingPages(ENDED_WELL, TRIP)
 TARGET_GONE: list[tuple[State, object]] = [
-    (SERVING, PullBroke(A, "the target gave up", is_over=True)),
+    (SERVING, PostcopyDisconnected(A, "the target gave up", is_final=True)),
     (SERVING, Superseded()),
     (replace(SERVING, broken_s=1.0), DeadlinePassed()),
     (replace(SERVING, broken_s=1.0), PeerLeft("node b was removed")),
-    (replace(SERVING, has_left=True), PullBroke(A, "it broke.")),
+    (replace(SERVING, has_left=True), PostcopyDisconnected(A, "it broke.")),
 ]
 
 
 def test_a_post_copy_that_meets_no_trouble() -> None:
-    first = Copying(replace(TRIP, rounds=()), landed=True)
+    first = Copying(replace(TRIP, rounds=()), acked=True)
     state, actions = step(first, RoundSent(A, MUCH), AFTER_ONE, here(), 1.0)
-    assert isinstance(state, Listing)
-    assert actions[-1] == OpenPull(A, tuple((name, 0) for name in AFTER_ONE.networks))
+    assert isinstance(state, PreparingPostcopy)
+    assert actions[-1] == OpenPostcopy(A, tuple((name, 0) for name in AFTER_ONE.networks))
 
-    state, actions = step(state, MapDrawn(A, EARLY), AFTER_ONE, here(), 1.0)
-    assert actions == (SendToPeer(A, EARLY[0]), SendToPeer(A, MissingNamed(A)))
+    state, actions = step(state, DiscardBitmapReady(A, EARLY), AFTER_ONE, here(), 1.0)
+    assert actions == (SendToPeer(A, EARLY[0]), SendToPeer(A, DiscardRequest(A)))
     assert not any(isinstance(action, SetHolds) for action in actions)
-    state, actions = step(state, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, here(), 1.0)
-    assert actions == (NameAgain(A),), "the guest has written more meanwhile"
-    state, actions = step(state, MapDrawn(A, ()), AFTER_ONE, here(), 1.0)
-    assert actions == (SendToPeer(A, MissingNamed(A)),)
-    state, actions = step(state, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, here(), 1.0)
+    state, actions = step(state, PeerMessageReceived(A, DiscardReply(A, 2)), AFTER_ONE, here(), 1.0)
+    assert actions == (RescanDirty(A),), "the guest has written more meanwhile"
+    state, actions = step(state, DiscardBitmapReady(A, ()), AFTER_ONE, here(), 1.0)
+    assert actions == (SendToPeer(A, DiscardRequest(A)),)
+    state, actions = step(state, PeerMessageReceived(A, DiscardReply(A, 2)), AFTER_ONE, here(), 1.0)
     assert actions == (SendToPeer(A, OpenStorage(A, ORDER.epoch)),), "nobody waits for S10 yet"
-    state, actions = step(state, PeerSaid(A, StorageOpened(A)), AFTER_ONE, here(), 1.0)
+    state, actions = step(state, PeerMessageReceived(A, StorageOpened(A)), AFTER_ONE, here(), 1.0)
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
 
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 1.0)
-    assert isinstance(state, Deciding)
-    assert SendLate(A, 1, most_pages=0) in actions, "64 pages in 0.1 s are none in a ms"
+    assert isinstance(state, AwaitingDecision)
+    assert SendLatePages(A, 1, most_pages=0) in actions, "64 pages in 0.1 s are none in a ms"
     told = [action.message for action in actions if isinstance(action, SendToCoordinator)]
-    assert [type(message) for message in told] == [Consented, Progress]
+    assert [type(message) for message in told] == [CommitRequest, Progress]
     assert not any(isinstance(action, SendLastPages) for action in actions)
 
     state, actions = step(state, COMMITTED, AFTER_ONE, here(holds=Hold.ATTEMPT), 1.0)
-    assert isinstance(state, Serving)
-    assert actions[:2] == (EndGuest(VM), ServePages(A))
+    assert isinstance(state, ServingPages)
+    assert actions[:2] == (StopWorker(VM), ServePages(A))
     assert isinstance(actions[2].message, Progress)  # type: ignore[union-attr]
     assert actions[2].message.step is Step.PULL  # type: ignore[union-attr]
-    state, actions = step(state, PullServed(A, MUCH), AFTER_ONE, here(), 2.0)
+    state, actions = step(state, PostcopyServed(A, MUCH), AFTER_ONE, here(), 2.0)
     assert actions[-2:] == (CloseAttempt(A), DestroyVm(VM, moved=True))
     state, actions = step(state, VmDestroyed(VM), AFTER_ONE, here(), 2.0)
     assert isinstance(state, Done)
@@ -124,44 +131,53 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
 
 
 def test_of_a_guest_that_had_written_nothing_no_more_is_named() -> None:
-    taken = PeerSaid(A, MissingTaken(A, 0))
+    taken = PeerMessageReceived(A, DiscardReply(A, 0))
 
-    _, actions = step(Listing(LEAVING, 1.0), taken, AFTER_ONE, here(), 1.0)
+    _, actions = step(PreparingPostcopy(LEAVING, 1.0), taken, AFTER_ONE, here(), 1.0)
 
     assert actions == (SendToPeer(A, OpenStorage(A, ORDER.epoch)),)
 
 
 def test_a_disk_that_this_node_has_to_let_go_of_is_opened_while_the_guest_stands() -> None:
     shared = replace(here(), has_files=True)
-    state, actions = step(NAMED_AGAIN, PeerSaid(A, MissingTaken(A, 2)), AFTER_ONE, shared, 1.0)
+    state, actions = step(
+        NAMED_AGAIN, PeerMessageReceived(A, DiscardReply(A, 2)), AFTER_ONE, shared, 1.0
+    )
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
 
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, shared, 1.0)
     assert isinstance(state, OpeningStorage)
-    assert isinstance(actions[0], SendLate), "its pages travel meanwhile"
+    assert isinstance(actions[0], SendLatePages), "its pages travel meanwhile"
     told = [action.message for action in actions if isinstance(action, SendToCoordinator)]
     assert [message.step for message in told] == [Step.LAST_PAGES, Step.STORAGE]  # type: ignore[union-attr]
     assert actions[-1] == SendToPeer(A, OpenStorage(A, ORDER.epoch))
-    state, actions = step(state, PeerSaid(A, StorageOpened(A)), AFTER_ONE, shared, 1.0)
-    assert isinstance(state, Deciding)
-    assert isinstance(actions[0].message, Consented)  # type: ignore[union-attr]
+    state, actions = step(state, PeerMessageReceived(A, StorageOpened(A)), AFTER_ONE, shared, 1.0)
+    assert isinstance(state, AwaitingDecision)
+    assert isinstance(actions[0].message, CommitRequest)  # type: ignore[union-attr]
 
 
 def test_as_many_late_pages_travel_as_take_a_millisecond() -> None:
     fast = replace(MUCH, pages=600_000, seconds=1.0)
 
-    assert late(replace(LEAVING, rounds=(fast, fast)), ORDER) == SendLate(A, 2, 600)
-    assert late(replace(LEAVING, rounds=(replace(MUCH, seconds=0.0),)), ORDER).most_pages == 0
+    assert build_late_pages_action(replace(LEAVING, rounds=(fast, fast)), ORDER) == SendLatePages(
+        A, 2, 600
+    )
+    assert (
+        build_late_pages_action(
+            replace(LEAVING, rounds=(replace(MUCH, seconds=0.0),)), ORDER
+        ).most_pages
+        == 0
+    )
 
 
 def test_without_a_coordinator_the_guest_is_not_paused_and_no_further_round_is_sent() -> None:
-    state: State = Listing(LEAVING, 1.0, opening=True)
-    alone, opened = here(linked=False), replace(LEAVING, opened=True)
-    state, actions = step(state, PeerSaid(A, StorageOpened(A)), AFTER_ONE, alone, 1.5)
-    assert (state, actions) == (Listing(opened, 1.0, ready=True), ())
+    state: State = PreparingPostcopy(LEAVING, 1.0, opening=True)
+    alone, opened = here(linked=False), replace(LEAVING, storage_opened=True)
+    state, actions = step(state, PeerMessageReceived(A, StorageOpened(A)), AFTER_ONE, alone, 1.5)
+    assert (state, actions) == (PreparingPostcopy(opened, 1.0, ready=True), ())
 
-    state, actions = step(state, LeaderHeard(), AFTER_ONE, here(), 4.0)
+    state, actions = step(state, LeaderConnected(), AFTER_ONE, here(), 4.0)
 
     assert isinstance(state, Pausing)
     assert state.switchover.precopy.waited_s == 3.0
@@ -173,11 +189,11 @@ def test_pages_travel_before_the_switch_where_the_target_cannot_do_without_them(
     linked: bool,
 ) -> None:
     trip = replace(TRIP, post_copy=True, stop_reason="1 round is over.")
-    cannot = PeerSaid(A, MissingTaken(A, 0, "its kernel cannot."))
+    cannot = PeerMessageReceived(A, DiscardReply(A, 0, "its kernel cannot."))
 
-    state, actions = step(Listing(trip, 1.0), cannot, AFTER_ONE, here(linked=linked), 1.5)
+    state, actions = step(PreparingPostcopy(trip, 1.0), cannot, AFTER_ONE, here(linked=linked), 1.5)
     if not linked:
-        state, actions = step(state, LeaderHeard(), AFTER_ONE, here(), 2.0)
+        state, actions = step(state, LeaderConnected(), AFTER_ONE, here(), 2.0)
     assert isinstance(state, Pausing)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),)
     reason = "1 round is over. Fell back to pre-copy because the target reported:"
@@ -190,7 +206,7 @@ def test_pages_travel_before_the_switch_where_the_target_cannot_do_without_them(
 def test_nothing_that_can_happen_makes_a_source_run_or_hold_its_guest_again() -> None:
     """After the commit it never orders a hold, and leaves only for what ends the VM here."""
     seen: set[type[object]] = set()
-    todo: list[State] = [state for state in STATES if isinstance(state, Serving)]
+    todo: list[State] = [state for state in STATES if isinstance(state, ServingPages)]
     assert todo
     while todo:
         state = todo.pop()
@@ -204,79 +220,81 @@ def test_nothing_that_can_happen_makes_a_source_run_or_hold_its_guest_again() ->
                 assert not any(isinstance(action, SetHolds) for action in actions)
                 if type(after) not in seen:
                     todo.append(after)
-    assert seen == {Serving, Leaving, Done}
+    assert seen == {ServingPages, CleaningUp, Done}
 
 
 @pytest.mark.parametrize(("state", "event"), TARGET_GONE)
 def test_a_target_that_will_not_ask_again_is_not_waited_for(state: State, event: object) -> None:
     after, actions = step(state, event, ORDER, here(), 2.0)  # type: ignore[arg-type]
 
-    assert after == Leaving(ENDED_WELL)
+    assert after == CleaningUp(ENDED_WELL)
     assert actions == (CloseAttempt(A), DestroyVm(VM, moved=True))
 
 
 def test_a_target_that_cannot_be_reached_is_waited_for_longer_than_it_waits_itself() -> None:
     limits = Limits(pull_grace_s=30.0)
-    state, actions = step(SERVING, PullBroke(A, "it broke."), ORDER, here(), 7.0)
+    state, actions = step(SERVING, PostcopyDisconnected(A, "it broke."), ORDER, here(), 7.0)
     assert actions == ()
     assert deadline_s(state, limits) > 7.0 + limits.pull_grace_s
-    again, _ = step(state, PullBroke(A, "it broke."), ORDER, here(), 9.0)
+    again, _ = step(state, PostcopyDisconnected(A, "it broke."), ORDER, here(), 9.0)
     assert again == state, "the time runs from the first break"
 
-    state, _ = step(state, PullJoined(A), ORDER, here(), 9.0)
+    state, _ = step(state, PostcopyConnected(A), ORDER, here(), 9.0)
     assert deadline_s(state, limits) == float("inf")
 
 
 def test_a_target_that_left_the_view_is_served_as_long_as_it_asks() -> None:
     state, actions = step(SERVING, PeerLeft("node b was removed"), ORDER, here(), 2.0)
 
-    assert isinstance(state, Serving)
+    assert isinstance(state, ServingPages)
     assert actions == ()
 
 
 def test_a_target_that_had_all_before_the_commit_was_heard_here_is_not_served_again() -> None:
-    state, _ = step(Deciding(PULLED), PullServed(A, MUCH), ORDER, here(), 2.0)
-    assert isinstance(state, Deciding)
+    state, _ = step(AwaitingDecision(PULLED), PostcopyServed(A, MUCH), ORDER, here(), 2.0)
+    assert isinstance(state, AwaitingDecision)
 
     state, actions = step(state, COMMITTED, ORDER, here(holds=Hold.ATTEMPT), 2.0)
 
-    assert isinstance(state, Leaving)
+    assert isinstance(state, CleaningUp)
     assert actions[-1] == DestroyVm(VM, moved=True)
 
 
 def digest_told() -> State:
     """A post-copy that is verified, until it waits for the digest of the target."""
-    taken = PeerSaid(A, MissingTaken(A, 2))
+    taken = PeerMessageReceived(A, DiscardReply(A, 2))
     state, actions = step(NAMED_AGAIN, taken, ORDER, here(), 1.0)
     assert actions == (SetHolds(VM, ORDER.epoch, Hold.ATTEMPT),), "S10 waits for the proof"
     state, actions = step(state, GuestPaused(VM, 9, 0.001), ORDER, here(), 1.0)
-    assert actions[:-1] == (SendLate(A, 1, 0), DigestMemory(A, Verify.FULL))
+    assert actions[:-1] == (SendLatePages(A, 1, 0), DigestMemory(A, Verify.FULL))
     state, actions = step(state, MemoryDigested(A, b"d", 0.25), ORDER, here(), 1.25)
     assert actions == (SendToPeer(A, DeviceState(A, VM, ORDER.epoch, 1, 9, b"d")),)
     return state
 
 
 def test_it_is_verified_once_the_digests_were_alike_and_the_rest_has_come() -> None:
-    state, _ = step(digest_told(), PeerSaid(A, StateReceived(A, b"d", 0.25)), ORDER, here(), 1.5)
-    state, _ = step(state, PeerSaid(A, StorageOpened(A)), ORDER, here(), 1.5)
+    state, _ = step(
+        digest_told(), PeerMessageReceived(A, StateReceived(A, b"d", 0.25)), ORDER, here(), 1.5
+    )
+    state, _ = step(state, PeerMessageReceived(A, StorageOpened(A)), ORDER, here(), 1.5)
     state, _ = step(state, COMMITTED, ORDER, here(), 1.5)
-    assert isinstance(state, Serving)
+    assert isinstance(state, ServingPages)
     assert state.ended.verified is None
-    assert Part("verify", 0.5) in state.ended.parts
+    assert BlackoutPart("verify", 0.5) in state.ended.parts
 
-    after, _ = step(state, PullServed(A, MUCH), ORDER, here(), 2.0)
+    after, _ = step(state, PostcopyServed(A, MUCH), ORDER, here(), 2.0)
 
-    assert isinstance(after, Leaving)
+    assert isinstance(after, CleaningUp)
     assert after.ended.verified is True
 
 
 def test_a_target_whose_pages_differ_does_not_get_the_guest() -> None:
-    other, held = PeerSaid(A, StateReceived(A, b"x", 0.25)), here(holds=Hold.ATTEMPT)
+    other, held = PeerMessageReceived(A, StateReceived(A, b"x", 0.25)), here(holds=Hold.ATTEMPT)
 
     state, actions = step(digest_told(), other, ORDER, held, 1.5)
 
-    assert isinstance(state, GivenUp)
-    assert state.told.reason == DIFFERS
+    assert isinstance(state, AbortedLocally)
+    assert state.report.reason == DIGEST_MISMATCH
     assert SetHolds(VM, ORDER.epoch, Hold.NONE) in actions
 
 

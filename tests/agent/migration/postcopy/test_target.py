@@ -5,35 +5,29 @@ import pytest
 import agent.actions
 from agent.actions import Announce, CloseAttempt, DestroyVm, SendToCoordinator, SendToPeer, SetHolds
 from agent.config import Limits
-from agent.events import (
-    GuestResumed,
-    MemoryDigested,
-    PeerLost,
-    PeerSaid,
-    StorageDone,
-)
+from agent.events import GuestResumed, MemoryDigested, PeerLost, PeerMessageReceived, StorageReady
 from agent.migration.context import DeadlinePassed, VmLost
 from agent.migration.postcopy.events import (
-    CountMissing,
-    LateLanded,
+    DiscardPages,
+    FetchPages,
+    FinishDiscard,
+    LatePagesArrived,
     LoseVm,
-    MissingCounted,
+    PagesDiscarded,
     PeerLeft,
-    PullBroke,
-    PullDone,
-    PullJoined,
-    PullPages,
-    PunchPages,
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyDone,
 )
 from agent.migration.target import step
 from agent.migration.target_states import (
+    AbortedLocally,
     Done,
-    GivenUp,
+    FetchingPages,
+    FetchProgress,
     Missing,
-    Opening,
+    OpeningDisks,
     Prepared,
-    Pull,
-    Pulling,
     Received,
     Receiving,
     Resuming,
@@ -41,10 +35,10 @@ from agent.migration.target_states import (
     deadline_s,
 )
 from protocol.messages import (
+    DiscardReply,
+    DiscardRequest,
     Ended,
-    MissingNamed,
     MissingPages,
-    MissingTaken,
     OpenStorage,
     StateReceived,
     StorageOpened,
@@ -54,91 +48,91 @@ from tests.agent.ground import VM, here
 from tests.agent.migration.test_target import CAME, COMMITTED, DEVICE, NAMED, ORDER, A, E
 
 MORE = MissingPages(A, 16, b"\x01")
-PULLING = Pulling(CAME, Epoch(5), Pull(60))
-BROKEN = replace(PULLING, pull=Pull(7, broken_s=1.0))
-LEFT = replace(PULLING, pull=Pull(60, has_left=True))
+PULLING = FetchingPages(CAME, Epoch(5), FetchProgress(60))
+BROKEN = replace(PULLING, fetch=FetchProgress(7, broken_s=1.0))
+LEFT = replace(PULLING, fetch=FetchProgress(60, has_left=True))
 
 
 def test_a_post_copy_that_meets_no_trouble() -> None:
     state, actions = step(
-        Receiving(0), PeerSaid(A, MissingPages(A, 8, b"\x0f")), ORDER, here(), 1.0
+        Receiving(0), PeerMessageReceived(A, MissingPages(A, 8, b"\x0f")), ORDER, here(), 1.0
     )
-    assert actions == (PunchPages(A, 8, b"\x0f"),)
-    state, actions = step(state, PeerSaid(A, MissingNamed(A)), ORDER, here(), 1.0)
-    assert actions == (CountMissing(A),)
-    state, actions = step(state, MissingCounted(A, 4), ORDER, here(), 1.0)
-    assert actions == (SendToPeer(A, MissingTaken(A, 4)),)
+    assert actions == (DiscardPages(A, 8, b"\x0f"),)
+    state, actions = step(state, PeerMessageReceived(A, DiscardRequest(A)), ORDER, here(), 1.0)
+    assert actions == (FinishDiscard(A),)
+    state, actions = step(state, PagesDiscarded(A, 4), ORDER, here(), 1.0)
+    assert actions == (SendToPeer(A, DiscardReply(A, 4)),)
     assert state == Received(Missing(4))
-    state, actions = step(state, PeerSaid(A, OpenStorage(A, E)), ORDER, here(), 1.0)
+    state, actions = step(state, PeerMessageReceived(A, OpenStorage(A, E)), ORDER, here(), 1.0)
     assert actions == (agent.actions.OpenStorage(A, VM, Epoch(E + 1)),)
-    state, actions = step(state, StorageDone(A), ORDER, here(), 1.0)
+    state, actions = step(state, StorageReady(A), ORDER, here(), 1.0)
     assert actions == (SendToPeer(A, StorageOpened(A)),)
-    state, actions = step(state, LateLanded(A, 6), ORDER, here(), 1.0)
+    state, actions = step(state, LatePagesArrived(A, 6), ORDER, here(), 1.0)
     assert (state, actions) == (Prepared(missing=Missing(6, has_late=True)), ())
 
     state, actions = step(state, COMMITTED, ORDER, here(holds=Hold.ATTEMPT), 1.0)
-    assert actions == (SetHolds(VM, Epoch(5), Hold.NONE), PullPages(A)), (
+    assert actions == (SetHolds(VM, Epoch(5), Hold.NONE), FetchPages(A)), (
         "where it comes to a missing page it waits"
     )
-    state, _ = step(state, PullJoined(A), ORDER, here(), 1.0)
+    state, _ = step(state, PostcopyConnected(A), ORDER, here(), 1.0)
     state, actions = step(state, GuestResumed(VM), ORDER, here(), 1.002)
-    assert isinstance(state, Pulling)
+    assert isinstance(state, FetchingPages)
     assert actions == (Announce(VM, Epoch(5)),), "the attempt goes on: nothing is ended yet"
-    state, actions = step(state, PullDone(A), ORDER, here(), 2.0)
+    state, actions = step(state, PostcopyDone(A), ORDER, here(), 2.0)
     assert isinstance(state, Done)
     assert actions == (CloseAttempt(A), SendToCoordinator(state.ended))
     assert [part.name for part in state.ended.parts] == ["resume"]
 
 
 def test_more_pages_may_be_named_as_missing() -> None:
-    state, actions = step(Received(NAMED), PeerSaid(A, MORE), ORDER, here(), 1.0)
-    assert actions == (PunchPages(A, 16, b"\x01"),)
-    state, actions = step(state, PeerSaid(A, MissingNamed(A)), ORDER, here(), 1.0)
-    assert actions == (CountMissing(A),)
+    state, actions = step(Received(NAMED), PeerMessageReceived(A, MORE), ORDER, here(), 1.0)
+    assert actions == (DiscardPages(A, 16, b"\x01"),)
+    state, actions = step(state, PeerMessageReceived(A, DiscardRequest(A)), ORDER, here(), 1.0)
+    assert actions == (FinishDiscard(A),)
 
-    state, actions = step(state, MissingCounted(A, 61), ORDER, here(), 1.0)
+    state, actions = step(state, PagesDiscarded(A, 61), ORDER, here(), 1.0)
 
-    assert (state, actions) == (Received(Missing(61)), (SendToPeer(A, MissingTaken(A, 61)),))
+    assert (state, actions) == (Received(Missing(61)), (SendToPeer(A, DiscardReply(A, 61)),))
 
 
 @pytest.mark.parametrize(
-    "state", [Received(), Received(Missing(63, has_late=True)), Opening(NAMED)]
+    "state", [Received(), Received(Missing(63, has_late=True)), OpeningDisks(NAMED)]
 )
 def test_no_page_is_taken_out_once_the_memory_is_settled(state: State) -> None:
-    after, actions = step(state, PeerSaid(A, MORE), ORDER, here(), 1.0)
+    after, actions = step(state, PeerMessageReceived(A, MORE), ORDER, here(), 1.0)
 
-    assert isinstance(after, GivenUp)
-    assert not any(isinstance(action, PunchPages) for action in actions)
+    assert isinstance(after, AbortedLocally)
+    assert not any(isinstance(action, DiscardPages) for action in actions)
 
 
 def test_a_guest_does_not_go_on_before_it_is_known_which_of_its_pages_are_old() -> None:
     held = here(holds=Hold.ATTEMPT)
     state, actions = step(Prepared(missing=NAMED), COMMITTED, ORDER, held, 1.0)
-    assert actions == (PullPages(A),)
+    assert actions == (FetchPages(A),)
     assert step(state, GuestResumed(VM, 0.0), ORDER, held, 1.0) == (state, ()), "of another time"
-    state, _ = step(state, PullBroke(A, "it broke.", left_pages=60), ORDER, held, 1.0)
-    state, _ = step(state, PullJoined(A), ORDER, held, 1.0)
+    state, _ = step(state, PostcopyDisconnected(A, "it broke.", left_pages=60), ORDER, held, 1.0)
+    state, _ = step(state, PostcopyConnected(A), ORDER, held, 1.0)
 
-    state, actions = step(state, LateLanded(A, 63), ORDER, held, 1.25)
+    state, actions = step(state, LatePagesArrived(A, 63), ORDER, held, 1.25)
     assert actions == (SetHolds(VM, Epoch(5), Hold.NONE),)
     state, actions = step(state, GuestResumed(VM), ORDER, here(), 1.5)
 
-    assert isinstance(state, Pulling)
-    assert state.pull.left_pages == 63
+    assert isinstance(state, FetchingPages)
+    assert state.fetch.left_pages == 63
     parts = {part.name: part.seconds for part in state.ended.parts}
     assert parts == {"last pages": 0.25, "resume": 0.25}
 
 
-@pytest.mark.parametrize("place", [Received, Opening])
+@pytest.mark.parametrize("place", [Received, OpeningDisks])
 def test_what_is_late_may_come_before_the_disks_are_open(place: type[State]) -> None:
-    state, actions = step(place(NAMED), LateLanded(A, 63), ORDER, here(), 1.0)  # type: ignore[call-arg]
+    state, actions = step(place(NAMED), LatePagesArrived(A, 63), ORDER, here(), 1.0)  # type: ignore[call-arg]
 
     assert (state, actions) == (place(Missing(63, has_late=True)), ())  # type: ignore[call-arg]
 
 
 @pytest.mark.parametrize("is_late_first", [True, False])
 def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) -> None:
-    late, device = LateLanded(A, 63), PeerSaid(A, DEVICE)
+    late, device = LatePagesArrived(A, 63), PeerMessageReceived(A, DEVICE)
     first, second = (late, device) if is_late_first else (device, late)
 
     state, actions = step(Received(NAMED), first, ORDER, here(), 1.0)
@@ -152,29 +146,29 @@ def test_the_digest_is_taken_when_the_late_pages_are_there(is_late_first: bool) 
 
 
 def test_a_place_whose_pages_could_not_be_taken_out_is_given_back_before_the_pause() -> None:
-    state, actions = step(Receiving(0), MissingCounted(A, 0, "no memory."), ORDER, here(), 1.0)
+    state, actions = step(Receiving(0), PagesDiscarded(A, 0, "no memory."), ORDER, here(), 1.0)
 
-    assert isinstance(state, GivenUp)
+    assert isinstance(state, AbortedLocally)
     assert DestroyVm(VM) in actions
 
 
 def test_a_place_whose_kernel_cannot_do_without_pages_says_so_and_gets_them_all_first() -> None:
-    cannot = MissingCounted(A, 0, "its kernel cannot.", is_whole=True)
+    cannot = PagesDiscarded(A, 0, "its kernel cannot.", is_whole=True)
 
     state, actions = step(Receiving(0), cannot, ORDER, here(), 1.0)
 
     assert state == Receiving(0)
-    assert actions == (SendToPeer(A, MissingTaken(A, 0, "its kernel cannot.")),)
+    assert actions == (SendToPeer(A, DiscardReply(A, 0, "its kernel cannot.")),)
 
 
 @pytest.mark.parametrize("state", [Prepared(), Received(), PULLING])
 def test_a_count_that_nobody_waits_for_changes_nothing(state: State) -> None:
-    assert step(state, MissingCounted(A, 4), ORDER, here(), 1.0) == (state, ())
+    assert step(state, PagesDiscarded(A, 4), ORDER, here(), 1.0) == (state, ())
 
 
 def test_pages_that_all_came_before_the_first_step_need_no_more_waiting() -> None:
-    state: State = Resuming(CAME, Epoch(5), 1.0, Pull(60))
-    state, actions = step(state, PullDone(A), ORDER, here(), 1.5)
+    state: State = Resuming(CAME, Epoch(5), 1.0, FetchProgress(60))
+    state, actions = step(state, PostcopyDone(A), ORDER, here(), 1.5)
     assert actions == ()
 
     state, actions = step(state, GuestResumed(VM), ORDER, here(), 2.0)
@@ -185,13 +179,15 @@ def test_pages_that_all_came_before_the_first_step_need_no_more_waiting() -> Non
 
 def test_a_source_that_cannot_be_reached_has_its_time_from_the_first_break_on() -> None:
     limits = Limits(pull_grace_s=30.0)
-    state, actions = step(PULLING, PullBroke(A, "it broke.", left_pages=7), ORDER, here(), 3.0)
+    state, actions = step(
+        PULLING, PostcopyDisconnected(A, "it broke.", left_pages=7), ORDER, here(), 3.0
+    )
     assert actions == ()
     assert deadline_s(state, limits) == 33.0
-    again, _ = step(state, PullBroke(A, "it broke.", left_pages=7), ORDER, here(), 9.0)
+    again, _ = step(state, PostcopyDisconnected(A, "it broke.", left_pages=7), ORDER, here(), 9.0)
     assert deadline_s(again, limits) == 33.0
 
-    state, _ = step(again, PullJoined(A), ORDER, here(), 9.0)
+    state, _ = step(again, PostcopyConnected(A), ORDER, here(), 9.0)
     assert deadline_s(state, limits) == float("inf")
     assert step(state, DeadlinePassed(), ORDER, here(), 99.0) == (state, ())
 
@@ -201,9 +197,9 @@ def test_a_source_that_cannot_be_reached_has_its_time_from_the_first_break_on() 
     [
         (BROKEN, DeadlinePassed()),
         (BROKEN, PeerLeft("node a was removed.")),
-        (LEFT, PullBroke(A, "it broke.", left_pages=7)),
-        (PULLING, PullBroke(A, "it is gone.", is_over=True, left_pages=7)),
-        (Resuming(CAME, Epoch(5), 1.0, Pull(7, broken_s=1.0)), DeadlinePassed()),
+        (LEFT, PostcopyDisconnected(A, "it broke.", left_pages=7)),
+        (PULLING, PostcopyDisconnected(A, "it is gone.", is_final=True, left_pages=7)),
+        (Resuming(CAME, Epoch(5), 1.0, FetchProgress(7, broken_s=1.0)), DeadlinePassed()),
     ],
 )
 def test_a_lost_source_costs_the_vm_and_it_is_said_how_much_was_missing(
@@ -225,9 +221,9 @@ def test_a_lost_source_costs_the_vm_and_it_is_said_how_much_was_missing(
 def test_a_source_that_left_the_view_may_go_on_serving() -> None:
     state, actions = step(PULLING, PeerLeft("node a was removed."), ORDER, here(), 2.0)
 
-    assert isinstance(state, Pulling)
+    assert isinstance(state, FetchingPages)
     assert actions == ()
-    state, _ = step(state, PullDone(A), ORDER, here(), 2.0)
+    state, _ = step(state, PostcopyDone(A), ORDER, here(), 2.0)
     assert isinstance(state, Done)
 
 

@@ -10,17 +10,17 @@ from agent.migration.postcopy import wire
 from agent.migration.postcopy.wire import (
     HEADER_BYTES,
     PAGES_MAX,
-    WITH_BYTES,
+    PAYLOAD_KINDS,
     Kind,
-    bitmaps,
-    checksum_of,
+    apply_bitmap,
+    batch_checksum,
+    check_page_numbers,
     decode_header,
     decode_numbers,
+    discard_messages,
     encode,
-    lacking_parts,
-    mark,
-    missing_parts,
-    within,
+    request_messages,
+    split_bitmap,
 )
 from protocol.codec import LENGTH, decode, encode_frame
 from protocol.errors import BadBatch
@@ -53,7 +53,7 @@ def content_of(numbers: list[int]) -> wire.Content:
 )
 def test_a_batch_comes_back_as_it_was_sent(pages: set[int], kind: Kind) -> None:
     numbers = sorted(pages)
-    payload = content_of(numbers)[: len(numbers) if kind in WITH_BYTES else 0]
+    payload = content_of(numbers)[: len(numbers) if kind in PAYLOAD_KINDS else 0]
     head = encode(A, kind, np.array(numbers), payload)
 
     header = decode_header(head[:HEADER_BYTES])
@@ -62,7 +62,7 @@ def test_a_batch_comes_back_as_it_was_sent(pages: set[int], kind: Kind) -> None:
     assert (header.attempt, header.kind) == (A, kind)
     assert decode_numbers(header, named, PAGES).tolist() == numbers
     assert header.payload_bytes == len(payload) * 4096
-    assert header.checksum == checksum_of(named, payload)
+    assert header.checksum == batch_checksum(named, payload)
 
 
 def test_the_end_of_what_is_late_names_no_page() -> None:
@@ -105,13 +105,13 @@ def test_a_map_travels_whole_in_however_many_parts(pages: int, data: st.DataObje
     named = np.array(data.draw(st.lists(st.booleans(), min_size=pages, max_size=pages)))
     got = np.zeros(pages, np.bool_)
 
-    for part in missing_parts(A, named):
-        new = mark(got, part.first, part.bitmap)
+    for part in discard_messages(A, named):
+        new = apply_bitmap(got, part.first, part.bitmap)
         assert named[new].all()
-        assert len(mark(got, part.first, part.bitmap)) == 0, "a page is new once"
+        assert len(apply_bitmap(got, part.first, part.bitmap)) == 0, "a page is new once"
 
     assert got.tolist() == named.tolist()
-    parts = lacking_parts(A, named)
+    parts = request_messages(A, named)
     assert [part.is_last for part in parts] == [False] * (len(parts) - 1) + [True]
 
 
@@ -122,29 +122,29 @@ def test_a_large_map_is_cut_and_parts_without_a_page_are_left_out(
     named = np.zeros(200, np.bool_)
     named[[9, 20, 190]] = True
 
-    assert [(first, len(bits)) for first, bits in bitmaps(named)] == [(8, 2), (184, 1)]
+    assert [(first, len(bits)) for first, bits in split_bitmap(named)] == [(8, 2), (184, 1)]
 
 
 def test_a_part_of_a_map_fits_into_a_field_of_a_message() -> None:
     missing = np.ones(8 << 18, np.bool_)  # of 8 GiB
 
-    parts: list[Message] = [*missing_parts(A, missing), *lacking_parts(A, missing)]
+    parts: list[Message] = [*discard_messages(A, missing), *request_messages(A, missing)]
     for part in parts:
         assert decode(encode_frame(part)[LENGTH.size :]) == part
 
 
 def test_only_pages_of_the_vm_can_be_asked_for() -> None:
-    assert within((0, 9), 10) == [0, 9]
+    assert check_page_numbers((0, 9), 10) == [0, 9]
     for pages in ((10,), (-1,)):
         with pytest.raises(BadBatch):
-            within(pages, 10)
+            check_page_numbers(pages, 10)
 
 
 def test_what_a_worker_looks_at_before_its_guest_runs_is_never_missing() -> None:
     unsent = runs_from_numbers(np.array([0, 1, 30]))
 
-    assert wire.missing_of(unsent, SPEC).numbers().tolist() == [1, 30]
-    assert wire.travelling_of(unsent, SPEC).numbers().tolist() == [0]
+    assert wire.pages_to_discard(unsent, SPEC).numbers().tolist() == [1, 30]
+    assert wire.essential_pages(unsent, SPEC).numbers().tolist() == [0]
 
 
 @given(pages_of(), pages_of(), st.booleans())
@@ -152,9 +152,9 @@ def test_each_page_that_is_dirty_travels_or_is_missing_and_none_is_both(
     early: set[int], late: set[int], has_disk: bool
 ) -> None:
     spec = replace(SPEC, workload=Workload("ledger" if has_disk else "wave"))
-    named = wire.missing_of(runs_of(early), spec)
-    more = wire.missing_besides(named, runs_of(late), spec)
-    travelling = wire.travelling_of(runs_of(early | late), spec)
+    named = wire.pages_to_discard(runs_of(early), spec)
+    more = wire.new_pages_to_discard(named, runs_of(late), spec)
+    travelling = wire.essential_pages(runs_of(early | late), spec)
 
     sets = [set(runs.numbers().tolist()) for runs in (named, more, travelling)]
     assert sum(map(len, sets)) == len(set.union(*sets))
@@ -165,15 +165,15 @@ def test_each_page_that_is_dirty_travels_or_is_missing_and_none_is_both(
 def test_pages_between_two_that_are_missing_are_missing_too_if_they_are_few() -> None:
     near, far = 5 + wire.GAP_PAGES + 1, 5 + wire.GAP_PAGES + 2
 
-    assert wire.missing_of(runs_from_numbers(np.array([5, near])), SPEC).pages == near - 5 + 1
-    assert wire.missing_of(runs_from_numbers(np.array([5, far])), SPEC).pages == 2
+    assert wire.pages_to_discard(runs_from_numbers(np.array([5, near])), SPEC).pages == near - 5 + 1
+    assert wire.pages_to_discard(runs_from_numbers(np.array([5, far])), SPEC).pages == 2
 
 
 @pytest.mark.parametrize(("most_pages", "travel"), [(1, [0]), (2, [0, 40, 41])])
 def test_what_is_late_travels_unless_it_is_too_much(most_pages: int, travel: list[int]) -> None:
     unsent, named = runs_of({0, 10, 40, 41}), runs_of({10})
 
-    late = wire.late_of(unsent, named, SPEC, most_pages)
+    late = wire.split_late_pages(unsent, named, SPEC, most_pages)
 
-    assert late.travel.numbers().tolist() == travel
+    assert late.to_send.numbers().tolist() == travel
     assert late.absent.numbers().tolist() == ([] if 40 in travel else [40, 41])

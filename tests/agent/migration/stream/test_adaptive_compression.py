@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from agent.migration.stream.adaptive_compression import LEVELS, Compression
+from agent.migration.stream.adaptive_compression import LEVELS, AdaptiveCompression
 from agent.migration.stream.compression import LZ4
 
 MIB = 1024 * 1024
@@ -68,22 +68,22 @@ class Story:
         return (last - first) * BATCH_BYTES / (self.ends[last - 1] - self.ends[first - 1])
 
 
-def run(machine: Machine, compression: Compression, batches: int) -> Story:
+def run(machine: Machine, compression: AdaptiveCompression, batches: int) -> Story:
     story = Story()
     for _ in range(batches):
         raw, wire, packed_s = BATCH_BYTES, 0, 0.0
-        if (level := compression.to_try()) is not None:
+        if (level := compression.level_to_probe()) is not None:
             packed, took_s = machine.pack(level, TRIED_BYTES)
-            compression.packed(level, TRIED_BYTES, packed, took_s)
+            compression.on_compressed(level, TRIED_BYTES, packed, took_s)
             raw, wire, packed_s = raw - TRIED_BYTES, wire + packed, packed_s + took_s
         if compression.level is None:
             wire += raw
         else:
             packed, took_s = machine.pack(compression.level, raw)
-            compression.packed(compression.level, raw, packed, took_s)
+            compression.on_compressed(compression.level, raw, packed, took_s)
             wire, packed_s = wire + packed, packed_s + took_s
         story.levels.append(compression.level)
-        compression.sent(BATCH_BYTES, wire, packed_s, machine.send(wire))
+        compression.on_sent(BATCH_BYTES, wire, packed_s, machine.send(wire))
         story.ends.append(machine.now)
     return story
 
@@ -119,7 +119,7 @@ class TestOnManyWires:
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
         batches, settled = 300, 60
-        story = run(Machine(wire, content, buffer_bytes), Compression(), batches)
+        story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), batches)
         best = max(
             fixed(Machine(wire, content, buffer_bytes), level, batches).bytes_per_s(
                 settled, batches
@@ -131,7 +131,7 @@ class TestOnManyWires:
     def test_it_is_never_slower_than_not_packing_at_all(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
-        story = run(Machine(wire, content, buffer_bytes), Compression(), 300)
+        story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
         plain = fixed(Machine(wire, content, buffer_bytes), None, 300)
         # The first try alone is worth many batches where the wire is as fast as memory.
         tries_s = 0.01 + 0.02 * plain.ends[-1]
@@ -140,12 +140,12 @@ class TestOnManyWires:
     def test_it_changes_its_mind_only_a_few_times(
         self, content: Speeds, wire: float, buffer_bytes: int
     ) -> None:
-        story = run(Machine(wire, content, buffer_bytes), Compression(), 300)
+        story = run(Machine(wire, content, buffer_bytes), AdaptiveCompression(), 300)
         assert sum(a != b for a, b in itertools.pairwise(story.levels)) <= 16
 
 
 def test_text_on_a_gigabit_is_packed_within_its_first_twenty_batches() -> None:
-    story = run(Machine(118e6, TEXT), Compression(), 100)
+    story = run(Machine(118e6, TEXT), AdaptiveCompression(), 100)
     assert story.levels[20] is not None
     plain = fixed(Machine(118e6, TEXT), None, 100)
     assert plain.ends[-1] >= 2.5 * story.ends[-1]
@@ -154,7 +154,7 @@ def test_text_on_a_gigabit_is_packed_within_its_first_twenty_batches() -> None:
 @pytest.mark.parametrize("seed", range(8))
 def test_a_processor_with_hiccups_is_used_all_the_same(seed: int) -> None:
     machine = Machine(118e6, TEXT, hiccups=random.Random(seed))
-    story = run(machine, Compression(118e6), 400)
+    story = run(machine, AdaptiveCompression(118e6), 400)
     calm = fixed(Machine(118e6, TEXT, hiccups=random.Random(seed)), LZ4, 400)
     assert story.ends[-1] <= 1.15 * calm.ends[-1]
     assert sum(a != b for a, b in itertools.pairwise(story.levels)) <= 16
@@ -164,36 +164,36 @@ def test_a_processor_with_hiccups_is_used_all_the_same(seed: int) -> None:
 def test_a_processor_that_has_no_time_is_not_waited_for(seed: int) -> None:
     busy = (2.0, 2.0, 3.0, 5.0, 20.0)
     machine = Machine(118e6, TEXT, hiccups=random.Random(seed), delays=busy)
-    story = run(machine, Compression(118e6), 1000)
+    story = run(machine, AdaptiveCompression(118e6), 1000)
     assert story.ends[-1] <= 1.06 * fixed(Machine(118e6, TEXT), None, 1000).ends[-1]
 
 
 def test_random_pages_on_a_gigabit_are_not_packed_and_lose_no_three_percent() -> None:
-    story = run(Machine(118e6, RANDOM), Compression(), 200)
+    story = run(Machine(118e6, RANDOM), AdaptiveCompression(), 200)
     assert set(story.levels) == {None}
     assert story.ends[-1] <= 1.03 * fixed(Machine(118e6, RANDOM), None, 200).ends[-1]
 
 
 def test_a_known_rate_is_believed_where_a_buffer_looks_faster() -> None:
     machine = Machine(12e6, TEXT, buffer_bytes=64 * MIB)
-    story = run(machine, Compression(rate_bytes_per_s=12e6), 20)
+    story = run(machine, AdaptiveCompression(rate_bytes_per_s=12e6), 20)
     assert story.levels[8] is not None
 
 
 def test_a_short_round_is_none_to_learn_in() -> None:
-    compression = Compression()
+    compression = AdaptiveCompression()
     compression.begin(0)
-    assert compression.to_try() is not None
+    assert compression.level_to_probe() is not None
     compression.begin(1)
     tried = []
     for _ in range(12):
-        tried.append(compression.to_try() is not None)
-        compression.sent(BATCH_BYTES, BATCH_BYTES, 0.0, 0.01)
+        tried.append(compression.level_to_probe() is not None)
+        compression.on_sent(BATCH_BYTES, BATCH_BYTES, 0.0, 0.01)
     assert tried == [False] * 8 + [True] * 4
 
 
 def test_a_wire_that_becomes_fast_is_noticed() -> None:
-    machine, compression = Machine(118e6, TEXT), Compression()
+    machine, compression = Machine(118e6, TEXT), AdaptiveCompression()
     run(machine, compression, 100)
     assert compression.level is not None
     machine.wire_bytes_per_s = 2.5e9
@@ -202,7 +202,7 @@ def test_a_wire_that_becomes_fast_is_noticed() -> None:
 
 
 def test_a_wire_that_becomes_slow_is_noticed() -> None:
-    machine, compression = Machine(2.5e9, TEXT), Compression()
+    machine, compression = Machine(2.5e9, TEXT), AdaptiveCompression()
     run(machine, compression, 200)
     assert compression.level is None
     machine.wire_bytes_per_s = 12e6
@@ -211,7 +211,7 @@ def test_a_wire_that_becomes_slow_is_noticed() -> None:
 
 
 def test_pages_that_become_random_are_soon_sent_as_they_are() -> None:
-    machine, compression = Machine(118e6, dict(TEXT)), Compression()
+    machine, compression = Machine(118e6, dict(TEXT)), AdaptiveCompression()
     run(machine, compression, 60)
     machine.speeds = RANDOM
     run(machine, compression, 60)

@@ -15,7 +15,7 @@ from protocol.names import PAGE_BYTES, AttemptId
 
 VM_PAGES = 64
 PAYLOADS = {
-    **dict.fromkeys(batches.BARE, PAGE_BYTES),
+    **dict.fromkeys(batches.RAW_KINDS, PAGE_BYTES),
     Kind.ZSTD: 100,
     Kind.LZ4: 100,
     Kind.DELTA: 10,
@@ -46,7 +46,7 @@ def test_a_batch_survives_the_wire(
 ) -> None:
     sent = runs_from_map(np.array([page in pages for page in range(VM_PAGES)], dtype=np.bool_))
     payload_bytes = PAYLOADS.get(kind, 0) and len(pages) * PAYLOADS[kind]
-    checksum = 0 if kind in (Kind.ZERO, *batches.SUMS_BEHIND) else checksum
+    checksum = 0 if kind in (Kind.ZERO, *batches.TRAILER_KINDS) else checksum
 
     data = encode(
         kind, AttemptId(attempt), round_no, sent, payload_bytes=payload_bytes, checksum=checksum
@@ -61,22 +61,22 @@ def test_a_batch_survives_the_wire(
 @given(st.sets(st.integers(0, 7)))
 def test_an_answer_names_the_pieces_that_did_not_match(doubted: set[int]) -> None:
     pages = 8 * batches.PIECE_PAGES
-    data = batches.encode_answer(doubted)
+    data = batches.encode_reply(doubted)
 
-    assert len(data) == batches.ANSWER_BYTES
-    assert batches.decode_answer(data, pages) == sorted(doubted)
+    assert len(data) == batches.REPLY_BYTES
+    assert batches.decode_reply(data, pages) == sorted(doubted)
     if 7 in doubted:
         with pytest.raises(BadBatch, match="beyond the end"):
-            batches.decode_answer(data, pages - batches.PIECE_PAGES)
+            batches.decode_reply(data, pages - batches.PIECE_PAGES)
 
 
 def test_what_the_guest_wrote_is_left_and_its_neighbours_come_again() -> None:
-    again = batches.to_send_again(runs((4, 8)), runs((0, 5), (9, 1)))
+    again = batches.pages_to_resend(runs((4, 8)), runs((0, 5), (9, 1)))
 
     assert again.numbers().tolist() == [5, 6, 7, 8, 10, 11]
-    assert batches.to_send_again(runs((4, 2)), runs((4, 2))).pages == 0
+    assert batches.pages_to_resend(runs((4, 2)), runs((4, 2))).pages == 0
     with pytest.raises(BadBatch, match="corrupted in transit"):
-        batches.to_send_again(runs((4, 8)), runs((12, 3)))
+        batches.pages_to_resend(runs((4, 8)), runs((12, 3)))
 
 
 def test_the_end_of_a_round_is_a_header_and_nothing_more() -> None:
@@ -149,7 +149,7 @@ def test_no_batch_makes_the_receiver_clear_more_than_16_mib() -> None:
         decode_runs(header, struct.pack("<II", 0, batches.PAGES_MAX + 1), vm_pages=2**20)
 
 
-@pytest.mark.parametrize("kind", sorted(batches.DECODED))
+@pytest.mark.parametrize("kind", sorted(batches.ENCODED_KINDS))
 def test_no_batch_makes_the_receiver_decode_more_than_fits_its_buffer(kind: Kind) -> None:
     header = Header(kind, ATTEMPT, 0, 1, PAYLOADS.get(kind, 0), 1)
 
@@ -167,9 +167,9 @@ def test_what_is_packed_is_never_longer_than_its_pages() -> None:
 def test_a_checksum_is_never_the_number_that_says_there_is_none() -> None:
     content = np.arange(512, dtype=np.uint64).reshape(1, 512)
 
-    assert batches.checksum_of(content) == batches.checksum_of(content.reshape(-1)) > 0
+    assert batches.page_checksum(content) == batches.page_checksum(content.reshape(-1)) > 0
     content[0, 511] = 7
-    assert batches.checksum_of(content) != batches.checksum_of(np.arange(512, dtype=np.uint64))
+    assert batches.page_checksum(content) != batches.page_checksum(np.arange(512, dtype=np.uint64))
 
 
 @given(st.binary(max_size=2 * batches.HEADER_BYTES))
@@ -199,7 +199,7 @@ def test_checksums_behind_pages_survive_the_wire_one_for_each_piece() -> None:
     for pages in (1, batches.PIECE_PAGES, batches.PIECE_PAGES + 1, batches.PAGES_MAX):
         sums = [2**64 - 1 - at for at in range(-(-pages // batches.PIECE_PAGES))]
 
-        data = batches.encode_sums(sums)
+        data = batches.encode_checksums(sums)
 
-        assert len(data) == batches.sums_bytes(pages)
-        assert batches.decode_sums(data) == sums
+        assert len(data) == batches.trailer_bytes(pages)
+        assert batches.decode_checksums(data) == sums

@@ -9,7 +9,7 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from agent.migration.stream.compression import LZ4, Packer, Unpacker, unpack_block
+from agent.migration.stream.compression import LZ4, Compressor, Decompressor, decompress_lz4
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 from tests.agent.migration.stream.contents import (
@@ -22,7 +22,7 @@ from tests.agent.migration.stream.contents import (
 
 
 def pack(content: Content, level: int = 1) -> bytes:
-    payload = Packer().pack(content, level)
+    payload = Compressor().compress(content, level)
     assert payload is not None
     return payload
 
@@ -30,73 +30,73 @@ def pack(content: Content, level: int = 1) -> bytes:
 @pytest.mark.parametrize("level", [1, 3, 19])
 def test_what_was_packed_comes_back(level: int) -> None:
     content = text_pages(16)
-    out = Unpacker().unpack(memoryview(pack(content, level)), len(content))
+    out = Decompressor().decompress(memoryview(pack(content, level)), len(content))
     assert np.array_equal(out, content)
 
 
 @given(st.integers(1, 8), st.integers(0, 2**32))
 def test_pages_with_some_text_in_them_come_back(pages: int, seed: int) -> None:
     content = half_random(pages, seed)
-    out = Unpacker().unpack(memoryview(pack(content)), len(content))
+    out = Decompressor().decompress(memoryview(pack(content)), len(content))
     assert np.array_equal(out, content)
 
 
 @pytest.mark.parametrize("level", [LZ4, 1])
 def test_random_pages_are_better_sent_as_they_are(level: int) -> None:
-    assert Packer().pack(random_pages(64), level) is None
+    assert Compressor().compress(random_pages(64), level) is None
 
 
 @given(st.integers(1, 8), st.integers(0, 2**32))
 def test_a_block_comes_back(pages: int, seed: int) -> None:
     content = half_random(pages, seed)
-    out = unpack_block(memoryview(pack(content, LZ4)), len(content))
+    out = decompress_lz4(memoryview(pack(content, LZ4)), len(content))
     assert np.array_equal(out, content)
 
 
 @pytest.mark.parametrize("pages", [15, 17])
 def test_a_block_of_other_pages_than_announced_is_refused(pages: int) -> None:
     with pytest.raises(BadBatch):
-        unpack_block(memoryview(pack(text_pages(16), LZ4)), pages)
+        decompress_lz4(memoryview(pack(text_pages(16), LZ4)), pages)
 
 
 @given(st.binary(min_size=1, max_size=200))
 def test_a_block_from_an_enemy_is_refused_or_fills_the_pages(payload: bytes) -> None:
     """It says nothing of its length, so no more is ever allocated than the pages take."""
     with contextlib.suppress(BadBatch):
-        assert unpack_block(memoryview(payload), 1).nbytes == PAGE_BYTES
+        assert decompress_lz4(memoryview(payload), 1).nbytes == PAGE_BYTES
 
 
 def test_one_packer_serves_many_batches_and_levels() -> None:
-    packer, unpacker = Packer(), Unpacker()
+    packer, unpacker = Compressor(), Decompressor()
     for number in range(6):
         content = half_random(4, number)
-        payload = packer.pack(content, 1 + number % 3)
+        payload = packer.compress(content, 1 + number % 3)
         assert payload is not None
-        out = unpacker.unpack(memoryview(payload), len(content))
+        out = unpacker.decompress(memoryview(payload), len(content))
         assert np.array_equal(out, content)
 
 
 @pytest.mark.parametrize("pages", [15, 17])
 def test_a_frame_of_other_pages_than_announced_is_refused(pages: int) -> None:
     with pytest.raises(BadBatch, match=f"does not match {pages} pages"):
-        Unpacker().unpack(memoryview(pack(text_pages(16))), pages)
+        Decompressor().decompress(memoryview(pack(text_pages(16))), pages)
 
 
 def test_bytes_behind_the_frame_are_refused() -> None:
     with pytest.raises(BadBatch):
-        Unpacker().unpack(memoryview(pack(text_pages(4)) + b"x"), 4)
+        Decompressor().decompress(memoryview(pack(text_pages(4)) + b"x"), 4)
 
 
 def test_a_second_frame_behind_the_first_is_refused() -> None:
     with pytest.raises(BadBatch):
-        Unpacker().unpack(memoryview(pack(text_pages(4)) * 2), 4)
+        Decompressor().decompress(memoryview(pack(text_pages(4)) * 2), 4)
 
 
 def test_a_frame_that_does_not_say_its_size_is_refused() -> None:
     content = text_pages(4)
     silent = zstandard.ZstdCompressor(write_content_size=False).compress(content.tobytes())
     with pytest.raises(BadBatch):
-        Unpacker().unpack(memoryview(silent), 4)
+        Decompressor().decompress(memoryview(silent), 4)
 
 
 def test_a_frame_that_wants_a_dictionary_is_refused() -> None:
@@ -105,7 +105,7 @@ def test_a_frame_that_wants_a_dictionary_is_refused() -> None:
     dictionary = zstandard.train_dictionary(8192, samples)
     packed = zstandard.ZstdCompressor(dict_data=dictionary).compress(content.tobytes())
     with pytest.raises(BadBatch, match="dictionary"):
-        Unpacker().unpack(memoryview(packed), 8)
+        Decompressor().decompress(memoryview(packed), 8)
 
 
 def test_a_bomb_is_refused_before_anything_is_allocated_for_it() -> None:
@@ -114,7 +114,7 @@ def test_a_bomb_is_refused_before_anything_is_allocated_for_it() -> None:
     tracemalloc.start()
     try:
         with pytest.raises(BadBatch):
-            Unpacker().unpack(memoryview(bomb), 4)
+            Decompressor().decompress(memoryview(bomb), 4)
         assert tracemalloc.get_traced_memory()[1] < 1024 * 1024
     finally:
         tracemalloc.stop()
@@ -128,13 +128,13 @@ def test_a_frame_that_lies_about_its_size_gives_no_page_too_many() -> None:
     at = bytes(bomb).index((64 * 1024 * 1024).to_bytes(4, "little"))
     bomb[at : at + 4] = (4 * PAGE_BYTES).to_bytes(4, "little")
     with pytest.raises(BadBatch):
-        Unpacker().unpack(memoryview(bomb), 4)
+        Decompressor().decompress(memoryview(bomb), 4)
 
 
 def unpacked(payload: bytes | bytearray, pages: int) -> Content | None:
     """What came of it; None if it was refused. Nothing else may happen."""
     try:
-        out = Unpacker().unpack(memoryview(payload), pages)
+        out = Decompressor().decompress(memoryview(payload), pages)
     except BadBatch:
         return None
     assert out.shape == empty(pages).shape

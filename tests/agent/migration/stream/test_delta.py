@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.memory.page_runs import Content
-from agent.migration.stream.delta import PAGE_WORDS, apply, difference
+from agent.migration.stream.delta import PAGE_WORDS, apply_delta, encode_delta
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES
 from tests.agent.migration.stream.contents import empty, random_pages
@@ -47,8 +47,8 @@ def changed(old: Content, some: list[Change]) -> Content:
 def test_it_says_what_a_plain_loop_says(some: list[Change]) -> None:
     old = random_pages(5)
     new = changed(old, some)
-    delta = difference(old, new)
-    assert delta.which.tolist() == [0, 1, 2, 3, 4]
+    delta = encode_delta(old, new)
+    assert delta.indexes.tolist() == [0, 1, 2, 3, 4]
     assert delta.payload == slow_payload(old, new)
 
 
@@ -57,7 +57,7 @@ def test_the_target_gets_what_the_source_has(some: list[Change]) -> None:
     old = random_pages(5)
     new = changed(old, some)
     there = old.copy()
-    apply(memoryview(difference(old, new).payload), there)
+    apply_delta(memoryview(encode_delta(old, new).payload), there)
     assert np.array_equal(there, new)
 
 
@@ -67,11 +67,11 @@ def test_pages_that_changed_too_much_are_left_to_others() -> None:
     new[1] += np.uint64(1)
     new[4, :300] ^= np.uint64(0xFFFF_FFFF)
     new[5, 7] = 1
-    delta = difference(old, new, 1024)
-    assert delta.which.tolist() == [0, 2, 3, 5]
-    some = old[delta.which]
-    apply(memoryview(delta.payload), some)
-    assert np.array_equal(some, new[delta.which])
+    delta = encode_delta(old, new, 1024)
+    assert delta.indexes.tolist() == [0, 2, 3, 5]
+    some = old[delta.indexes]
+    apply_delta(memoryview(delta.payload), some)
+    assert np.array_equal(some, new[delta.indexes])
 
 
 def test_only_what_fits_into_the_most_bytes_of_a_page_is_a_delta() -> None:
@@ -79,7 +79,7 @@ def test_only_what_fits_into_the_most_bytes_of_a_page_is_a_delta() -> None:
     new = old.copy()
     new[0, :20] = 2**64 - 1  # 2 bytes for the count, 11 for each word
     new[1, :21] = 2**64 - 1
-    assert difference(old, new, 2 + 20 * 11).which.tolist() == [0]
+    assert encode_delta(old, new, 2 + 20 * 11).indexes.tolist() == [0]
 
 
 def test_64_bytes_wherever_they_lie_take_less_than_fifteen_percent() -> None:
@@ -89,14 +89,14 @@ def test_64_bytes_wherever_they_lie_take_less_than_fifteen_percent() -> None:
     for page in new:
         places = generator.choice(PAGE_BYTES, 64, replace=False)
         page.view(np.uint8)[places] += np.uint8(1)
-    delta = difference(old, new)
-    assert len(delta.which) == 32
+    delta = encode_delta(old, new)
+    assert len(delta.indexes) == 32
     assert len(delta.payload) <= 0.07 * old.nbytes
 
 
 def test_all_words_new_are_no_delta_and_no_trouble() -> None:
-    delta = difference(random_pages(3, 1), random_pages(3, 2))
-    assert len(delta.which) == 0
+    delta = encode_delta(random_pages(3, 1), random_pages(3, 2))
+    assert len(delta.indexes) == 0
     assert delta.payload == b""
 
 
@@ -126,7 +126,7 @@ def test_a_wrong_list_of_changes_is_refused_and_changes_nothing(name: str) -> No
     pages = random_pages(2)
     before = pages.copy()
     with pytest.raises(BadBatch, match=why):
-        apply(data, pages)
+        apply_delta(data, pages)
     assert np.array_equal(pages, before)
 
 
@@ -136,7 +136,7 @@ def test_any_bytes_are_refused_or_change_these_pages_only(data: bytes, count: in
     around = random_pages(count + 2)
     before = around.copy()
     try:
-        apply(memoryview(data), around[1:-1])
+        apply_delta(memoryview(data), around[1:-1])
     except BadBatch:
         assert np.array_equal(around, before)
     assert np.array_equal(around[[0, -1]], before[[0, -1]])

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.migration.stream.token_bucket import LATENESS_S, TokenBucket, batch_pages
+from agent.migration.stream.token_bucket import CATCH_UP_MAX_S, TokenBucket, batch_pages
 from protocol.names import PAGE_BYTES
 
 MIB = 1 << 20
@@ -28,7 +28,7 @@ def sent_within(rate: int, batch_bytes: int, seconds: float, late_s: list[float]
 
 @given(
     st.integers(1 << 20, 2_000_000_000),
-    st.lists(st.floats(0, LATENESS_S * 0.9), min_size=1, max_size=9),
+    st.lists(st.floats(0, CATCH_UP_MAX_S * 0.9), min_size=1, max_size=9),
 )
 def test_what_leaves_in_a_second_is_within_two_hundredths_of_the_rate(
     rate: int, late_s: list[float]
@@ -38,7 +38,7 @@ def test_what_leaves_in_a_second_is_within_two_hundredths_of_the_rate(
     sent = sent_within(rate, batch_bytes, 1.0, late_s)
 
     # Up to the last batch, which is under way when the second ends, and one that came too late.
-    assert rate - 2 * batch_bytes - rate * LATENESS_S <= sent <= rate + batch_bytes
+    assert rate - 2 * batch_bytes - rate * CATCH_UP_MAX_S <= sent <= rate + batch_bytes
 
 
 def test_a_gigabit_in_batches_of_a_mebibyte_is_met_within_two_hundredths() -> None:
@@ -54,7 +54,7 @@ def test_a_long_pause_is_not_followed_by_a_burst() -> None:
     for _ in range(9):
         bucket.spend(100.0, MIB)
 
-    assert bucket.wait_s(100.0) == pytest.approx(9 * MIB / GIGABIT_BYTES_PER_S - LATENESS_S)
+    assert bucket.wait_s(100.0) == pytest.approx(9 * MIB / GIGABIT_BYTES_PER_S - CATCH_UP_MAX_S)
 
 
 def test_no_rate_is_no_limit() -> None:

@@ -21,18 +21,18 @@ def main(memory_fd: int, address: str) -> None:
     memory = VmMemory(memory_fd, MEMORY_BYTES).array
     adapter, pages = Adapter(address), ConnectionPages(memory)
     guest = Service(Workload("service"), memory, adapter)
-    adapter.make()
+    adapter.create()
     print("made", flush=True)
     while order := os.read(0, 16):
         if order == b"in\n":
-            adapter.plug_in(pages.stored, LEASE_S)
+            adapter.connect(pages.load, LEASE_S)
             print("in", flush=True)
             while not select.select([0], [], [], 0)[0]:
-                adapter.live(LEASE_S)
+                adapter.renew(LEASE_S)
                 if not guest.step(100):
                     select.select([0, adapter.fd], [], [], 0.1)
         else:
-            adapter.pull_out(pages.store, pages.room_bytes)
+            adapter.disconnect(pages.store, pages.room_bytes)
             print("out", flush=True)
 
 

@@ -17,11 +17,11 @@ import pytest
 
 from agent.guests.service import ConnectionPages, Service
 from agent.memory.io.guest_memory import VmMemory
-from agent.network.tcp_state import packed
+from agent.network.tcp_state import serialize_connections
 from hvlab._root import ROOT
 from lab.fabric.layout import Layout
 from lab.home import Home
-from lab.netns.entering import inside
+from lab.netns.namespaces import run_in_namespace
 from lab.topology.topology import parse_topology
 from protocol.names import VmName, Workload
 from tests.agent.network.io.service_host import MEMORY_BYTES
@@ -59,7 +59,7 @@ class Host:
                 text=True,
             )
 
-        self.process = inside(namespace, start)
+        self.process = run_in_namespace(namespace, start)
         self.hear("made")
 
     def order(self, word: str) -> None:
@@ -86,9 +86,9 @@ class Talk:
     heard: bytes = b""
     lines: int = 0
 
-    def say(self, words: bytes) -> None:
-        self.sock.sendall(words)
-        self.heard += words
+    def say(self, text: bytes) -> None:
+        self.sock.sendall(text)
+        self.heard += text
 
     def check(self) -> None:
         self.lines += 1
@@ -130,7 +130,7 @@ def client(layout: Layout) -> Talk:
     """Wires that were just made pass nothing at first."""
     until_s = time.monotonic() + PATIENCE_S
     while True:
-        sock = inside(layout.namespaces["clients"], socket.socket)
+        sock = run_in_namespace(layout.namespaces["clients"], socket.socket)
         sock.settimeout(PATIENCE_S)
         try:
             sock.connect((ADDRESS, PORT))
@@ -225,7 +225,7 @@ def test_who_left_while_the_vm_was_on_its_way_leaves_nothing_to_who_comes_next(
     wire: Layout, memory: VmMemory
 ) -> None:
     memory.array[1, :3] = 5
-    ConnectionPages(memory.array).store(packed((), (0,), 1 << 16)[0])
+    ConnectionPages(memory.array).store(serialize_connections((), (0,), 1 << 16)[0])
     with host(wire, "n1", memory) as first:
         first.order("in")
         newcomer = client(wire)
@@ -252,7 +252,7 @@ def test_a_host_that_is_frozen_ceases_to_answer_by_itself(wire: Layout, memory: 
 
 def answers(layout: Layout) -> bool:
     """Whether any kernel lets a client in."""
-    with inside(layout.namespaces["clients"], socket.socket) as sock:
+    with run_in_namespace(layout.namespaces["clients"], socket.socket) as sock:
         sock.settimeout(0.5)
         try:
             sock.connect((ADDRESS, PORT))

@@ -7,7 +7,7 @@ import pytest
 
 from agent.policies import BUILT_IN
 from agent.policies.io import loader
-from agent.policies.io.loader import policies_in, with_plug_ins
+from agent.policies.io.loader import load_policies, load_policy_file
 from protocol.errors import Refused
 
 GOOD = """
@@ -44,7 +44,7 @@ def written(folder: Path, text: str, name: str = "mine.py") -> Path:
 
 
 def test_a_file_brings_policies_that_can_be_asked_for_by_name(tmp_path: Path) -> None:
-    shelf = with_plug_ins([written(tmp_path, GOOD)])
+    shelf = load_policies([written(tmp_path, GOOD)])
 
     assert shelf.find("lab.two-rounds:rounds=5").__dict__ == {"rounds": 5}
     assert set(BUILT_IN.known) < set(shelf.known)
@@ -53,7 +53,7 @@ def test_a_file_brings_policies_that_can_be_asked_for_by_name(tmp_path: Path) ->
 @pytest.mark.parametrize(("text", "sentence"), BAD.items(), ids=lambda words: words[:40])
 def test_a_bad_file_is_refused_in_one_sentence(tmp_path: Path, text: str, sentence: str) -> None:
     with pytest.raises(Refused) as refused:
-        with_plug_ins([written(tmp_path, text)])
+        load_policies([written(tmp_path, text)])
 
     said = str(refused.value)
     assert sentence in said
@@ -65,9 +65,9 @@ def test_a_file_that_is_not_there_and_a_name_that_is_taken_are_refused(tmp_path:
     twice = [written(tmp_path, GOOD, "one.py"), written(tmp_path, GOOD, "two.py")]
 
     with pytest.raises(Refused, match=r"named 'lab\.two-rounds' already exists"):
-        with_plug_ins(twice)
+        load_policies(twice)
     with pytest.raises(Refused, match=r"cannot be read: No such file"):
-        policies_in(tmp_path / "none.py")
+        load_policy_file(tmp_path / "none.py")
 
 
 def test_a_package_that_cannot_be_used_costs_no_more_than_its_own_policy(
@@ -87,7 +87,7 @@ def test_a_package_that_cannot_be_used_costs_no_more_than_its_own_policy(
     written(told, f"[{loader.ENTRY_POINTS}]\n{lines}\n", "entry_points.txt")
     assert len(metadata.entry_points(group=loader.ENTRY_POINTS)) == 3
 
-    shelf = with_plug_ins([])
+    shelf = load_policies([])
 
     assert shelf.why_not("lab.two-rounds") is None
     assert "cannot be used: package_of_policies:Gone cannot be loaded: " in str(

@@ -5,32 +5,32 @@ from dataclasses import dataclass, field
 
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
-from agent.storage.csv.client_events import ClientAction, ClientEvent, Place
+from agent.storage.csv.client_events import ClientAction, ClientEvent, Placement
 from agent.storage.csvfs.extents import BLOCK_BYTES, Extent
 from protocol.disks import VolumeMode
 from protocol.names import Epoch, Incarnation, VmName
 
 ME, OTHER, THIRD = (Incarnation(name) for name in ("me-1", "other-1", "third-1"))
-FILE = client_events.FileWanted(1, "/vm1/disk.vhd", True, VmName("vm1"), Epoch(1))
+FILE = client_events.OpenRequested(1, "/vm1/disk.vhd", True, VmName("vm1"), Epoch(1))
 BLOCKS = 4
 EXTENTS = (Extent(100, BLOCKS, written=True),)
 
 
 def place(
     epoch: int, owner: Incarnation | None = OTHER, mode: VolumeMode = VolumeMode.DIRECT
-) -> Place:
-    return Place(Epoch(epoch), owner, mode, (("127.0.0.1", "127.0.0.2", 3344),))
+) -> Placement:
+    return Placement(Epoch(epoch), owner, mode, (("127.0.0.1", "127.0.0.2", 3344),))
 
 
-def usable(generation: int = 1) -> client_events.DiskSeen:
-    return client_events.DiskSeen(generation, is_usable=True)
+def usable(generation: int = 1) -> client_events.DiskAccessChanged:
+    return client_events.DiskAccessChanged(generation, is_usable=True)
 
 
-CUT = client_events.DiskSeen(1, is_usable=False, reason="The path was cut.")
+CUT = client_events.DiskAccessChanged(1, is_usable=False, reason="The path was cut.")
 
 
-def found(epoch: int, extents: tuple[Extent, ...] = EXTENTS) -> client_events.FileFound:
-    return client_events.FileFound(1, Epoch(epoch), 7, BLOCKS * BLOCK_BYTES, extents)
+def found(epoch: int, extents: tuple[Extent, ...] = EXTENTS) -> client_events.FileResolved:
+    return client_events.FileResolved(1, Epoch(epoch), 7, BLOCKS * BLOCK_BYTES, extents)
 
 
 MOVES = [
@@ -82,7 +82,7 @@ class Story:
             match action:
                 case client_events.GiveUpKey(generation):
                     self.gave_up = generation
-                case client_events.Reach() | client_events.HangUp():
+                case client_events.Connect() | client_events.Disconnect():
                     self.lose_link()
                 case client_events.Wake():
                     pass  # what waits asks again with the next step
@@ -113,11 +113,11 @@ class Story:
         for block, value in sorted(self.wanted.items()):
             if any(not f.is_zombie and f.block == block for f in self.flights):
                 continue
-            match self.made.way(1, block * BLOCK_BYTES, BLOCK_BYTES, writes=True):
-                case client_events.Straight(turn):
+            match self.made.route(1, block * BLOCK_BYTES, BLOCK_BYTES, writes=True):
+                case client_events.DirectIo(turn):
                     assert self.gave_up < self.generation
                     self.flights.append(Flight(block, value, turn, self.generation))
-                case client_events.ThroughOwner(turn):
+                case client_events.RedirectedIo(turn):
                     self.flights.append(Flight(block, value, turn, epoch=self.epoch))
 
     def lands(self, flight: Flight) -> bool:
@@ -164,14 +164,14 @@ class Story:
                 self.asked.remove(ask)
                 self.feed(client_events.Drained(turn))
                 return
-            case client_events.AskRedirect(turn, generation):
+            case client_events.RequestRedirect(turn, generation):
                 if 0 < self.registered <= generation:
                     self.registered = 0
                     self.flights = [f for f in self.flights if not self.is_aborted(f, generation)]
                 event: ClientEvent = client_events.RedirectAgreed(turn)
-            case client_events.AskDirect(turn):
+            case client_events.RequestDirect(turn):
                 event = client_events.DirectAgreed(turn)
-            case client_events.AskFile() | client_events.LookAgain():
+            case client_events.RequestOpen() | client_events.RefreshExtents():
                 event = found(self.epoch)
             case _:
                 self.asked.remove(ask)
@@ -185,7 +185,7 @@ class Story:
 
     def cut(self) -> None:
         self.is_cut = True
-        self.feed(client_events.DiskSeen(self.generation, is_usable=False, reason="cut"))
+        self.feed(client_events.DiskAccessChanged(self.generation, is_usable=False, reason="cut"))
 
     def heal(self) -> None:
         """What was given up is registered anew, under the next key and over fresh sessions."""
@@ -195,11 +195,11 @@ class Story:
         if self.registered != self.generation:
             self.flights = [f for f in self.flights if not f.generation]
             self.registered = self.generation
-        self.feed(client_events.DiskSeen(self.generation, is_usable=True))
+        self.feed(client_events.DiskAccessChanged(self.generation, is_usable=True))
 
     def change_mode(self, mode: VolumeMode) -> None:
         self.mode = mode
-        self.feed(client_events.Placed(place(self.epoch, mode=mode)))
+        self.feed(client_events.PlacementChanged(place(self.epoch, mode=mode)))
 
     def turn_mode(self) -> None:
         self.change_mode(self.random.choice([VolumeMode.DIRECT, VolumeMode.REDIRECTED]))
@@ -218,14 +218,16 @@ class Story:
             if self.random.random() < 0.5:
                 self.disk[flight.block] = flight.value
         self.is_linked = True
-        self.feed(client_events.OwnerReached(Epoch(self.epoch)))
+        self.feed(client_events.OwnerConnected(Epoch(self.epoch)))
 
     def owner(self) -> None:
         """The old one was fenced, or let its requests end, before there is another."""
         self.epoch += 1
         self.flights = [f for f in self.flights if f.generation]
         self.feed(
-            client_events.Placed(place(self.epoch, self.random.choice([OTHER, THIRD]), self.mode))
+            client_events.PlacementChanged(
+                place(self.epoch, self.random.choice([OTHER, THIRD]), self.mode)
+            )
         )
 
     def check(self) -> None:

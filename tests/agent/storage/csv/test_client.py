@@ -34,18 +34,18 @@ def client(*events: ClientEvent) -> tuple[VolumeClient, list[ClientAction]]:
 
 
 OPEN = (
-    client_events.Placed(place(1)),
+    client_events.PlacementChanged(place(1)),
     FILE,
     usable(),
-    client_events.OwnerReached(Epoch(1)),
+    client_events.OwnerConnected(Epoch(1)),
     found(1),
 )
 
 
 def direct() -> VolumeClient:
     made, _ = client(*OPEN)
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
     assert made.phase is Phase.DIRECT
     return made
 
@@ -53,23 +53,23 @@ def direct() -> VolumeClient:
 def redirected() -> VolumeClient:
     made = direct()
     made.handle(CUT)
-    made.handle(client_events.RedirectAgreed(made.turn))
+    made.handle(client_events.RedirectAgreed(made.mode_seq))
     assert made.phase is Phase.REDIRECTED
     return made
 
 
 def test_it_is_direct_once_the_owner_agreed() -> None:
     made, actions = client(*OPEN)
-    assert isinstance(made.way(1, 0, 512, writes=True), client_events.Wait)
+    assert isinstance(made.route(1, 0, 512, writes=True), client_events.Wait)
 
-    actions = made.handle(client_events.Drained(made.turn))
-    assert actions == [client_events.AskDirect(made.turn)]
-    actions = made.handle(client_events.DirectAgreed(made.turn))
+    actions = made.handle(client_events.Drained(made.mode_seq))
+    assert actions == [client_events.RequestDirect(made.mode_seq)]
+    actions = made.handle(client_events.DirectAgreed(made.mode_seq))
 
     assert client_events.Wake() in actions
-    assert client_events.Show(VolumeAccess.DIRECT, "") in actions
-    way = made.way(1, 0, 512, writes=True)
-    assert isinstance(way, client_events.Straight)
+    assert client_events.ReportAccess(VolumeAccess.DIRECT, "") in actions
+    way = made.route(1, 0, 512, writes=True)
+    assert isinstance(way, client_events.DirectIo)
     assert way.runs[0].disk_offset == 100 * BLOCK_BYTES
 
 
@@ -78,10 +78,13 @@ def test_a_lost_path_gives_the_key_up_before_the_owner_is_asked() -> None:
 
     actions = made.handle(CUT)
 
-    assert actions[:2] == [client_events.GiveUpKey(1), client_events.AskRedirect(made.turn, 1)]
-    assert isinstance(made.way(1, 0, 512, writes=True), client_events.Wait)
-    made.handle(client_events.RedirectAgreed(made.turn))
-    assert made.way(1, 0, 512, writes=True) == client_events.ThroughOwner(made.turn, 7)
+    assert actions[:2] == [
+        client_events.GiveUpKey(1),
+        client_events.RequestRedirect(made.mode_seq, 1),
+    ]
+    assert isinstance(made.route(1, 0, 512, writes=True), client_events.Wait)
+    made.handle(client_events.RedirectAgreed(made.mode_seq))
+    assert made.route(1, 0, 512, writes=True) == client_events.RedirectedIo(made.mode_seq, 7)
 
 
 def test_the_key_that_was_given_up_never_makes_it_direct_again() -> None:
@@ -89,20 +92,20 @@ def test_the_key_that_was_given_up_never_makes_it_direct_again() -> None:
 
     assert made.handle(usable(1)) == []
     assert made.phase is Phase.REDIRECTED
-    assert made.handle(usable(2)) == [client_events.Drain(made.turn)]
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    assert made.handle(usable(2)) == [client_events.Drain(made.mode_seq)]
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
     assert made.phase is Phase.DIRECT
 
 
 def test_a_failure_of_an_older_turn_changes_nothing() -> None:
     made = direct()
-    old = made.turn
+    old = made.mode_seq
     made.handle(CUT)
-    made.handle(client_events.RedirectAgreed(made.turn))
+    made.handle(client_events.RedirectAgreed(made.mode_seq))
     made.handle(usable(2))
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
 
     assert made.handle(client_events.IoFailed(old, "late")) == []
     assert made.phase is Phase.DIRECT
@@ -111,41 +114,49 @@ def test_a_failure_of_an_older_turn_changes_nothing() -> None:
 def test_a_failure_that_comes_after_the_owner_was_lost_still_costs_the_key() -> None:
     """The write may be on its way yet: it must be aborted before it is done again."""
     made = direct()
-    old = made.turn
+    old = made.mode_seq
     made.handle(client_events.OwnerLost(Epoch(1), "gone"))
     made.handle(client_events.IoFailed(old, "no answer"))
     made.handle(usable(1))
 
-    actions = made.handle(client_events.OwnerReached(Epoch(1)))
+    actions = made.handle(client_events.OwnerConnected(Epoch(1)))
 
-    assert actions[:2] == [client_events.GiveUpKey(1), client_events.AskRedirect(made.turn, 1)]
+    assert actions[:2] == [
+        client_events.GiveUpKey(1),
+        client_events.RequestRedirect(made.mode_seq, 1),
+    ]
 
 
 def test_a_failure_while_it_drains_costs_the_key_too() -> None:
     made = direct()
-    old = made.turn
+    old = made.mode_seq
     made.handle(client_events.OwnerLost(Epoch(1), "gone"))
-    assert made.handle(client_events.OwnerReached(Epoch(1))) == [client_events.Drain(made.turn)]
+    assert made.handle(client_events.OwnerConnected(Epoch(1))) == [
+        client_events.Drain(made.mode_seq)
+    ]
     made.handle(client_events.IoFailed(old, "no answer"))
 
-    actions = made.handle(client_events.Drained(made.turn))
+    actions = made.handle(client_events.Drained(made.mode_seq))
 
-    assert actions[:2] == [client_events.GiveUpKey(1), client_events.AskRedirect(made.turn, 1)]
+    assert actions[:2] == [
+        client_events.GiveUpKey(1),
+        client_events.RequestRedirect(made.mode_seq, 1),
+    ]
 
 
 def test_an_owner_whose_write_got_no_answer_gives_its_key_up() -> None:
     """Its disk may look well: still nobody knows what became of the write."""
     made, _ = client(
-        client_events.Placed(place(1, ME)),
+        client_events.PlacementChanged(place(1, ME)),
         FILE,
         usable(),
-        client_events.OwnerReached(Epoch(1)),
+        client_events.OwnerConnected(Epoch(1)),
         found(1),
     )
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
 
-    actions = made.handle(client_events.IoFailed(made.turn, "no answer"))
+    actions = made.handle(client_events.IoFailed(made.mode_seq, "no answer"))
 
     assert client_events.GiveUpKey(1) in actions
     assert made.access is VolumeAccess.QUEUED
@@ -157,109 +168,115 @@ def test_after_redirection_the_owner_is_asked_where_the_file_lies_by_now() -> No
     made = redirected()
     made.handle(found(1, (unwritten,)))
     made.handle(usable(2))
-    made.handle(client_events.Drained(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
 
-    actions = made.handle(client_events.DirectAgreed(made.turn))
+    actions = made.handle(client_events.DirectAgreed(made.mode_seq))
 
-    assert client_events.LookAgain(1, 7) in actions
-    assert isinstance(made.way(1, 0, 512, writes=False), client_events.Wait)
+    assert client_events.RefreshExtents(1, 7) in actions
+    assert isinstance(made.route(1, 0, 512, writes=False), client_events.Wait)
     assert client_events.Wake() in made.handle(found(1))
-    way = made.way(1, 0, 512, writes=False)
-    assert isinstance(way, client_events.Straight)
+    way = made.route(1, 0, 512, writes=False)
+    assert isinstance(way, client_events.DirectIo)
     assert way.runs[0].written
 
 
 def test_the_question_where_a_file_lies_is_asked_again_over_the_next_connection() -> None:
     made = redirected()
     made.handle(usable(2))
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
     made.handle(client_events.OwnerLost(Epoch(1), "gone"))
-    made.handle(client_events.OwnerReached(Epoch(1)))
-    made.handle(client_events.Drained(made.turn))
+    made.handle(client_events.OwnerConnected(Epoch(1)))
+    made.handle(client_events.Drained(made.mode_seq))
 
-    assert client_events.LookAgain(1, 7) in made.handle(client_events.DirectAgreed(made.turn))
+    assert client_events.RefreshExtents(1, 7) in made.handle(
+        client_events.DirectAgreed(made.mode_seq)
+    )
 
 
 def test_a_lost_owner_queues_until_a_higher_epoch() -> None:
     made = direct()
     actions = made.handle(client_events.OwnerLost(Epoch(1), "it is gone"))
-    assert client_events.Show(VolumeAccess.QUEUED, "it is gone") in actions
-    assert isinstance(made.way(1, 0, 512, writes=False), client_events.Wait)
+    assert client_events.ReportAccess(VolumeAccess.QUEUED, "it is gone") in actions
+    assert isinstance(made.route(1, 0, 512, writes=False), client_events.Wait)
 
-    assert made.handle(client_events.Placed(place(2, THIRD)))[0] == client_events.Reach(
+    assert made.handle(client_events.PlacementChanged(place(2, THIRD)))[0] == client_events.Connect(
         place(2, THIRD)
     )
-    assert made.handle(client_events.Placed(place(1))) == []
-    actions = made.handle(client_events.OwnerReached(Epoch(2)))
+    assert made.handle(client_events.PlacementChanged(place(1))) == []
+    actions = made.handle(client_events.OwnerConnected(Epoch(2)))
 
-    asked = [action for action in actions if isinstance(action, client_events.AskFile)]
+    asked = [action for action in actions if isinstance(action, client_events.RequestOpen)]
     assert [one.handle for one in asked] == [1]
-    assert isinstance(made.way(1, 0, 512, writes=False), client_events.Wait)
+    assert isinstance(made.route(1, 0, 512, writes=False), client_events.Wait)
     made.handle(found(2))
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
-    assert isinstance(made.way(1, 0, 512, writes=False), client_events.Straight)
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
+    assert isinstance(made.route(1, 0, 512, writes=False), client_events.DirectIo)
 
 
 def test_what_was_never_written_is_converted_before_a_write() -> None:
     made = direct()
     extents = (Extent(100, 2, written=True), Extent(300, 2))
-    made.handle(client_events.FileFound(1, Epoch(1), 8, 4 * BLOCK_BYTES, extents))
+    made.handle(client_events.FileResolved(1, Epoch(1), 8, 4 * BLOCK_BYTES, extents))
 
-    assert isinstance(made.way(1, 0, 2 * BLOCK_BYTES, writes=True), client_events.Straight)
-    assert made.way(1, 0, 3 * BLOCK_BYTES, writes=True) == client_events.ConvertFirst(made.turn, 8)
-    assert isinstance(made.way(1, 0, 3 * BLOCK_BYTES, writes=False), client_events.Straight)
+    assert isinstance(made.route(1, 0, 2 * BLOCK_BYTES, writes=True), client_events.DirectIo)
+    assert made.route(1, 0, 3 * BLOCK_BYTES, writes=True) == client_events.ConvertFirst(
+        made.mode_seq, 8
+    )
+    assert isinstance(made.route(1, 0, 3 * BLOCK_BYTES, writes=False), client_events.DirectIo)
 
 
 def test_an_answer_that_was_overtaken_does_not_turn_written_blocks_into_zeros() -> None:
     made = direct()
-    before = made.way(1, 0, BLOCK_BYTES, writes=False)
+    before = made.route(1, 0, BLOCK_BYTES, writes=False)
 
     made.handle(found(1, (Extent(100, BLOCKS),)))
 
-    assert made.way(1, 0, BLOCK_BYTES, writes=False) == before
-    assert isinstance(made.way(1, 0, BLOCK_BYTES, writes=True), client_events.Straight)
+    assert made.route(1, 0, BLOCK_BYTES, writes=False) == before
+    assert isinstance(made.route(1, 0, BLOCK_BYTES, writes=True), client_events.DirectIo)
 
 
 def test_a_disk_that_is_lost_stays_lost() -> None:
     made = direct()
-    made.handle(client_events.DiskSeen(1, is_usable=False, is_lost=True, reason="preempted"))
+    made.handle(
+        client_events.DiskAccessChanged(1, is_usable=False, is_lost=True, reason="preempted")
+    )
 
     made.handle(usable(2))
 
-    way = made.way(1, 0, 512, writes=True)
-    assert isinstance(way, client_events.Ended)
-    assert way.why is client_events.Never.DISK_LOST
+    way = made.route(1, 0, 512, writes=True)
+    assert isinstance(way, client_events.PermanentFailure)
+    assert way.cause is client_events.FailureCause.DISK_LOST
 
 
 def test_an_owner_without_a_path_waits_to_be_relieved() -> None:
     made, _ = client(
-        client_events.Placed(place(1, ME)),
+        client_events.PlacementChanged(place(1, ME)),
         FILE,
         usable(),
-        client_events.OwnerReached(Epoch(1)),
+        client_events.OwnerConnected(Epoch(1)),
         found(1),
     )
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
 
     actions = made.handle(CUT)
 
-    assert not any(isinstance(action, client_events.AskRedirect) for action in actions)
+    assert not any(isinstance(action, client_events.RequestRedirect) for action in actions)
     assert made.access is VolumeAccess.QUEUED
 
 
 def test_the_owner_itself_is_not_redirected_by_an_operator() -> None:
     made, _ = client(
-        client_events.Placed(place(1, ME, VolumeMode.REDIRECTED)),
+        client_events.PlacementChanged(place(1, ME, VolumeMode.REDIRECTED)),
         FILE,
         usable(),
-        client_events.OwnerReached(Epoch(1)),
+        client_events.OwnerConnected(Epoch(1)),
         found(1),
     )
-    made.handle(client_events.Drained(made.turn))
-    made.handle(client_events.DirectAgreed(made.turn))
+    made.handle(client_events.Drained(made.mode_seq))
+    made.handle(client_events.DirectAgreed(made.mode_seq))
     assert made.access is VolumeAccess.DIRECT
 
 
@@ -269,9 +286,9 @@ def states() -> dict[str, VolumeClient]:
     switching = direct()
     switching.handle(CUT)
     maintenance = direct()
-    maintenance.handle(client_events.Placed(place(1, mode=VolumeMode.MAINTENANCE)))
+    maintenance.handle(client_events.PlacementChanged(place(1, mode=VolumeMode.MAINTENANCE)))
     lost = direct()
-    lost.handle(client_events.KeyRefused(lost.turn, "preempted"))
+    lost.handle(client_events.KeyRefused(lost.mode_seq, "preempted"))
     draining, _ = client(*OPEN)
     return {
         "new": VolumeClient(ME),
@@ -286,20 +303,20 @@ def states() -> dict[str, VolumeClient]:
 
 
 EVENTS: list[ClientEvent] = [
-    client_events.Placed(place(1)),
-    client_events.Placed(place(2, THIRD)),
-    client_events.Placed(place(2, None)),
-    client_events.Placed(place(1, mode=VolumeMode.REDIRECTED)),
-    client_events.Placed(place(1, mode=VolumeMode.MAINTENANCE)),
-    client_events.Placed(place(1, mode=VolumeMode.OFFLINE)),
-    client_events.OwnerReached(Epoch(1)),
-    client_events.OwnerReached(Epoch(9)),
+    client_events.PlacementChanged(place(1)),
+    client_events.PlacementChanged(place(2, THIRD)),
+    client_events.PlacementChanged(place(2, None)),
+    client_events.PlacementChanged(place(1, mode=VolumeMode.REDIRECTED)),
+    client_events.PlacementChanged(place(1, mode=VolumeMode.MAINTENANCE)),
+    client_events.PlacementChanged(place(1, mode=VolumeMode.OFFLINE)),
+    client_events.OwnerConnected(Epoch(1)),
+    client_events.OwnerConnected(Epoch(9)),
     client_events.OwnerLost(Epoch(1), "gone"),
     client_events.OwnerLost(Epoch(9), "gone"),
     usable(1),
     usable(2),
     CUT,
-    client_events.DiskSeen(1, False, True, "lost"),
+    client_events.DiskAccessChanged(1, False, True, "lost"),
     client_events.IoFailed(0, "old"),
     client_events.KeyRefused(0, "old"),
     client_events.Drained(0),
@@ -309,7 +326,7 @@ EVENTS: list[ClientEvent] = [
     found(1),
     found(9),
     client_events.FileRefused(1, Epoch(1), "StaleEpoch", "older"),
-    client_events.FileLeft(1),
+    client_events.FileClosed(1),
 ]
 
 
@@ -320,15 +337,15 @@ def test_every_state_takes_every_event(state: str, event: ClientEvent) -> None:
 
     made.handle(event)
 
-    way = made.way(1, 0, 512, writes=True)
+    way = made.route(1, 0, 512, writes=True)
     if made.phase is Phase.REDIRECTED:
-        assert not isinstance(way, client_events.Straight | client_events.ConvertFirst)
+        assert not isinstance(way, client_events.DirectIo | client_events.ConvertFirst)
     elif made.phase is not Phase.DIRECT:
-        assert isinstance(way, client_events.Wait | client_events.Ended)
+        assert isinstance(way, client_events.Wait | client_events.PermanentFailure)
     else:
         assert made.disk.is_usable
-        assert made.place is not None
-        assert made.place.owner is not None
+        assert made.placement is not None
+        assert made.placement.owner is not None
 
 
 # ---- Random histories: no acknowledged write is lost
@@ -338,7 +355,7 @@ def test_every_state_takes_every_event(state: str, event: ClientEvent) -> None:
 @given(st.integers(0, 2**32))
 def test_no_acknowledged_write_is_lost_whatever_happens_to_paths_and_owners(seed: int) -> None:
     story = Story(random.Random(seed))
-    story.feed(client_events.Placed(place(1)))
+    story.feed(client_events.PlacementChanged(place(1)))
     story.feed(FILE)
     story.feed(usable(1))
     story.relink()

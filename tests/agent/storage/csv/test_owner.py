@@ -10,11 +10,11 @@ from agent.storage.csv.owner import (
     NOT_REDIRECTED,
     OwnerPhase,
     VolumeOwner,
-    keys_of_lives,
+    keys_to_fence,
 )
 from agent.storage.csv.owner_events import OwnerAction, OwnerEvent
 from protocol import messages
-from protocol.disks import GENERATION_LAST, FencedLife, RegistrationKey, registration_key
+from protocol.disks import GENERATION_LAST, FenceTarget, RegistrationKey, registration_key
 from protocol.messages import VolumeRequest
 from protocol.names import ClusterId, Epoch, Incarnation, VolumeName
 
@@ -28,13 +28,13 @@ OPEN = messages.OpenFile(2, "/x", False, "", Epoch(0))  # type: ignore[arg-type]
 
 def fresh(volume: str = VOLUME) -> VolumeOwner:
     owner = VolumeOwner(CLUSTER, ME, KEY, Epoch(3), {ME, B})
-    assert owner.begin(VolumeName(volume)) == [owner_events.LookAtReservation()]
+    assert owner.start(VolumeName(volume)) == [owner_events.ReadReservation()]
     return owner
 
 
 def owned(volume: str = VOLUME) -> VolumeOwner:
     owner = fresh(volume)
-    owner.handle(owner_events.ReservationSeen(KEY, (KEY, KEY_B)))
+    owner.handle(owner_events.ReservationRead(KEY, (KEY, KEY_B)))
     if volume:
         owner.handle(owner_events.Mounted(()))
     assert owner.phase is OwnerPhase.OWNED
@@ -43,12 +43,12 @@ def owned(volume: str = VOLUME) -> VolumeOwner:
 
 def with_client(life: Incarnation = B) -> VolumeOwner:
     owner = owned()
-    owner.handle(owner_events.ClientCame(life))
+    owner.handle(owner_events.ClientAttached(life))
     return owner
 
 
 def denied(owner: VolumeOwner, life: Incarnation, request: VolumeRequest) -> str:
-    refusal = owner.admits(life, request, has_lease=True)
+    refusal = owner.check_request(life, request, has_lease=True)
     return "" if refusal is None else refusal.code
 
 
@@ -58,7 +58,7 @@ def denied(owner: VolumeOwner, life: Incarnation, request: VolumeRequest) -> str
         (None, owner_events.Reserve()),
         (KEY, owner_events.Mount()),
         (KEY_B, owner_events.Mount()),
-        (KEY_C, owner_events.TakeReservation(KEY_C)),
+        (KEY_C, owner_events.PreemptReservation(KEY_C)),
     ],
     ids=["nobody", "itself", "a member", "who was fenced"],
 )
@@ -67,35 +67,35 @@ def test_the_reservation_is_taken_only_from_who_is_no_member(
 ) -> None:
     owner = fresh()
 
-    assert owner.handle(owner_events.ReservationSeen(holder, (KEY, KEY_B, KEY_C))) == [then]  # type: ignore[arg-type]
+    assert owner.handle(owner_events.ReservationRead(holder, (KEY, KEY_B, KEY_C))) == [then]  # type: ignore[arg-type]
 
 
 def test_who_is_not_registered_owns_nothing() -> None:
     owner = fresh()
 
-    (word,) = owner.handle(owner_events.ReservationSeen(None, (KEY_B,)))
+    (word,) = owner.handle(owner_events.ReservationRead(None, (KEY_B,)))
 
-    assert isinstance(word, owner_events.SayTaken)
+    assert isinstance(word, owner_events.ReportAcquired)
     assert word.reason
     assert owner.phase is OwnerPhase.OVER
 
 
 def test_grants_of_who_has_no_key_are_forgotten_at_the_mount() -> None:
     owner = fresh()
-    owner.handle(owner_events.ReservationSeen(KEY, (KEY, KEY_B)))
+    owner.handle(owner_events.ReservationRead(KEY, (KEY, KEY_B)))
 
     actions = owner.handle(owner_events.Mounted((B, C)))
 
-    assert actions == [owner_events.ForgetHolder(C), owner_events.SayTaken()]
+    assert actions == [owner_events.RevokeGrants(C), owner_events.ReportAcquired()]
 
 
 def test_a_disk_without_a_volume_is_owned_without_a_mount_and_mounted_later() -> None:
     owner = owned("")
-    assert owner.comes_in(B) is not None
+    assert owner.check_attach(B) is not None
 
     assert owner.handle(owner_events.OwnOrdered(VOLUME)) == [owner_events.Mount()]
-    assert owner.handle(owner_events.Mounted(())) == [owner_events.SayTaken()]
-    assert owner.comes_in(B) is None
+    assert owner.handle(owner_events.Mounted(())) == [owner_events.ReportAcquired()]
+    assert owner.check_attach(B) is None
 
 
 def test_a_volume_that_is_removed_is_unmounted_and_its_disk_stays() -> None:
@@ -104,7 +104,7 @@ def test_a_volume_that_is_removed_is_unmounted_and_its_disk_stays() -> None:
     actions = owner.handle(owner_events.OwnOrdered(VolumeName("")))
     assert actions[-1] == owner_events.Quiesce()
     assert owner.handle(owner_events.Quiesced()) == [owner_events.Unmount(clear=False)]
-    assert owner.handle(owner_events.Unmounted()) == [owner_events.SayTaken()]
+    assert owner.handle(owner_events.Unmounted()) == [owner_events.ReportAcquired()]
 
     assert owner.phase is OwnerPhase.OWNED
     assert not owner.is_mounted
@@ -115,10 +115,10 @@ def test_a_release_lets_requests_end_before_it_is_told() -> None:
 
     actions = owner.handle(owner_events.ReleaseOrdered(clear=True))
 
-    assert [type(action) for action in actions] == [owner_events.Drop, owner_events.Quiesce]
+    assert [type(action) for action in actions] == [owner_events.DropClient, owner_events.Quiesce]
     assert denied(owner, B, OPEN) == NOT_OWNER
     assert owner.handle(owner_events.Quiesced()) == [owner_events.Unmount(clear=True)]
-    assert owner.handle(owner_events.Unmounted()) == [owner_events.SayGiven(is_clean=True)]
+    assert owner.handle(owner_events.Unmounted()) == [owner_events.ReportReleased(is_clean=True)]
 
 
 def test_a_fault_ends_it_uncleanly_and_once() -> None:
@@ -126,7 +126,7 @@ def test_a_fault_ends_it_uncleanly_and_once() -> None:
 
     actions = owner.handle(owner_events.Faulted("the path was cut"))
 
-    assert actions[-1] == owner_events.SayGiven(False, "the path was cut")
+    assert actions[-1] == owner_events.ReportReleased(False, "the path was cut")
     assert owner.handle(owner_events.Faulted("again")) == []
     assert denied(owner, B, OPEN) == NOT_OWNER
 
@@ -135,44 +135,51 @@ def test_redirected_data_is_served_only_after_the_keys_are_gone() -> None:
     owner = with_client()
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
 
-    assert owner.handle(owner_events.RedirectWanted(B, 1, 5)) == [owner_events.RemoveKeys(B, 1, 5)]
+    assert owner.handle(owner_events.RedirectRequested(B, 1, 5)) == [
+        owner_events.RemoveKeys(B, 1, 5)
+    ]
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
-    assert owner.handle(owner_events.KeysRemoved(B, 1, 5)) == [owner_events.Answer(5)]
+    assert owner.handle(owner_events.KeysRemoved(B, 1, 5)) == [owner_events.ReplyToClient(5)]
 
     assert denied(owner, B, WRITE) == ""
-    assert owner.handle(owner_events.DirectWanted(B, 6)) == [owner_events.Answer(6)]
+    assert owner.handle(owner_events.DirectRequested(B, 6)) == [owner_events.ReplyToClient(6)]
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
 
 
 def test_keys_that_stay_leave_the_client_without_redirection() -> None:
     owner = with_client()
-    owner.handle(owner_events.RedirectWanted(B, 1, 5))
+    owner.handle(owner_events.RedirectRequested(B, 1, 5))
 
-    assert owner.handle(owner_events.KeysStayed(B, 5, "no path")) == [
-        owner_events.Answer(5, "no path")
+    assert owner.handle(owner_events.KeyRemovalFailed(B, 5, "no path")) == [
+        owner_events.ReplyToClient(5, "no path")
     ]
     assert denied(owner, B, WRITE) == NOT_REDIRECTED
 
 
 def test_a_generation_that_is_gone_is_not_removed_again() -> None:
     owner = with_client()
-    owner.handle(owner_events.RedirectWanted(B, 1, 5))
+    owner.handle(owner_events.RedirectRequested(B, 1, 5))
     owner.handle(owner_events.KeysRemoved(B, 1, 5))
-    owner.handle(owner_events.DirectWanted(B, 6))
+    owner.handle(owner_events.DirectRequested(B, 6))
 
-    assert owner.handle(owner_events.RedirectWanted(B, 1, 7)) == [owner_events.Answer(7)]
-    assert owner.handle(owner_events.RedirectWanted(B, 2, 8)) == [owner_events.RemoveKeys(B, 2, 8)]
+    assert owner.handle(owner_events.RedirectRequested(B, 1, 7)) == [owner_events.ReplyToClient(7)]
+    assert owner.handle(owner_events.RedirectRequested(B, 2, 8)) == [
+        owner_events.RemoveKeys(B, 2, 8)
+    ]
 
 
 def test_a_whole_life_that_is_fenced_is_served_no_more_and_some_generations_are() -> None:
     owner = with_client()
-    assert owner.handle(owner_events.LivesFenced((FencedLife(B, 1),))) == []
+    assert owner.handle(owner_events.FenceOrdered((FenceTarget(B, 1),))) == []
     assert denied(owner, B, OPEN) == ""
-    owner.handle(owner_events.RedirectWanted(B, 1, 5))
+    owner.handle(owner_events.RedirectRequested(B, 1, 5))
 
-    actions = owner.handle(owner_events.LivesFenced((FencedLife(B, GENERATION_LAST),)))
+    actions = owner.handle(owner_events.FenceOrdered((FenceTarget(B, GENERATION_LAST),)))
 
-    assert [type(action) for action in actions] == [owner_events.Answer, owner_events.Drop]
+    assert [type(action) for action in actions] == [
+        owner_events.ReplyToClient,
+        owner_events.DropClient,
+    ]
     assert denied(owner, B, OPEN) == FENCED
     owner.handle(owner_events.KeysRemoved(B, 1, 5))
     assert denied(owner, B, WRITE) == FENCED
@@ -181,25 +188,25 @@ def test_a_whole_life_that_is_fenced_is_served_no_more_and_some_generations_are(
 def test_grants_stand_until_the_keys_of_who_has_them_are_gone() -> None:
     """What they cover would be given to another file while that node can still write there."""
     owner = with_client()
-    whole = (FencedLife(B, GENERATION_LAST), FencedLife(C, 3))
-    assert owner_events.ForgetHolder(B) not in owner.handle(owner_events.LivesFenced(whole))
+    whole = (FenceTarget(B, GENERATION_LAST), FenceTarget(C, 3))
+    assert owner_events.RevokeGrants(B) not in owner.handle(owner_events.FenceOrdered(whole))
 
-    assert owner.handle(owner_events.LivesGone(whole)) == [owner_events.ForgetHolder(B)]
+    assert owner.handle(owner_events.FenceCompleted(whole)) == [owner_events.RevokeGrants(B)]
 
 
 def test_a_mount_that_was_cut_short_is_an_unclean_end_and_a_refused_one_is_none() -> None:
     """Its writes could still come when the next owner has begun."""
     for is_refusal in (False, True):
         owner = fresh()
-        owner.handle(owner_events.ReservationSeen(KEY, (KEY,)))
+        owner.handle(owner_events.ReservationRead(KEY, (KEY,)))
         assert owner.phase is OwnerPhase.MOUNTING
 
         (word,) = owner.handle(owner_events.Faulted("so it is", is_refusal))
 
         expected = (
-            owner_events.SayTaken("so it is")
+            owner_events.ReportAcquired("so it is")
             if is_refusal
-            else owner_events.SayGiven(False, "so it is")
+            else owner_events.ReportReleased(False, "so it is")
         )
         assert word == expected
 
@@ -209,14 +216,14 @@ def test_who_is_not_in_the_view_is_dropped_and_not_let_in() -> None:
 
     actions = owner.handle(owner_events.MembersChanged(frozenset({ME})))
 
-    assert [type(action) for action in actions] == [owner_events.Drop]
-    assert owner.comes_in(B) is not None
+    assert [type(action) for action in actions] == [owner_events.DropClient]
+    assert owner.check_attach(B) is not None
 
 
 def test_without_a_lease_nobody_is_served() -> None:
     owner = with_client()
 
-    refusal = owner.admits(B, OPEN, has_lease=False)
+    refusal = owner.check_request(B, OPEN, has_lease=False)
 
     assert refusal is not None
     assert refusal.code == NO_LEASE
@@ -225,25 +232,25 @@ def test_without_a_lease_nobody_is_served() -> None:
 EVENTS: list[OwnerEvent] = [
     owner_events.OwnOrdered(VOLUME),
     owner_events.OwnOrdered(VolumeName("")),
-    owner_events.ReservationSeen(None, (KEY,)),
+    owner_events.ReservationRead(None, (KEY,)),
     owner_events.Reserved(),
     owner_events.Mounted((B, C)),
     owner_events.Faulted("broken"),
     owner_events.ReleaseOrdered(False),
     owner_events.Quiesced(),
     owner_events.Unmounted(),
-    owner_events.ClientCame(B),
-    owner_events.RedirectWanted(B, 1, 1),
-    owner_events.DirectWanted(B, 2),
+    owner_events.ClientAttached(B),
+    owner_events.RedirectRequested(B, 1, 1),
+    owner_events.DirectRequested(B, 2),
     owner_events.KeysRemoved(B, 1, 1),
-    owner_events.KeysStayed(B, 1, "no path"),
-    owner_events.LivesFenced((FencedLife(B),)),
+    owner_events.KeyRemovalFailed(B, 1, "no path"),
+    owner_events.FenceOrdered((FenceTarget(B),)),
     owner_events.MembersChanged(frozenset({ME})),
 ]
 PATHS: dict[OwnerPhase, list[OwnerEvent]] = {
     OwnerPhase.RESERVING: [],
-    OwnerPhase.MOUNTING: [owner_events.ReservationSeen(KEY, (KEY,))],
-    OwnerPhase.OWNED: [owner_events.ReservationSeen(KEY, (KEY,)), owner_events.Mounted(())],
+    OwnerPhase.MOUNTING: [owner_events.ReservationRead(KEY, (KEY,))],
+    OwnerPhase.OWNED: [owner_events.ReservationRead(KEY, (KEY,)), owner_events.Mounted(())],
 }
 PATHS[OwnerPhase.QUIESCING] = [*PATHS[OwnerPhase.OWNED], owner_events.ReleaseOrdered(False)]
 PATHS[OwnerPhase.UNMOUNTING] = [*PATHS[OwnerPhase.QUIESCING], owner_events.Quiesced()]
@@ -260,7 +267,7 @@ def test_every_phase_takes_every_event(phase: OwnerPhase, event: OwnerEvent) -> 
 
     actions = owner.handle(event)
 
-    words = [one for one in actions if isinstance(one, owner_events.SayGiven)]
+    words = [one for one in actions if isinstance(one, owner_events.ReportReleased)]
     assert len(words) <= 1
     assert (owner.phase is OwnerPhase.OVER) >= bool(words)
     if phase is OwnerPhase.OVER:
@@ -272,8 +279,8 @@ def test_every_phase_takes_every_event(phase: OwnerPhase, event: OwnerEvent) -> 
 def test_only_keys_of_the_fenced_lives_go_each_up_to_its_generation() -> None:
     older, newer = registration_key(CLUSTER, C, 1), registration_key(CLUSTER, C, 2)
     stranger = RegistrationKey(b"backup0\x00")
-    lives = (FencedLife(B, GENERATION_LAST), FencedLife(C, 1))
+    lives = (FenceTarget(B, GENERATION_LAST), FenceTarget(C, 1))
 
-    found = keys_of_lives(CLUSTER, lives, (KEY, KEY_B, older, newer, stranger))
+    found = keys_to_fence(CLUSTER, lives, (KEY, KEY_B, older, newer, stranger))
     assert found == [KEY_B, older]
-    assert keys_of_lives(ClusterId("c2"), lives, (KEY_B, older)) == []
+    assert keys_to_fence(ClusterId("c2"), lives, (KEY_B, older)) == []

@@ -1,17 +1,17 @@
 import pytest
 
-from agent.storage.csv.vhd import SIZE_BYTES_MAX, footer, geometry, parse
+from agent.storage.csv.vhd import SIZE_BYTES_MAX, build_footer, geometry, parse_footer
 from agent.storage.errors import BadRange, Damaged
 
 UUID = b"0123456789abcdef"
 
 
 def test_what_was_built_is_read_again() -> None:
-    content = footer(10 << 30, UUID, 1_700_000_000.9)
+    content = build_footer(10 << 30, UUID, 1_700_000_000.9)
 
     assert len(content) == 512
     assert content[:8] == b"conectix"
-    found = parse(content)
+    found = parse_footer(content)
     assert (found.size_bytes, found.uuid, found.created_s) == (10 << 30, UUID, 1_700_000_000)
     assert (found.cylinders, found.heads, found.sectors) == geometry(10 << 30)
 
@@ -26,22 +26,22 @@ def test_no_geometry_is_larger_than_its_disk_or_than_its_fields(size_mib: int) -
 
 
 def test_any_broken_byte_is_found_or_says_nothing() -> None:
-    content = footer(1 << 20, UUID, 0)
+    content = build_footer(1 << 20, UUID, 0)
     for place in range(512):
         broken = bytearray(content)
         broken[place] ^= 0x55
         with pytest.raises(Damaged):
-            parse(bytes(broken))
+            parse_footer(bytes(broken))
 
 
 def test_other_kinds_and_other_files_are_refused() -> None:
     with pytest.raises(Damaged, match="does not end with"):
-        parse(bytes(512))
+        parse_footer(bytes(512))
     with pytest.raises(Damaged, match="does not end with"):
-        parse(b"conectix")
+        parse_footer(b"conectix")
 
 
 @pytest.mark.parametrize("size", [0, -512, 511, SIZE_BYTES_MAX + 512])
 def test_sizes_that_no_virtual_disk_has_are_refused(size: int) -> None:
     with pytest.raises(BadRange, match="multiple of 512"):
-        footer(size, UUID, 0)
+        build_footer(size, UUID, 0)

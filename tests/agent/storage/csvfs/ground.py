@@ -9,7 +9,7 @@ from agent.storage.csvfs import fsck, mkfs
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.csvfs.layout import HEAD_BLOCKS, Superblock, read_superblock
-from agent.storage.csvfs.recovery import Mounted, mount
+from agent.storage.csvfs.recovery import MountResult, mount
 from agent.storage.csvfs.transaction import Transaction, Write, Zero
 
 BLOCKS = 140
@@ -38,7 +38,7 @@ def carry_out(image: Image, transaction: Transaction) -> None:
 
 def formatted(superblock: Superblock = SMALL) -> Image:
     image = bytearray(superblock.blocks * BLOCK_BYTES)
-    carry_out(image, mkfs.laid_out(superblock))
+    carry_out(image, mkfs.empty_volume_transaction(superblock))
     return image
 
 
@@ -50,7 +50,7 @@ def parts(image: Image) -> tuple[bytes, bytes, int]:
     return head, bytes(image[area.start * BLOCK_BYTES : area.end * BLOCK_BYTES]), blocks
 
 
-def mounted(image: Image, epoch: int) -> Mounted:
+def mounted(image: Image, epoch: int) -> MountResult:
     """Only looks: the transaction of the mount is not carried out."""
     head, area, blocks = parts(image)
     return mount(head, area, epoch, blocks)

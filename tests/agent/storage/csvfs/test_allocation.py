@@ -20,7 +20,7 @@ def test_any_taking_and_giving_agrees_with_a_set_of_blocks() -> None:
     for _ in range(3000):
         if held and chance.random() < 0.5:
             back = held.pop(chance.randrange(len(held)))
-            free.give(back)
+            free.release(back)
             obvious |= blocks(back)
         else:
             wanted = chance.randrange(1, 30)
@@ -29,7 +29,7 @@ def test_any_taking_and_giving_agrees_with_a_set_of_blocks() -> None:
                     free.choose(wanted)
                 continue
             taken = free.choose(wanted, chance.choice([None, 10, 50]))
-            free.take(taken)
+            free.allocate(taken)
             assert total_blocks(taken) == wanted
             assert blocks(taken) <= obvious
             obvious -= blocks(taken)
@@ -52,12 +52,12 @@ def test_what_is_not_free_cannot_be_taken() -> None:
 
     for wrong in (Extent(20, 1), Extent(18, 4), Extent(5, 6), Extent(109, 2)):
         with pytest.raises(Damaged, match="not free"):
-            free.take([wrong])
+            free.allocate([wrong])
 
 
 def test_blocks_given_back_twice_are_our_bug() -> None:
     with pytest.raises(AssertionError, match="double free"):
-        FreeSpace(WHOLE).give([Extent(20, 1)])
+        FreeSpace(WHOLE).release([Extent(20, 1)])
 
 
 def test_extents_outside_of_the_disk_make_nothing_free() -> None:

@@ -2,8 +2,8 @@ import pytest
 
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.filesystem import Filesystem
-from agent.storage.csvfs.layout import planned
-from agent.storage.csvfs.mkfs import laid_out
+from agent.storage.csvfs.layout import plan_layout
+from agent.storage.csvfs.mkfs import empty_volume_transaction
 from agent.storage.csvfs.recovery import mount
 from agent.storage.errors import (
     BadName,
@@ -52,9 +52,9 @@ def test_a_new_file_has_all_its_blocks_and_none_of_them_written(filesystem: File
 
 
 def test_a_file_of_10_gib_costs_one_block_of_journal_in_each_mirror() -> None:
-    big = planned(3 << 20, b"u" * 16, "Big", 1)
+    big = plan_layout(3 << 20, b"u" * 16, "Big", 1)
     metadata = bytearray(big.metadata.end * BLOCK_BYTES)
-    carry_out(metadata, laid_out(big))
+    carry_out(metadata, empty_volume_transaction(big))
     area = bytes(metadata[big.metadata.start * BLOCK_BYTES :])
     filesystem = mount(bytes(metadata[: 16 * BLOCK_BYTES]), area, 1, big.blocks).filesystem
 
@@ -128,7 +128,7 @@ def test_growing_continues_where_the_file_ends_if_that_is_free(filesystem: Files
 
     filesystem.grow("/note", 5 * BLOCK_BYTES)
 
-    (extent,) = filesystem.look(opened.grant).extents
+    (extent,) = filesystem.file_info(opened.grant).extents
     assert extent.blocks == 5
 
 

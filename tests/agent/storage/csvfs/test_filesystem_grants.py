@@ -54,7 +54,7 @@ def test_a_grant_of_an_older_epoch_may_only_close(filesystem: Filesystem) -> Non
     for refused in (
         lambda: filesystem.convert(source, 0, 1),
         lambda: filesystem.mark_written(source, 0, SIZE),
-        lambda: filesystem.look(source),
+        lambda: filesystem.file_info(source),
     ):
         with pytest.raises(StaleEpoch, match="can only be closed"):
             refused()
@@ -159,7 +159,7 @@ def test_a_file_deleted_while_open_can_only_be_closed(filesystem: Filesystem) ->
     filesystem.delete("/disk", even_open=True)
 
     with pytest.raises(NoSuchFile, match="close it"):
-        filesystem.look(grant)
+        filesystem.file_info(grant)
     filesystem.close(grant)
 
 

@@ -145,14 +145,14 @@ class Volume(RuleBasedStateMachine):
         size = len(self.files[key])
         if epoch < self.newest[key]:
             with pytest.raises(StaleEpoch):
-                self.filesystem.look(grant)
+                self.filesystem.file_info(grant)
             return
         if prepared:
             extents = self.filesystem.convert(grant, 0, size)
             self.done()
             self.scribble(extents, size, letter)
         else:
-            self.scribble(self.filesystem.look(grant).extents, size, letter)
+            self.scribble(self.filesystem.file_info(grant).extents, size, letter)
             self.filesystem.mark_written(grant, 0, size)
             self.done()
         self.files[key][:] = bytes([letter]) * size
@@ -190,7 +190,7 @@ class Volume(RuleBasedStateMachine):
     @invariant()
     def every_mount_shows_what_the_dict_has(self) -> None:
         found: Any = mounted(self.image, self.epoch).filesystem
-        assert found.read_only_because is None
+        assert found.read_only_reason is None
         assert_sound(found)
         assert_sound(self.filesystem)
         seen = {}

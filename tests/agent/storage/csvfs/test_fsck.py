@@ -95,7 +95,7 @@ def test_what_contradicts_itself_is_found_and_mounted_read_only(
 
     assert kind in kinds(image)
     found = mounted(image, 3)
-    assert found.filesystem.read_only_because
+    assert found.filesystem.read_only_reason
     assert not found.transaction
 
 
@@ -117,16 +117,16 @@ def test_a_leak_is_found_and_mended_by_the_next_mount(image: Image) -> None:
 
 def test_blocks_that_nobody_counts_are_found_while_mounted(image: Image) -> None:
     filesystem = owned(image, 2)
-    filesystem.committer.free.take(filesystem.committer.free.choose(1))
+    filesystem.committer.free.allocate(filesystem.committer.free.choose(1))
 
     (finding,) = check_mounted(filesystem).findings
 
-    assert finding.sentence == "1 block neither in use nor free"
+    assert finding.message == "1 block neither in use nor free"
 
 
 def test_a_grant_to_a_folder_is_found(image: Image) -> None:
     filesystem = owned(image, 2)
-    filesystem.metadata.keep(Grant(9, filesystem.stat("/vm").file, "n", True, "", 0))
+    filesystem.metadata.add_grant(Grant(9, filesystem.stat("/vm").file, "n", True, "", 0))
 
     assert {finding.kind for finding in check_mounted(filesystem).findings} == {"bad-grant"}
 
@@ -161,4 +161,4 @@ def test_a_superblock_that_divides_the_disk_as_nobody_does_is_not_believed(
     (finding,) = check(odd + head[BLOCK_BYTES:-BLOCK_BYTES] + odd, area, blocks).findings
 
     assert finding.kind == "not-mountable"
-    assert "invalid layout" in finding.sentence
+    assert "invalid layout" in finding.message

@@ -9,20 +9,20 @@ from agent.storage.errors import Damaged
 
 EXTENTS = (Extent(40, 2), Extent(50, 3))
 LIFE = [
-    journal_records.FolderMade(2, 1, "VM1"),
-    journal_records.FileMade(3, 2, "disk", 5 * 4096, EXTENTS),
+    journal_records.FolderCreated(2, 1, "VM1"),
+    journal_records.FileCreated(3, 2, "disk", 5 * 4096, EXTENTS),
     journal_records.Granted(1, 3, "n1", True, "vm1", 4),
-    journal_records.BecameWritten(3, 0, 3),
+    journal_records.MarkedWritten(3, 0, 3),
     journal_records.Grown(3, 6 * 4096, (Extent(60, 1),)),
     journal_records.Truncated(3, 4096),
     journal_records.Moved(3, 1, "Disk", 0),
-    journal_records.FileMade(4, 1, "x", 0, ()),
+    journal_records.FileCreated(4, 1, "x", 0, ()),
     journal_records.Deleted(4),
-    journal_records.FolderMade(5, 1, "other"),
+    journal_records.FolderCreated(5, 1, "other"),
     journal_records.Granted(2, 3, "n2", False, "", 0),
     journal_records.Returned(2),
 ]
-REST = [journal_records.Fenced("n1"), journal_records.LeaksMended()]
+REST = [journal_records.Fenced("n1"), journal_records.LeaksRepaired()]
 
 
 def test_every_kind_of_change_is_read_as_it_was_written() -> None:
@@ -66,9 +66,9 @@ def test_what_is_no_checkpoint_is_damage(content: bytes) -> None:
 @pytest.mark.parametrize(
     "wrong",
     [
-        journal_records.FolderMade(2, 1, "again"),
-        journal_records.FolderMade(9, 77, "x"),
-        journal_records.FolderMade(9, 1, "OTHER"),
+        journal_records.FolderCreated(2, 1, "again"),
+        journal_records.FolderCreated(9, 77, "x"),
+        journal_records.FolderCreated(9, 1, "OTHER"),
         journal_records.Deleted(77),
         journal_records.Deleted(1),
         journal_records.Grown(2, 1, ()),

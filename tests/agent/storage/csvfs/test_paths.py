@@ -1,13 +1,13 @@
 import pytest
 
-from agent.storage.csvfs.paths import DEPTH_MAX, folded, parts
+from agent.storage.csvfs.paths import DEPTH_MAX, fold_case, split_path
 from agent.storage.errors import BadName
 
 
 def test_a_path_is_its_names() -> None:
-    assert parts("/") == ()
-    assert parts("/VM 1/dïsk.vhd") == ("VM 1", "dïsk.vhd")
-    assert parts("/" + "é" * 127) == ("é" * 127,)
+    assert split_path("/") == ()
+    assert split_path("/VM 1/dïsk.vhd") == ("VM 1", "dïsk.vhd")
+    assert split_path("/" + "é" * 127) == ("é" * 127,)
 
 
 @pytest.mark.parametrize(
@@ -30,9 +30,9 @@ def test_a_path_is_its_names() -> None:
 )
 def test_what_is_no_path_on_a_volume_is_refused(path: str) -> None:
     with pytest.raises(BadName):
-        parts(path)
+        split_path(path)
 
 
 def test_case_is_one_letter_for_one() -> None:
-    assert folded("Ärger.VHD") == folded("äRGER.vhd")
-    assert folded("ß") != folded("ss")
+    assert fold_case("Ärger.VHD") == fold_case("äRGER.vhd")
+    assert fold_case("ß") != fold_case("ss")

@@ -6,7 +6,7 @@ import pytest
 
 from agent.storage.csvfs import layout
 from agent.storage.csvfs.extents import BLOCK_BYTES
-from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_PLACES
+from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_LOCATIONS
 from agent.storage.csvfs.recovery import mount
 from agent.storage.csvfs.transaction import Transaction
 from agent.storage.errors import (
@@ -50,7 +50,7 @@ def used_bytes(image: Image) -> list[int]:
     for block in range(SMALL.metadata.end):
         at = block * BLOCK_BYTES
         used = len(bytes(image[at : at + BLOCK_BYTES]).rstrip(b"\0"))
-        if block in SUPERBLOCK_PLACES:
+        if block in SUPERBLOCK_LOCATIONS:
             out += [*range(at, at + 160), *range(at + BLOCK_BYTES - 8, at + BLOCK_BYTES)]
         else:
             out += range(at, at + used)
@@ -69,7 +69,7 @@ def test_any_one_broken_byte_is_mended_from_the_other_copy() -> None:
         kept = image[place]
         image[place] ^= chance.randrange(1, 256)
         found = mounted(image, 4)
-        assert found.filesystem.read_only_because is None, place
+        assert found.filesystem.read_only_reason is None, place
         assert shown(image, found.filesystem) == expected, place
         image[place] = kept
 
@@ -133,7 +133,7 @@ def test_a_record_lost_in_the_middle_makes_the_volume_read_only_with_a_sentence(
     found = mounted(image, 4)
 
     assert not found.transaction, "a damaged volume is left as it is"
-    assert "records up to" in (found.filesystem.read_only_because or "")
+    assert "records up to" in (found.filesystem.read_only_reason or "")
     assert [entry.name for entry in found.filesystem.list("/")] == ["a"]
     opened = found.filesystem.open("/a", "n1")
     found.filesystem.close(opened.grant)
@@ -162,7 +162,7 @@ def test_two_broken_superblocks_are_refused() -> None:
     image = lived_in()
     head, area, blocks = parts(image)
     broken = bytearray(head)
-    for place in SUPERBLOCK_PLACES:
+    for place in SUPERBLOCK_LOCATIONS:
         broken[place * BLOCK_BYTES + 100] ^= 1
 
     with pytest.raises(Damaged, match="both superblocks"):
@@ -187,7 +187,7 @@ def test_a_volume_of_another_version_is_refused() -> None:
     other = bytearray(SMALL.to_bytes())
     other[11] = 9
     other[-4:] = layout._CHECKSUM.pack(layout.crc32c(bytes(other[:-4])))
-    for place in SUPERBLOCK_PLACES:
+    for place in SUPERBLOCK_LOCATIONS:
         image[place * BLOCK_BYTES : (place + 1) * BLOCK_BYTES] = other
 
     with pytest.raises(Damaged, match="version 9"):
@@ -237,7 +237,7 @@ def test_random_damage_never_crashes_a_mount(seed: int) -> None:
         found = mount(head, bytes(image[start:end]), 4, SMALL.blocks)
     except NotMountable:
         return  # refused, with a sentence
-    because = found.filesystem.read_only_because
+    because = found.filesystem.read_only_reason
     assert bool(found.transaction) == (because is None)
 
 
@@ -248,7 +248,7 @@ def test_metadata_that_was_read_short_is_refused() -> None:
         mount(head, area[:-1], 4, blocks)
 
 
-@pytest.mark.parametrize("block", [*SUPERBLOCK_PLACES, *SMALL.slots])
+@pytest.mark.parametrize("block", [*SUPERBLOCK_LOCATIONS, *SMALL.slots])
 def test_a_crash_while_a_broken_copy_is_mended_leaves_the_other_one(block: int) -> None:
     image = lived_in()
     expected = shown(image, mounted(image, 4).filesystem)

@@ -25,7 +25,7 @@ Step = Callable[[Filesystem, Image], None]
 
 def write_direct(filesystem: Filesystem, image: Image, grant: int, letter: bytes) -> None:
     """A client fills the first two blocks and says so afterwards."""
-    for extent in filesystem.look(grant).extents[:1]:
+    for extent in filesystem.file_info(grant).extents[:1]:
         start = extent.start * BLOCK_BYTES
         image[start : start + 2 * BLOCK_BYTES] = letter * (2 * BLOCK_BYTES)
     filesystem.mark_written(grant, 0, 2 * BLOCK_BYTES)
@@ -76,7 +76,7 @@ def told(story: list[Step] = STORY) -> Iterator[tuple[Image, Image, Transaction]
 
 def view(image: Image, epoch: int = 9) -> object:
     found = mounted(image, epoch).filesystem
-    assert found.read_only_because is None
+    assert found.read_only_reason is None
     assert_sound(found)
     return shown(image, found)
 

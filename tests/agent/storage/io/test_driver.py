@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.storage.csv.io.service import Service
+from agent.storage.csv.io.service import VolumeService
 from agent.storage.errors import Conflict, StaleEpoch
 from protocol import messages
 from protocol.disks import DiskContent, DiskRole, VolumeAccess, VolumeMode
@@ -340,8 +340,8 @@ async def test_who_opens_a_disk_anew_finds_no_redirected_write_of_the_former_epo
     await on_a.close()
 
 
-def ground_service(node: Node) -> Service:
-    ownership = node.disks.owned(DISK)
+def ground_service(node: Node) -> VolumeService:
+    ownership = node.disks.owner_driver(DISK)
     assert ownership is not None
     assert ownership.service is not None
     return ownership.service

@@ -44,7 +44,7 @@ class Private(Ground):
         for node in self.nodes.values():
             owner = node.member if node is self.owner else None
             node.tell(
-                messages.VolumeAt(
+                messages.VolumeLocation(
                     CLUSTER,
                     TERM,
                     node.me,
@@ -79,7 +79,7 @@ def labels_in(folder: Path) -> list[Path]:
 
 
 def holders(node: Node, ground: Ground) -> dict[Any, Any]:
-    ownership = node.disks.owned(ground.disk)
+    ownership = node.disks.owner_driver(ground.disk)
     assert ownership is not None
     assert ownership.service is not None
     return dict(ownership.service.mount.filesystem.holders())

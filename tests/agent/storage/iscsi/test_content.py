@@ -1,9 +1,9 @@
 import pytest
 
 from agent.storage.csvfs.extents import BLOCK_BYTES
-from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_PLACES
-from agent.storage.iscsi.content import content_in, why_unfit
-from agent.witness.lun_layout import sealed
+from agent.storage.csvfs.layout import HEAD_BLOCKS, SUPERBLOCK_LOCATIONS
+from agent.storage.iscsi.content import check_geometry, classify_content
+from agent.witness.lun_layout import encode_slot
 from protocol.disks import DiskContent
 from tests.agent.storage.csvfs.ground import BLOCKS, formatted
 
@@ -17,35 +17,35 @@ def volume() -> bytearray:
 
 
 def test_a_volume_of_ours_is_known_by_either_superblock() -> None:
-    for place in SUPERBLOCK_PLACES:
+    for place in SUPERBLOCK_LOCATIONS:
         head = volume()
         head[place * BLOCK_BYTES : (place + 1) * BLOCK_BYTES] = NO_TAIL
-        found = content_in(bytes(head), NO_TAIL, BLOCKS)
+        found = classify_content(bytes(head), NO_TAIL, BLOCKS)
         assert found.is_ours
         assert found.label == "Volume1"
 
 
 def test_a_volume_without_a_whole_superblock_or_without_its_end_is_damaged() -> None:
     head = volume()
-    for place in SUPERBLOCK_PLACES:
+    for place in SUPERBLOCK_LOCATIONS:
         head[place * BLOCK_BYTES + 100] ^= 1
-    found = content_in(bytes(head), NO_TAIL, BLOCKS)
+    found = classify_content(bytes(head), NO_TAIL, BLOCKS)
     assert (found.kind, "both superblocks" in found.reason) == (DiskContent.DAMAGED, True)
 
-    found = content_in(bytes(volume()), NO_TAIL, BLOCKS - 1)
+    found = classify_content(bytes(volume()), NO_TAIL, BLOCKS - 1)
     assert (found.kind, "its original size" in found.reason) == (DiskContent.DAMAGED, True)
 
 
 def test_only_a_disk_that_is_empty_at_both_ends_is_blank() -> None:
-    assert content_in(NOTHING, NO_TAIL, BLOCKS).kind is DiskContent.BLANK
+    assert classify_content(NOTHING, NO_TAIL, BLOCKS).kind is DiskContent.BLANK
 
     backup = bytes(BLOCK_BYTES - 512) + b"EFI PART".ljust(512, b"\0")
-    assert content_in(NOTHING, backup, BLOCKS).kind is DiskContent.FOREIGN
+    assert classify_content(NOTHING, backup, BLOCKS).kind is DiskContent.FOREIGN
 
 
 def test_a_witness_is_neither_blank_nor_a_strangers() -> None:
-    head = sealed(0, b"a record").ljust(HEAD_BYTES, b"\0")
-    assert content_in(head, NO_TAIL, BLOCKS).kind is DiskContent.WITNESS
+    head = encode_slot(0, b"a record").ljust(HEAD_BYTES, b"\0")
+    assert classify_content(head, NO_TAIL, BLOCKS).kind is DiskContent.WITNESS
 
 
 @pytest.mark.parametrize(
@@ -61,6 +61,6 @@ def test_a_witness_is_neither_blank_nor_a_strangers() -> None:
 def test_a_disk_that_can_carry_no_volume_is_told_why(
     block_bytes: int, blocks: int, why: str
 ) -> None:
-    found = why_unfit(block_bytes, blocks)
+    found = check_geometry(block_bytes, blocks)
     assert bool(found) == bool(why)
     assert why in found

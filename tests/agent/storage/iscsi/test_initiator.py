@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from agent.storage.iscsi.initiator import Session
 from agent.storage.iscsi.login import Identity
-from agent.storage.iscsi.session_states import Patience, Phase
+from agent.storage.iscsi.session_states import Phase, SessionTimeouts
 from agent.storage.iscsi.tasks import Task
-from protocol.iscsi.negotiation import Wishes
+from protocol.iscsi.negotiation import Preferences
 from protocol.iscsi.pdus import Pdu, decode
 from protocol.iscsi.requests import (
     NO_TAG,
@@ -36,7 +36,7 @@ from protocol.iscsi.text import write_text
 
 ISID = bytes.fromhex("800000000001")
 IDENTITY = Identity("iqn.2026-01.test:node", "iqn.2026-01.test:disks", ISID)
-PATIENCE = Patience(login_s=5, quiet_s=2, answer_s=3, command_s=60)
+PATIENCE = SessionTimeouts(login_s=5, ping_interval_s=2, ping_timeout_s=3, command_s=60)
 ANSWERS = [
     ("InitialR2T", "No"),
     ("ImmediateData", "Yes"),
@@ -60,8 +60,8 @@ def logged_in() -> Session:
     session.start(0.0)
     for step in range(2):
         assert isinstance(session.outgoing.pop(), LoginRequest)
-        session.received(answer(step), 0.0)
-    assert session.phase is Phase.FULL, session.ended
+        session.on_pdu(answer(step), 0.0)
+    assert session.phase is Phase.FULL, session.end_reason
     return session
 
 
@@ -72,7 +72,7 @@ def reading(session: Session, length: int = 4096) -> Task:
 
 
 def writing(session: Session, data: bytes) -> Task:
-    task = Task(0, bytes(16), pieces=(memoryview(data),))
+    task = Task(0, bytes(16), write_buffers=(memoryview(data),))
     session.submit(task, 0.0)
     return task
 
@@ -89,11 +89,11 @@ def test_a_clear_no_is_told_apart_from_a_broken_session() -> None:
     session = Session(IDENTITY, PATIENCE)
     session.start(0.0)
 
-    session.received(answer(0, status=0x0203, transit=False, nsg=0), 0.0)
+    session.on_pdu(answer(0, status=0x0203, transit=False, nsg=0), 0.0)
 
     assert session.phase is Phase.ENDED
     assert session.refused
-    assert "no target has this name" in session.ended
+    assert "no target has this name" in session.end_reason
 
 
 def test_a_login_that_is_not_answered_ends() -> None:
@@ -102,7 +102,7 @@ def test_a_login_that_is_not_answered_ends() -> None:
 
     session.tick(5.1)
 
-    assert "login" in session.ended
+    assert "login" in session.end_reason
 
 
 def test_data_lie_in_the_readers_buffer_and_the_last_ends_the_command() -> None:
@@ -112,10 +112,10 @@ def test_data_lie_in_the_readers_buffer_and_the_last_ends_the_command() -> None:
     last = DataIn(task.tag, 1, 3072, 2, 5, True, 2, 0, data=b"b" * 1024)
 
     for pdu in (first, last):
-        place = session.place(pdu.header(), len(pdu.data))
+        place = session.data_in_buffer(pdu.header(), len(pdu.data))
         assert place is not None
         place[:] = pdu.data
-        session.received(pdu, 0.0)
+        session.on_pdu(pdu, 0.0)
 
     assert bytes(task.target) == b"a" * 3072 + b"b" * 1024
     assert session.finished == [task]
@@ -131,14 +131,14 @@ def test_a_write_goes_with_what_is_allowed_at_once_and_then_as_it_is_asked_for()
     assert not command.final
     session.outgoing.clear()
 
-    session.received(R2T(0, task.tag, 9, 2, 2, 5, 0, 16384, 24576), 0.0)
+    session.on_pdu(R2T(0, task.tag, 9, 2, 2, 5, 0, 16384, 24576), 0.0)
 
     asked = session.outgoing
     parts = [pdu for pdu in (*unasked, *asked) if isinstance(pdu, DataOut)]
     assert bytes(command.data) + b"".join(bytes(part.data) for part in parts) == data
     assert [part.final for part in parts] == [True, False, False, True]
     assert {part.transfer_tag for part in asked if isinstance(part, DataOut)} == {9}
-    session.received(ScsiResponse(task.tag, 2, 2, 5, 0), 0.0)
+    session.on_pdu(ScsiResponse(task.tag, 2, 2, 5, 0), 0.0)
     assert session.finished == [task]
 
 
@@ -149,7 +149,7 @@ def test_commands_wait_until_the_target_has_room() -> None:
 
     assert len(session.outgoing) == 4
     session.outgoing.clear()
-    session.received(ScsiResponse(tasks[0].tag, 2, 2, 5, 0), 0.0)
+    session.on_pdu(ScsiResponse(tasks[0].tag, 2, 2, 5, 0), 0.0)
     assert len(session.outgoing) == 1
     assert len(session.unanswered) == 5
 
@@ -164,7 +164,7 @@ def test_a_silent_target_is_asked_and_then_taken_for_dead() -> None:
     assert session.phase is Phase.FULL
     session.tick(6.0)
 
-    assert "has not responded" in session.ended
+    assert "has not responded" in session.end_reason
 
 
 def test_an_answered_ping_keeps_the_session() -> None:
@@ -173,7 +173,7 @@ def test_an_answered_ping_keeps_the_session() -> None:
     (ping,) = session.outgoing
     assert isinstance(ping, NopOut)
 
-    session.received(NopIn(ping.task_tag, NO_TAG, 2, 1, 4), 4.0)
+    session.on_pdu(NopIn(ping.task_tag, NO_TAG, 2, 1, 4), 4.0)
     session.tick(5.6)
 
     assert session.phase is Phase.FULL
@@ -182,7 +182,7 @@ def test_an_answered_ping_keeps_the_session() -> None:
 def test_a_ping_of_the_target_is_answered_with_its_data() -> None:
     session = logged_in()
 
-    session.received(NopIn(NO_TAG, 77, 2, 1, 4, data=b"ping"), 0.0)
+    session.on_pdu(NopIn(NO_TAG, 77, 2, 1, 4, data=b"ping"), 0.0)
 
     (pong,) = session.outgoing
     assert isinstance(pong, NopOut)
@@ -192,23 +192,23 @@ def test_a_ping_of_the_target_is_answered_with_its_data() -> None:
 def test_a_command_that_hangs_ends_the_session_however_lively_the_target_is() -> None:
     session = logged_in()
     task = reading(session)
-    session.received(NopIn(NO_TAG, NO_TAG, 2, 1, 4), 60.5)
+    session.on_pdu(NopIn(NO_TAG, NO_TAG, 2, 1, 4), 60.5)
 
     session.tick(61.0)
 
     assert session.phase is Phase.ENDED
-    assert session.drop() == [task]
+    assert session.take_unanswered() == [task]
 
 
 def test_a_logout_that_is_answered_ends_the_session() -> None:
     session = logged_in()
 
-    session.leave()
+    session.logout()
     (request,) = session.outgoing
     assert isinstance(request, LogoutRequest)
-    session.received(LogoutResponse(request.task_tag, 2, 1, 4), 0.0)
+    session.on_pdu(LogoutResponse(request.task_tag, 2, 1, 4), 0.0)
 
-    assert session.ended == "logged out"
+    assert session.end_reason == "logged out"
 
 
 def test_the_answer_to_task_management_finds_who_asked() -> None:
@@ -218,7 +218,7 @@ def test_the_answer_to_task_management_finds_who_asked() -> None:
 
     session.manage(TaskFunction.ABORT_TASK, 0, task, "who asked")
     (request,) = session.outgoing
-    session.received(TaskManagementResponse(request.task_tag, 2, 1, 4, 0), 0.0)  # type: ignore[union-attr]
+    session.on_pdu(TaskManagementResponse(request.task_tag, 2, 1, 4, 0), 0.0)  # type: ignore[union-attr]
 
     assert [found.waiter for found in session.answered] == ["who asked"]
 
@@ -245,11 +245,11 @@ def test_a_target_that_breaks_a_rule_loses_the_session_and_the_command_is_kept(n
     session = logged_in()
     task = reading(session)
 
-    session.received(RULE_BREAKERS[name](task.tag), 0.0)
+    session.on_pdu(RULE_BREAKERS[name](task.tag), 0.0)
 
     assert session.phase is Phase.ENDED
-    assert session.ended
-    assert session.drop() == [task]
+    assert session.end_reason
+    assert session.take_unanswered() == [task]
     assert not session.outgoing
 
 
@@ -281,7 +281,7 @@ def new() -> Session:
 
 def half_way() -> Session:
     session = new()
-    session.received(answer(0), 0.0)
+    session.on_pdu(answer(0), 0.0)
     return session
 
 
@@ -298,7 +298,7 @@ def busy() -> Session:
 
 def leaving() -> Session:
     session = busy()
-    session.leave()
+    session.logout()
     return session
 
 
@@ -321,17 +321,17 @@ def test_whatever_a_target_sends_the_machine_ends_or_goes_on(
     before = {id(task) for task in tasks}
 
     for pdu in sent:
-        place = session.place(pdu.header(), len(pdu.data))
+        place = session.data_in_buffer(pdu.header(), len(pdu.data))
         assert place is None or len(place) == len(pdu.data)
-        session.received(pdu, 3.0)
+        session.on_pdu(pdu, 3.0)
         session.tick(3.0)
 
-    found = session.finished + session.drop()
+    found = session.finished + session.take_unanswered()
     assert {id(task) for task in found} == before
     assert len(found) == len(tasks)
-    assert all(task.got_bytes <= len(task.target) for task in tasks)
+    assert all(task.received_bytes <= len(task.target) for task in tasks)
     assert all(task.sent_bytes <= task.out_bytes for task in tasks)
-    assert bool(session.ended) == (session.phase is Phase.ENDED)
+    assert bool(session.end_reason) == (session.phase is Phase.ENDED)
 
 
 @given(st.lists(st.binary(min_size=1, max_size=9000), min_size=1, max_size=6), st.data())
@@ -340,9 +340,9 @@ def test_a_cut_of_pieces_is_the_part_of_the_whole(pieces: list[bytes], data: st.
     whole = b"".join(pieces)
     offset = data.draw(st.integers(0, len(whole) - 1))
     length = data.draw(st.integers(1, len(whole) - offset))
-    task = Task(0, b"", pieces=tuple(memoryview(piece) for piece in pieces))
+    task = Task(0, b"", write_buffers=tuple(memoryview(piece) for piece in pieces))
 
-    parts = task.cut(offset, length, 512)
+    parts = task.segments(offset, length, 512)
 
     assert b"".join(bytes(part) for _, part in parts) == whole[offset : offset + length]
     assert all(len(part) <= 512 for _, part in parts)
@@ -354,12 +354,12 @@ def test_wishes_can_insist_on_digests() -> None:
         "iqn.2026-01.test:node",
         "iqn.2026-01.test:disks",
         ISID,
-        wishes=Wishes(header_digest=("CRC32C",), data_digest=("CRC32C",)),
+        offered_params=Preferences(header_digest=("CRC32C",), data_digest=("CRC32C",)),
     )
     session = Session(identity, PATIENCE)
     session.start(0.0)
-    session.received(answer(0), 0.0)
+    session.on_pdu(answer(0), 0.0)
 
-    session.received(answer(1, data=write_text([("HeaderDigest", "None")])), 0.0)
+    session.on_pdu(answer(1, data=write_text([("HeaderDigest", "None")])), 0.0)
 
     assert session.phase is Phase.ENDED

@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.storage.iscsi.registration import Enrolment, Registration, Step
+from agent.storage.iscsi.registration import PathRegistration, Registration, Step
 from agent.storage.iscsi.tasks import Verdict
 
 KEY, NEXT = 0xAA01, 0xAA02
@@ -16,22 +16,22 @@ class Disk:
         self.fenced_at = fenced_at
         """The question before which all keys but the new one are taken away, once."""
 
-    def enrol(self, registration: Registration, path: int, nexus: str) -> Enrolment:
-        enrolment = Enrolment(registration, path)
-        while not enrolment.is_over:
+    def enrol(self, registration: Registration, path: int, nexus: str) -> PathRegistration:
+        enrolment = PathRegistration(registration, path)
+        while not enrolment.is_finished:
             if enrolment.step is self.fenced_at:
                 self.keys = {n: key for n, key in self.keys.items() if key == enrolment.key}
                 self.fenced_at = None
             match enrolment.step:
                 case Step.COLLECT:
-                    enrolment.ended(Verdict.FINE)
+                    enrolment.on_result(Verdict.FINE)
                 case Step.READ_KEYS:
-                    enrolment.ended(Verdict.FINE, tuple(self.keys.values()))
+                    enrolment.on_result(Verdict.FINE, tuple(self.keys.values()))
                 case _:
                     fits = self.keys.get(nexus, 0) == enrolment.replaced_key
                     if fits:
                         self.keys[nexus] = enrolment.key
-                    enrolment.ended(Verdict.FINE if fits else Verdict.PREEMPTED)
+                    enrolment.on_result(Verdict.FINE if fits else Verdict.PREEMPTED)
         return enrolment
 
 
@@ -113,7 +113,7 @@ def test_a_key_that_was_let_go_is_replaced_and_never_used_again() -> None:
     disk = Disk()
     registration = registered(disk)
 
-    registration.let_go()
+    registration.give_up_key()
     assert not registration.use(KEY)
     assert registration.use(NEXT)
     assert disk.enrol(registration, 0, "a").step is Step.DONE
@@ -126,7 +126,7 @@ def test_a_key_that_was_let_go_is_replaced_and_never_used_again() -> None:
 def test_a_former_key_may_be_fenced_between_any_two_questions(when: Step) -> None:
     disk = Disk()
     registration = registered(disk)
-    registration.let_go()
+    registration.give_up_key()
     registration.use(NEXT)
     disk.fenced_at = when
 
@@ -147,12 +147,12 @@ def test_a_nexus_under_a_foreign_key_is_left_alone() -> None:
 def test_a_key_that_is_given_up_while_it_is_registered_counts_for_nothing() -> None:
     registration = Registration()
     registration.use(KEY)
-    enrolment = Enrolment(registration, 0)
-    enrolment.ended(Verdict.FINE)
-    enrolment.ended(Verdict.FINE, ())
+    enrolment = PathRegistration(registration, 0)
+    enrolment.on_result(Verdict.FINE)
+    enrolment.on_result(Verdict.FINE, ())
 
-    registration.let_go()
-    enrolment.ended(Verdict.FINE)
+    registration.give_up_key()
+    enrolment.on_result(Verdict.FINE)
 
     assert enrolment.step is Step.LOST
     assert registration.count == 0

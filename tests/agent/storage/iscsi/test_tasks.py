@@ -1,6 +1,6 @@
 import pytest
 
-from agent.storage.iscsi.tasks import Task, Verdict, ending
+from agent.storage.iscsi.tasks import Task, Verdict, interpret_status
 from protocol.scsi.sense import (
     POWER_ON,
     REGISTRATIONS_PREEMPTED,
@@ -24,5 +24,5 @@ def test_a_conflict_is_about_this_command_and_an_attention_about_what_was(
     status: Status, sense: Sense | None, verdict: Verdict, is_attention: bool
 ) -> None:
     task = Task(0, b"", status=status, sense=fixed(sense) if sense else b"")
-    found = ending(task)
-    assert (found.verdict, found.is_attention) == (verdict, is_attention)
+    found = interpret_status(task)
+    assert (found.verdict, found.is_unit_attention) == (verdict, is_attention)

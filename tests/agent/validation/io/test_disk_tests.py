@@ -11,15 +11,15 @@ import pytest
 
 from agent.storage.events import SeenDisk
 from agent.storage.io.disk_loop import DiskLoop
-from agent.storage.iscsi.io.connection import Portal, connected
-from agent.storage.iscsi.io.single_session import disks_behind
+from agent.storage.iscsi.io.connection import Portal, connect
+from agent.storage.iscsi.io.single_session import discover_disks
 from agent.storage.iscsi.io.targets import Account
 from agent.storage.iscsi.login import Identity
-from agent.validation.io.disk_tests import PATIENCE, TrialDisks
-from coordinator.validation.trials import Part, outcome, rounds
+from agent.validation.io.disk_tests import SESSION_TIMEOUTS, DiskTester
+from coordinator.validation.disk_tests import Phase, round_results, rounds
 from lab.bench.tgtd import TARGET
 from protocol.disks import NO_EPOCH, NO_KEY, DiskContent, DiskId
-from protocol.messages.validations import Deed, DiskLook, DiskSaid, Trial
+from protocol.messages.validations import DiskInventory, DiskTest, DiskTestOp, DiskTestOutcome
 from protocol.names import NodeName
 from tests.agent.storage.io.ground import DISK_BYTES, own
 
@@ -35,7 +35,7 @@ class Machines:
         self.thread = DiskLoop()
         self.thread.start()
         self.ways = {
-            node: TrialDisks(
+            node: DiskTester(
                 self.thread, [self.portal], Account(f"iqn.2026-01.test:{node}", TARGET)
             )
             for node in NODES
@@ -45,24 +45,26 @@ class Machines:
         """The only one, as a session of its own finds it."""
 
         async def found() -> list[str]:
-            connection = await connected(
-                self.portal, Identity("iqn.2026-01.test:test", TARGET, b"\x80test."), PATIENCE
+            connection = await connect(
+                self.portal,
+                Identity("iqn.2026-01.test:test", TARGET, b"\x80test."),
+                SESSION_TIMEOUTS,
             )
-            names = [unit.naa async for _, unit in disks_behind(connection)]
-            await connection.leave()
+            names = [unit.naa async for _, unit in discover_disks(connection)]
+            await connection.logout()
             return names
 
         (name,) = await self.thread.run(found())
         return DiskId(name)
 
-    async def look(self, disk: DiskId) -> DiskLook:
+    async def look(self, disk: DiskId) -> DiskInventory:
         seen = SeenDisk(disk, DISK_BYTES, 512, "", 1, 1, DiskContent.BLANK, "", NO_EPOCH, NO_KEY, 0)
-        (found,) = await self.ways[NODES[0]].look([seen])
+        (found,) = await self.ways[NODES[0]].inspect([seen])
         return found
 
     async def end(self) -> None:
         for way in self.ways.values():
-            await self.thread.run(way.end())
+            await self.thread.run(way.close())
         await self.thread.stop()
 
 
@@ -87,12 +89,12 @@ async def test_a_disk_that_obeys_passes_every_round_and_holds_what_it_held(
     for now in rounds(NODES):
         trials = now.trials([disk])
         tried = await asyncio.gather(
-            *(machines.ways[node].carry_out(node, wanted) for node, wanted in trials.items())
+            *(machines.ways[node].run_tests(node, wanted) for node, wanted in trials.items())
         )
-        done = list(outcome(now, [disk], dict(zip(trials, tried, strict=True))))
-        assert all(one.is_right for one in done), [one for one in done if not one.is_right]
-        if now.part is Part.CONTEST and now.moves[0].deed is Deed.RESERVE:
-            assert [one.tried.said for one in done].count(DiskSaid.DONE) == 1
+        done = list(round_results(now, [disk], dict(zip(trials, tried, strict=True))))
+        assert all(one.is_expected for one in done), [one for one in done if not one.is_expected]
+        if now.phase is Phase.CONTEST and now.operations[0].kind is DiskTestOp.RESERVE:
+            assert [one.tried.outcome for one in done].count(DiskTestOutcome.DONE) == 1
 
     found = await machines.look(disk)
     assert (found.keys, found.reason) == (0, "")
@@ -106,24 +108,24 @@ async def test_what_a_lost_validation_leaves_is_removed_by_the_next(
 ) -> None:
     machines = Machines(*target)
     disk, one, two = await machines.disk(), *NODES[:2]
-    for deed in (Deed.REGISTER, Deed.RESERVE):
-        (tried,) = await machines.ways[two].carry_out(two, [Trial(disk, deed)])
-        assert tried.said is DiskSaid.DONE
+    for deed in (DiskTestOp.REGISTER, DiskTestOp.RESERVE):
+        (tried,) = await machines.ways[two].run_tests(two, [DiskTest(disk, deed)])
+        assert tried.outcome is DiskTestOutcome.DONE
 
     assert (await machines.look(disk)).keys == 0, "a validation's own keys do not count"
-    for deed in (Deed.CLEAN, Deed.REGISTER, Deed.RESERVE, Deed.LEAVE):
-        (tried,) = await machines.ways[one].carry_out(one, [Trial(disk, deed)])
-        assert (deed, tried.said) == (deed, DiskSaid.DONE), tried
+    for deed in (DiskTestOp.CLEAN, DiskTestOp.REGISTER, DiskTestOp.RESERVE, DiskTestOp.LEAVE):
+        (tried,) = await machines.ways[one].run_tests(one, [DiskTest(disk, deed)])
+        assert (deed, tried.outcome) == (deed, DiskTestOutcome.DONE), tried
     await machines.end()
 
 
 async def test_a_target_that_is_not_there_is_a_reason_and_no_error(tmp_path: Path) -> None:
     nowhere = Machines(1, tmp_path)
 
-    (tried,) = await nowhere.ways[NODES[0]].carry_out(
-        NODES[0], [Trial(DiskId("6001"), Deed.REGISTER)]
+    (tried,) = await nowhere.ways[NODES[0]].run_tests(
+        NODES[0], [DiskTest(DiskId("6001"), DiskTestOp.REGISTER)]
     )
 
-    assert tried.said is DiskSaid.FAILED
+    assert tried.outcome is DiskTestOutcome.FAILED
     assert "127.0.0.1:1" in tried.reason
     await nowhere.end()

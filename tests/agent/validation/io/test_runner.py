@@ -6,16 +6,16 @@ from dataclasses import replace
 import pytest
 
 from agent.validation.io import inventory
-from agent.validation.io.connectivity import Ways
-from protocol.messages.validations import Peer, Topic, WayTried
+from agent.validation.io.connectivity import ConnectivityProbe
+from protocol.messages.validations import PathProbe, Peer, Topic
 from protocol.names import Endpoint, NodeName
 from tests.agent.membership.io.test_heartbeat_socket import CSV, HERE, LAN, THERE, two_ends
 
 SECRET = "HVLAB_TEST_PASSWORD"
 
 
-def way(ways: tuple[WayTried, ...], here: str, there: str) -> WayTried:
-    return next(one for one in ways if (one.network, one.there) == (here, there))
+def way(ways: tuple[PathProbe, ...], here: str, there: str) -> PathProbe:
+    return next(one for one in ways if (one.network, one.peer_network) == (here, there))
 
 
 async def test_every_pair_of_interfaces_is_tried_and_shut_doors_are_named() -> None:
@@ -25,32 +25,36 @@ async def test_every_pair_of_interfaces_is_tried_and_shut_doors_are_named() -> N
             door.listen()
             endpoint = Endpoint(tuple(THERE.items()), there.beats.port, door.getsockname()[1])
 
-            ways = await Ways(HERE, here.beats).tried((Peer(NodeName("node2"), endpoint),))
+            ways = await ConnectivityProbe(HERE, here.beats).probe(
+                (Peer(NodeName("node2"), endpoint),)
+            )
 
         assert len(ways) == 4
         lan, csv = way(ways, LAN, LAN), way(ways, CSV, CSV)
-        assert (lan.heard, lan.shut) == (lan.sent, ())
+        assert (lan.received, lan.closed_ports) == (lan.sent, ())
         assert 0 < lan.delay_s < 1
-        assert (csv.heard, len(csv.shut)) == (csv.sent, 1)
-        assert csv.shut[0].startswith(f"migrations at {THERE[CSV]} TCP port")
-        assert way(ways, LAN, CSV).heard, "on loopback every address is reached"
+        assert (csv.received, len(csv.closed_ports)) == (csv.sent, 1)
+        assert csv.closed_ports[0].startswith(f"migrations at {THERE[CSV]} TCP port")
+        assert way(ways, LAN, CSV).received, "on loopback every address is reached"
 
 
 async def test_who_does_not_answer_is_not_heard() -> None:
     async with two_ends() as (here, there):
         silent = Endpoint(((LAN, "127.88.2.9"),), there.beats.port, there.beats.port)
 
-        ways = await Ways({LAN: HERE[LAN]}, here.beats, 0.1).tried(
+        ways = await ConnectivityProbe({LAN: HERE[LAN]}, here.beats, 0.1).probe(
             (Peer(NodeName("node9"), silent),)
         )
 
-        assert replace(ways[0], shut=()) == WayTried(LAN, NodeName("node9"), LAN, 10, 0, 0.0)
+        assert replace(ways[0], closed_ports=()) == PathProbe(
+            LAN, NodeName("node9"), LAN, 10, 0, 0.0
+        )
 
 
 def test_a_machine_is_listed_without_its_secrets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(SECRET, "open sesame")
 
-    listed = {one.topic: one.rows for one in inventory.listings({LAN: "127.88.2.1"})}
+    listed = {one.topic: one.rows for one in inventory.collect_inventory({LAN: "127.88.2.1"})}
 
     assert (SECRET,) in listed[Topic.ENVIRONMENT]
     assert "sesame" not in repr(listed)

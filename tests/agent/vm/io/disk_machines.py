@@ -10,23 +10,23 @@ import numpy as np
 
 from agent.actions import OpenStorage, SendLastPages, SendRound
 from agent.events import (
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     LastPagesSent,
-    RoundLanded,
+    RoundArrived,
     RoundSent,
-    StorageDone,
+    StorageReady,
     VmCreated,
     VmFailed,
 )
 from agent.guests import Pages, disk_guest
-from agent.guests.checksummed_blocks import ENTRY, Block, unsealed
-from agent.guests.disk_queue import SLOTS, Deed, DiskQueue
+from agent.guests.checksummed_blocks import ENTRY, BlockHeader, parse_block
+from agent.guests.disk_queue import SLOTS, DiskOp, DiskQueue
 from agent.memory.io.dirty_tracker import MAP, choose_tracker
 from agent.storage.io.disk_loop import DiskLoop
-from agent.storage.vdisk.io.ring import Turn, Wanted
-from agent.vm.io.files import Storage
+from agent.storage.vdisk.io.ring import RingRequest, SlotState
+from agent.vm.io.files import VmStorage
 from protocol.names import (
     AttemptId,
     Epoch,
@@ -68,7 +68,7 @@ async def nodes(
     for number, disks in enumerate(loops, start=1):
         disks.start()
         folder = tmp_path / f"node{number}"
-        storage = Storage(folder, volume, disks)
+        storage = VmStorage(folder, volume, disks)
         machines.append(Machine(f"127.88.3.{number}", folder, storage, tracker))
     try:
         yield machines[0], machines[1], volume
@@ -113,7 +113,7 @@ async def stood(machine: Machine, epoch: Epoch, holds: Hold = Hold.ATTEMPT) -> G
     machine.vms.set_holds(VM, epoch, holds)
     paused = await machine.heard(GuestPaused)
     if paused.unanswered:
-        await machine.heard(GuestSettled)
+        await machine.heard(GuestIoDrained)
     return paused
 
 
@@ -124,7 +124,7 @@ async def stalled(machine: Machine, volume: ModelVolume) -> None:
     assert worker is not None
     ring = worker.ring
     assert ring is not None
-    await until(lambda: all(ring.turn(slot) is Turn.ASKED for slot in range(SLOTS)))
+    await until(lambda: all(ring.state(slot) is SlotState.ASKED for slot in range(SLOTS)))
 
 
 async def stalled_in_reads(machine: Machine, volume: ModelVolume) -> None:
@@ -135,13 +135,13 @@ async def stalled_in_reads(machine: Machine, volume: ModelVolume) -> None:
     ring = worker.ring
     assert ring is not None
 
-    def asked() -> list[Wanted]:
-        slots = [slot for slot in range(SLOTS) if ring.turn(slot) is Turn.ASKED]
-        return [ring.wanted(slot) for slot in slots]
+    def asked() -> list[RingRequest]:
+        slots = [slot for slot in range(SLOTS) if ring.state(slot) is SlotState.ASKED]
+        return [ring.request(slot) for slot in slots]
 
-    def is_news(wanted: Wanted) -> bool:
+    def is_news(wanted: RingRequest) -> bool:
         found = volume.disks[DATA][wanted.offset : wanted.offset + 4096]
-        return wanted.deed is Deed.READ and bytes(queue.buffer(wanted.slot)[:4096]) != found
+        return wanted.operation is DiskOp.READ and bytes(queue.buffer(wanted.slot)[:4096]) != found
 
     def is_full() -> bool:
         """The log is: nothing is begun any more, before a flush."""
@@ -163,9 +163,9 @@ def let_flow(machine: Machine, volume: ModelVolume) -> None:
     thread.loop.call_soon_threadsafe(volume.flows.set)
 
 
-def on_disk(volume: ModelVolume, path: str = DATA) -> dict[int, Block]:
+def on_disk(volume: ModelVolume, path: str = DATA) -> dict[int, BlockHeader]:
     blocks = np.frombuffer(bytes(volume.disks[path]), np.uint8).reshape(-1, 512)
-    found = [unsealed(block, ENTRY) for block in blocks]
+    found = [parse_block(block, ENTRY) for block in blocks]
     return {block.sequence: block for block in found if block is not None}
 
 
@@ -178,13 +178,13 @@ async def moved(
         await more(here, 5)
         here.source.send_round(SendRound(attempt, number))
         await here.heard(RoundSent)
-        await there.heard(RoundLanded)
+        await there.heard(RoundArrived)
     stands = await stood(here, epoch)
     here.source.send_last_pages(SendLastPages(attempt, rounds, Verify.FULL))
     await here.heard(LastPagesSent)
-    await there.heard(RoundLanded)
+    await there.heard(RoundArrived)
     there.target.open_storage(OpenStorage(attempt, VM, Epoch(epoch + 1)))
-    await there.heard(StorageDone)
+    await there.heard(StorageReady)
     different = np.flatnonzero((pages(here) != pages(there)).any(axis=1)).tolist()
     assert not different, "these pages were written, and not found"
 

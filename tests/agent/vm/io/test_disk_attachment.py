@@ -11,21 +11,21 @@ import pytest
 
 from agent.actions import OpenStorage, SendLastPages, SendRound
 from agent.events import (
-    DiskFlows,
-    DiskGone,
-    DiskRefused,
-    DiskStuck,
+    GuestIoDrained,
     GuestPaused,
     GuestResumed,
-    GuestSettled,
     LastPagesSent,
-    RoundLanded,
+    RoundArrived,
     RoundSent,
-    StorageDone,
+    StorageReady,
+    VmDiskLost,
+    VmDiskRecovered,
+    VmDiskRequestRejected,
+    VmDiskStalled,
     VmFailed,
 )
-from agent.guests.disk_queue import BUFFERS_PAGE, OWN_PAGE, Deed
-from agent.guests.ledger import recorded
+from agent.guests.disk_queue import BUFFERS_PAGE, FIRST_PRIVATE_PAGE, DiskOp
+from agent.guests.ledger import read_entries
 from protocol.names import (
     AttemptId,
     Epoch,
@@ -65,9 +65,9 @@ async def test_a_ledger_writes_disk_and_memory_in_lockstep(tmp_path: Path) -> No
         await more(here, 200)
         paused = await stood(here, E, Hold.OPERATOR)
 
-        told, stable = recorded(pages(here), WORK), on_disk(volume)
+        told, stable = read_entries(pages(here), WORK), on_disk(volume)
         assert told[-1].sequence >= paused.steps >= 200
-        assert all(stable[entry.sequence].sum == entry.sum for entry in told)
+        assert all(stable[entry.sequence].checksum == entry.checksum for entry in told)
         assert len(stable) - len(told) <= 8, "no more than a window is ahead of memory"
         assert {entry.epoch for entry in told} == {E}
 
@@ -83,7 +83,7 @@ async def test_a_ledger_that_is_moved_to_and_fro_has_no_gap_and_no_entry_twice(
             here, there = there, here
         await stood(here, Epoch(E + 6), Hold.OPERATOR)
 
-        told, stable = recorded(pages(here), WORK), on_disk(volume)
+        told, stable = read_entries(pages(here), WORK), on_disk(volume)
         written = [stable[sequence] for sequence in range(1, told[-1].sequence + 1)]
         assert written[-len(told) :] == told, "memory keeps the newest"
         epochs = [entry.epoch for entry in written]
@@ -121,16 +121,18 @@ async def test_what_a_disk_fills_in_while_the_guest_stands_still_is_found_too(
         for number in range(2):
             here.source.send_round(SendRound(A, number))
             await here.heard(RoundSent)
-            await there.heard(RoundLanded)
+            await there.heard(RoundArrived)
         before = pages(here).copy()
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
         await here.heard(GuestPaused)
         let_flow(here, volume)
-        await here.heard(GuestSettled)
-        filled = np.flatnonzero((pages(here) != before)[BUFFERS_PAGE:OWN_PAGE].any(axis=1))
+        await here.heard(GuestIoDrained)
+        filled = np.flatnonzero(
+            (pages(here) != before)[BUFFERS_PAGE:FIRST_PRIVATE_PAGE].any(axis=1)
+        )
         here.source.send_last_pages(SendLastPages(A, 2, Verify.FULL))
         await here.heard(LastPagesSent)
-        await there.heard(RoundLanded)
+        await there.heard(RoundArrived)
 
         assert len(filled), "some of what was asked for were reads"
         assert np.array_equal(pages(here), pages(there))
@@ -146,13 +148,13 @@ async def test_at_the_pause_answers_are_awaited_and_brought_into_the_pages(tmp_p
         paused = await here.heard(GuestPaused)
         writes = volume.writes
         let_flow(here, volume)
-        await here.heard(GuestSettled)
+        await here.heard(GuestIoDrained)
 
         assert paused.unanswered > 0
         assert volume.writes == writes + paused.unanswered
         worker = here.vms[VM].worker
         assert worker is not None
-        assert worker.unanswered == 0
+        assert worker.pending_requests == 0
         assert steps(here) == paused.steps, "the guest itself does not run for it"
         here.vms.set_holds(VM, E, Hold.NONE)
         await more(here, 20)
@@ -163,15 +165,15 @@ async def test_a_disk_that_fails_is_a_delay_and_not_an_error(tmp_path: Path) -> 
         await with_guest(here, LEDGER)
         await more(here, 20)
         volume.broken = "The volume is gone."
-        stuck = await here.heard(DiskStuck)
+        stuck = await here.heard(VmDiskStalled)
         here.vms.set_holds(VM, E, Hold.FAULT)
         await here.heard(GuestPaused)
         volume.broken = ""
-        await here.heard(DiskFlows)
+        await here.heard(VmDiskRecovered)
         here.vms.set_holds(VM, E, Hold.NONE)
         await more(here, 20)
 
-        assert stuck == DiskStuck(VM, "The volume is gone.")
+        assert stuck == VmDiskStalled(VM, "The volume is gone.")
 
 
 async def test_a_guest_that_a_fault_holds_says_all_the_same_that_it_stands_for_an_attempt(
@@ -186,7 +188,7 @@ async def test_a_guest_that_a_fault_holds_says_all_the_same_that_it_stands_for_a
 
         assert (await here.heard(GuestPaused)).unanswered > 0
         let_flow(here, volume)
-        await here.heard(GuestSettled)
+        await here.heard(GuestIoDrained)
 
 
 async def test_after_an_aborted_attempt_the_source_goes_on_under_the_next_epoch(
@@ -198,7 +200,7 @@ async def test_after_an_aborted_attempt_the_source_goes_on_under_the_next_epoch(
         await more(here, 20)
         await stood(here, E)
         there.target.open_storage(OpenStorage(A, VM, NEXT))
-        await there.heard(StorageDone)
+        await there.heard(StorageReady)
         assert volume.open_count == 2, "the source keeps its own until the outcome"
 
         there.target.close(A)
@@ -209,9 +211,9 @@ async def test_after_an_aborted_attempt_the_source_goes_on_under_the_next_epoch(
         await more(here, 50)
 
         await stood(here, NEXT, Hold.OPERATOR)
-        assert recorded(pages(here), WORK)[-1].epoch == NEXT
+        assert read_entries(pages(here), WORK)[-1].epoch == NEXT
         assert volume.open_count == 1
-        assert not [event for event in here.events if isinstance(event, DiskGone)]
+        assert not [event for event in here.events if isinstance(event, VmDiskLost)]
 
 
 async def test_a_guest_whose_disk_is_not_back_after_an_aborted_attempt_is_held_until_it_is(
@@ -224,17 +226,17 @@ async def test_a_guest_whose_disk_is_not_back_after_an_aborted_attempt_is_held_u
         await stood(here, E)
         volume.serves.clear()
         here.vms.set_holds(VM, NEXT, Hold.NONE)
-        await here.heard(DiskStuck)
+        await here.heard(VmDiskStalled)
         here.vms.set_holds(VM, NEXT, Hold.FAULT)
         await here.heard(GuestPaused)
 
         thread = here.storage.thread
         assert thread is not None
         thread.loop.call_soon_threadsafe(volume.serves.set)
-        await here.heard(DiskFlows)
+        await here.heard(VmDiskRecovered)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         await more(here, 20)
-        assert not [event for event in here.events if isinstance(event, DiskGone)]
+        assert not [event for event in here.events if isinstance(event, VmDiskLost)]
 
 
 async def test_a_ledger_that_boots_elsewhere_has_every_acknowledged_entry(tmp_path: Path) -> None:
@@ -253,7 +255,7 @@ async def test_a_ledger_that_boots_elsewhere_has_every_acknowledged_entry(tmp_pa
         assert booted >= acked > 250
         assert sorted(stable)[: steps(there)] == list(range(1, steps(there) + 1))
         links = [stable[number].link for number in range(2, steps(there) + 1)]
-        assert links == [stable[number].sum for number in range(1, steps(there))]
+        assert links == [stable[number].checksum for number in range(1, steps(there))]
 
 
 async def test_a_ledger_without_a_disk_is_no_vm(tmp_path: Path) -> None:
@@ -275,7 +277,7 @@ async def test_a_ledger_in_too_small_a_vm_is_told_so_by_its_worker(tmp_path: Pat
 async def test_a_vm_whose_disk_does_not_answer_can_be_ended(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.storage.vdisk.io.server.END_WITHIN_S", 0.01)
+    monkeypatch.setattr("agent.storage.vdisk.io.server.DRAIN_TIMEOUT_S", 0.01)
     async with nodes(tmp_path) as (here, _, volume):
         await with_guest(here, LEDGER)
         await stalled(here, volume)
@@ -295,10 +297,10 @@ async def test_a_disk_that_is_lost_for_this_life_of_the_node_is_told_as_gone(
         await more(here, 20)
         volume.lost = "The registration was preempted."
 
-        gone = await here.heard(DiskGone)
+        gone = await here.heard(VmDiskLost)
 
-        assert gone == DiskGone(VM, "The registration was preempted.")
-        assert not [event for event in here.events if isinstance(event, DiskStuck)]
+        assert gone == VmDiskLost(VM, "The registration was preempted.")
+        assert not [event for event in here.events if isinstance(event, VmDiskStalled)]
         await here.vms.destroy(VM)
 
 
@@ -310,7 +312,7 @@ async def test_a_disk_that_a_newer_epoch_has_opened_elsewhere_is_told_as_gone(
         await more(here, 20)
         volume.epochs[VM] = Epoch(E + 9)
 
-        gone = await here.heard(DiskGone)
+        gone = await here.heard(VmDiskLost)
 
         assert "is over" in gone.reason
         await here.vms.destroy(VM)
@@ -326,7 +328,7 @@ async def test_an_older_openings_refusal_is_no_end_while_it_is_opened_anew(tmp_p
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         await more(here, 20)
 
-        assert not [event for event in here.events if isinstance(event, DiskGone)]
+        assert not [event for event in here.events if isinstance(event, VmDiskLost)]
 
 
 async def test_what_is_asked_while_the_guest_stands_for_an_attempt_is_refused_and_told(
@@ -343,13 +345,15 @@ async def test_what_is_asked_while_the_guest_stands_for_an_attempt_is_refused_an
         assert ring is not None
         writes = volume.writes
         for slot in (0, 1):
-            ring.hand_over(slot, Deed.WRITE_THROUGH, 0, 4096, E)
+            ring.submit(slot, DiskOp.WRITE_THROUGH, 0, 4096, E)
         os.eventfd_write(worker.asked_fd, 1)
 
-        refused = await here.heard(DiskRefused)
+        refused = await here.heard(VmDiskRequestRejected)
         os.eventfd_write(worker.asked_fd, 1)
         await here.vms.destroy(VM)
 
-        assert refused == DiskRefused(VM, E, "write_through")
+        assert refused == VmDiskRequestRejected(VM, E, "write_through")
         assert volume.writes == writes
-        assert not [event for event in here.events if isinstance(event, DiskRefused)], "once"
+        assert not [event for event in here.events if isinstance(event, VmDiskRequestRejected)], (
+            "once"
+        )

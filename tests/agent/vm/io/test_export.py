@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from agent.events import Event
-from agent.storage.csv.vhd import FOOTER_BYTES, parse
+from agent.storage.csv.vhd import FOOTER_BYTES, parse_footer
 from agent.vm.export_events import CopyFiles, FilesCopied
-from agent.vm.io.export import Transfers
-from agent.vm.io.files import Storage
-from agent.vm.saved_state import description, description_path, memory_path
+from agent.vm.io.export import TransferRunner
+from agent.vm.io.files import VmStorage
+from agent.vm.saved_state import format_metadata, memory_path, metadata_path
 from protocol.names import Epoch, Fill, SavedState, VmDisk, VmName, VmSpec, VolumeName, Workload
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
 
@@ -30,7 +30,9 @@ class Node:
         self.volume = ModelVolume()
         self.ended: asyncio.Queue[FilesCopied] = asyncio.Queue()
         self.jobs: list[asyncio.Task[None]] = []
-        self.copies = Transfers(Storage(state, self.volume, SameLoop()), self.feed, self.spawn)
+        self.copies = TransferRunner(
+            VmStorage(state, self.volume, SameLoop()), self.feed, self.spawn
+        )
 
     def feed(self, event: Event) -> None:
         if isinstance(event, FilesCopied):
@@ -51,7 +53,7 @@ def with_vm(state: Path) -> Node:
     content = bytearray(DISK.size_bytes)
     content[5 << 20 : (5 << 20) + 4] = b"data"
     node.volume.disks |= {DISK.path: content, memory_path(VM): bytearray(b"m" * (1 << 20))}
-    node.volume.texts[description_path(VM)] = description(SPEC, Epoch(3), b"digest")
+    node.volume.texts[metadata_path(VM)] = format_metadata(SPEC, Epoch(3), b"digest")
     node.volume.texts["/sql01/sql01.json"] = json.dumps({"name": VM, "seed": 7})
     return node
 
@@ -65,7 +67,7 @@ async def test_a_vm_that_leaves_comes_back_with_every_byte(tmp_path: Path) -> No
     told = json.loads((folder / "sql01.json").read_text())
     assert (told["disks"], told["saved"], told["seed"]) == ([DISK.size_bytes], 3, 7)
     last = (folder / "disk1.vhd").read_bytes()[-FOOTER_BYTES:]
-    assert parse(last).size_bytes == DISK.size_bytes, "other programs open it, too"
+    assert parse_footer(last).size_bytes == DISK.size_bytes, "other programs open it, too"
 
     assert await there.copied(folder, inwards=True) == ""
     assert there.volume.disks == here.volume.disks

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.vm.io.files import OpenDisks, Storage
+from agent.vm.io.files import OpenDisks, VmStorage
 from protocol.errors import Refused
 from protocol.names import Epoch, Fill, VmDisk, VmName, VmSpec, VolumeName, Workload
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
@@ -19,7 +19,7 @@ ON_DISK = VmSpec(
 
 
 def test_a_vm_is_registered_under_its_epoch(tmp_path: Path) -> None:
-    storage = Storage(tmp_path / "vms")
+    storage = VmStorage(tmp_path / "vms")
     storage.register(VM, Epoch(3), SPEC)
     storage.register(VM, Epoch(4), SPEC)
 
@@ -37,7 +37,7 @@ def test_a_vm_is_registered_under_its_epoch(tmp_path: Path) -> None:
 
 
 def test_what_is_unregistered_is_gone_and_may_be_so_again(tmp_path: Path) -> None:
-    storage = Storage(tmp_path / "vms")
+    storage = VmStorage(tmp_path / "vms")
     storage.register(VM, Epoch(3), SPEC)
     storage.unregister(VM)
     storage.unregister(VM)
@@ -47,11 +47,11 @@ def test_what_is_unregistered_is_gone_and_may_be_so_again(tmp_path: Path) -> Non
 def test_a_folder_that_cannot_be_made_registers_nothing(tmp_path: Path) -> None:
     (tmp_path / "vms").write_text("not a folder")
     with pytest.raises(OSError, match="vms"):
-        Storage(tmp_path / "vms").register(VM, Epoch(3), SPEC)
+        VmStorage(tmp_path / "vms").register(VM, Epoch(3), SPEC)
 
 
 def test_a_disk_that_is_full_leaves_the_old_registration(tmp_path: Path) -> None:
-    storage = Storage(tmp_path)
+    storage = VmStorage(tmp_path)
     storage.register(VM, Epoch(3), SPEC)
     (tmp_path / "sql01.new").mkdir()
     with pytest.raises(OSError, match="directory"):
@@ -61,7 +61,7 @@ def test_a_disk_that_is_full_leaves_the_old_registration(tmp_path: Path) -> None
 
 async def test_to_boot_makes_a_vms_files_once(tmp_path: Path) -> None:
     volume = ModelVolume()
-    storage = Storage(tmp_path, volume, SameLoop())
+    storage = VmStorage(tmp_path, volume, SameLoop())
     opened = await storage.open(VM, Epoch(1), ON_DISK, boot=True)
     assert [disk.size_bytes for disk in opened.disks] == [1 << 20]
     assert json.loads(volume.texts["/sql01/sql01.json"])["seed"] == 7
@@ -72,7 +72,7 @@ async def test_to_boot_makes_a_vms_files_once(tmp_path: Path) -> None:
 
 
 async def test_another_vms_files_are_not_taken(tmp_path: Path) -> None:
-    storage = Storage(tmp_path, ModelVolume(), SameLoop())
+    storage = VmStorage(tmp_path, ModelVolume(), SameLoop())
     await storage.open(VM, Epoch(1), ON_DISK, boot=True)
 
     with pytest.raises(Refused, match="belongs to another VM"):
@@ -81,7 +81,7 @@ async def test_another_vms_files_are_not_taken(tmp_path: Path) -> None:
 
 async def test_a_vm_that_is_deleted_leaves_nothing_on_the_volume(tmp_path: Path) -> None:
     volume = ModelVolume()
-    storage = Storage(tmp_path, volume, SameLoop())
+    storage = VmStorage(tmp_path, volume, SameLoop())
     await storage.open(VM, Epoch(1), ON_DISK, boot=True)
     await storage.remove(VM, ON_DISK)
 
@@ -92,7 +92,7 @@ async def test_a_vm_that_is_deleted_leaves_nothing_on_the_volume(tmp_path: Path)
 async def test_what_cannot_all_be_opened_is_all_closed(tmp_path: Path) -> None:
     volume = ModelVolume()
     missing = VmDisk(V1, "/sql01/log.vhd", 1 << 20)
-    storage = Storage(tmp_path, volume, SameLoop())
+    storage = VmStorage(tmp_path, volume, SameLoop())
     await storage.open(VM, Epoch(1), ON_DISK, boot=True)
     volume.open_count = 0
 
@@ -106,7 +106,7 @@ async def test_what_cannot_all_be_opened_is_all_closed(tmp_path: Path) -> None:
 async def test_a_node_without_shared_storage_or_a_vm_without_a_disk_says_so(
     tmp_path: Path,
 ) -> None:
-    storage = Storage(tmp_path)
+    storage = VmStorage(tmp_path)
     assert await storage.open(VM, Epoch(1), SPEC, boot=True) == OpenDisks(Epoch(1))
     with pytest.raises(Refused, match="this node has no shared storage"):
         await storage.open(VM, Epoch(1), ON_DISK, boot=True)

@@ -70,7 +70,7 @@ async def test_ending_all_while_vms_are_being_made_leaves_none(tmp_path: Path) -
             one.vms.create(VmName(f"vm{number}"), E, BUSY, Hold.NONE)
             await asyncio.sleep(0)
 
-        await one.vms.end_all()
+        await one.vms.destroy_all()
 
         assert list(one.vms.observe()) == []
         assert not any(isinstance(event, VmCreated) for event in one.events)
@@ -157,12 +157,12 @@ async def test_a_guest_whose_lease_ended_goes_on_at_once_with_the_next(tmp_path:
         worker = one.vms[VM].worker
         assert worker is not None
         end_s, one.lease.end_s = one.lease.end_s, 0.0
-        await asyncio.wait_for(worker.paused(), 10)
+        await asyncio.wait_for(worker.wait_paused(), 10)
 
         one.lease.end_s = end_s
         one.vms.wake_all()
 
-        await asyncio.wait_for(worker.resumed(), 10)
+        await asyncio.wait_for(worker.wait_resumed(), 10)
         assert worker.holds is Hold.NONE
 
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from agent.events import GuestPaused, GuestResumed, VmCreated, VmDestroyed, VmFailed
-from agent.vm.io.files import Storage
+from agent.vm.io.files import VmStorage
 from agent.vm.save_events import StateNotWritten, StateWritten
-from agent.vm.saved_state import description_path, memory_path
+from agent.vm.saved_state import memory_path, metadata_path
 from protocol.names import Epoch, Fill, Hold, SavedState, VmDisk, VolumeName, Workload
 from tests.agent.io.machine import VM, E, Machine, spec_of, with_guest
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
@@ -71,9 +71,7 @@ async def test_every_page_comes_back_and_the_guest_goes_on(tmp_path: Path) -> No
 
 def spoil(folder: Path, what: str) -> None:
     """Change one byte, or cut the file, or lose what says that it is whole."""
-    memory, told = (
-        folder / "vms" / name(VM).lstrip("/") for name in (memory_path, description_path)
-    )
+    memory, told = (folder / "vms" / name(VM).lstrip("/") for name in (memory_path, metadata_path))
     match what:
         case "a page":
             content = bytearray(memory.read_bytes())
@@ -125,7 +123,7 @@ async def test_the_file_is_on_the_volume_of_the_vm_and_a_full_one_costs_nothing(
     home = VolumeName("Volume1")
     spec = replace(WAVE, home=home, disks=(VmDisk(home, "sql01/disk1.vhd", 1 << 20),))
     volume = ModelVolume()
-    one = Machine("127.88.7.3", tmp_path, Storage(tmp_path / "vms", volume, SameLoop()))
+    one = Machine("127.88.7.3", tmp_path, VmStorage(tmp_path / "vms", volume, SameLoop()))
     try:
         await with_guest(one, spec)
         await stood(one)

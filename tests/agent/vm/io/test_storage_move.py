@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from agent.actions import MirrorStorage
-from agent.events import DiskFlows, MirrorFailed, StorageCopied, StorageStands
-from agent.guests.ledger import recorded
+from agent.events import MirrorFailed, MirrorProgressed, MirrorSynced, VmDiskRecovered
+from agent.guests.ledger import read_entries
 from protocol.errors import Refused
 from protocol.names import AttemptId, Epoch, Hold, VmDisk, VmName, VolumeName
 from tests.agent.io.machine import VM, A, E, Machine
@@ -70,7 +70,7 @@ async def ledger(tmp_path: Path) -> AsyncIterator[tuple[Machine, Machine, TwoVol
 
 
 def assert_has_all(here: Machine, volumes: TwoVolumes, path: str) -> None:
-    told, stable = recorded(pages(here), WORK), on_disk(volumes, path)
+    told, stable = read_entries(pages(here), WORK), on_disk(volumes, path)
     assert [entry.sequence for entry in told] == list(range(1, told[-1].sequence + 1))
     assert all(stable[entry.sequence] == entry for entry in told)
 
@@ -78,8 +78,8 @@ def assert_has_all(here: Machine, volumes: TwoVolumes, path: str) -> None:
 async def test_both_places_have_every_entry_until_one_is_left(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        copied = await here.heard(StorageCopied)
-        await here.heard(StorageStands)
+        copied = await here.heard(MirrorProgressed)
+        await here.heard(MirrorSynced)
         await more(here, 100)
         await stood(here, E, Hold.OPERATOR)
 
@@ -92,7 +92,7 @@ async def test_both_places_have_every_entry_until_one_is_left(tmp_path: Path) ->
 async def test_after_the_switch_the_guest_goes_on_in_the_new_place_alone(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(StorageStands)
+        await here.heard(MirrorSynced)
         here.vms.switch_storage(VM, 1, THERE)
         await until(lambda: volumes.open_count == 1)
         before = bytes(volumes.disks[DATA])
@@ -110,7 +110,7 @@ async def test_a_place_that_is_left_is_closed_and_the_guest_goes_on_in_the_old_o
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
         if late:
-            await here.heard(StorageStands)
+            await here.heard(MirrorSynced)
         here.vms.leave_mirror(VM, 1)
         await more(here, 200)
         await until(lambda: volumes.open_count == 1)
@@ -129,7 +129,7 @@ async def test_a_place_that_cannot_be_made_is_told_of_and_the_next_move_may_succ
         here.vms.leave_mirror(VM, 1)
         volumes.full = ""
         here.vms.mirror(replace(MOVE, move=2))
-        assert await here.heard(StorageStands) == StorageStands(VM, 2)
+        assert await here.heard(MirrorSynced) == MirrorSynced(VM, 2)
         here.vms.leave_mirror(VM, 2)
         await until(lambda: volumes.open_count == 1)
 
@@ -147,7 +147,7 @@ async def test_the_folder_of_another_vm_is_not_touched(tmp_path: Path) -> None:
 async def test_a_vm_that_ends_while_its_files_move_leaves_nothing_open(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(StorageStands)
+        await here.heard(MirrorSynced)
         await here.vms.destroy(VM)
 
         assert volumes.open_count == 0
@@ -156,7 +156,7 @@ async def test_a_vm_that_ends_while_its_files_move_leaves_nothing_open(tmp_path:
 async def test_what_was_switched_migrates_live_from_its_new_place(tmp_path: Path) -> None:
     async with ledger(tmp_path) as (here, there, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(StorageStands)
+        await here.heard(MirrorSynced)
         here.vms.switch_storage(VM, 1, THERE)
         await until(lambda: volumes.open_count == 1)
         await moved(here, there, THERE, E, AttemptId(A))
@@ -170,10 +170,10 @@ async def test_an_epoch_that_comes_while_files_move_counts_once_it_is_decided(
 ) -> None:
     async with ledger(tmp_path) as (here, _, volumes):
         here.vms.mirror(MOVE)
-        await here.heard(StorageStands)
+        await here.heard(MirrorSynced)
         here.vms.set_holds(VM, NEXT, Hold.NONE)
         here.vms.switch_storage(VM, 1, THERE)
-        await here.heard(DiskFlows)
+        await here.heard(VmDiskRecovered)
         await until(lambda: volumes.open_count == 1)
         await more(here, 100)
         await stood(here, NEXT, Hold.OPERATOR)

@@ -10,8 +10,13 @@ import pytest
 
 from agent.actions import ReadWitness, WriteWitness
 from agent.events import WitnessEvent, WitnessFailed, WitnessRead, WitnessWritten
-from agent.witness.io.folder import ANSWER_MAX_S, KEPT, WitnessDoor, WitnessFolder
-from agent.witness.record import WitnessPort, WitnessRecord
+from agent.witness.io.folder import (
+    OPERATION_TIMEOUT_S,
+    VERSIONS_RETAINED,
+    WitnessFolder,
+    WitnessRunner,
+)
+from agent.witness.record import WitnessRecord, WitnessStore
 from protocol.errors import NotReady, PeerUnreachable
 from protocol.names import Witness, WitnessKind
 from tests.agent.witness.witness_port import Ways, WitnessPortContract, record
@@ -35,10 +40,12 @@ def test_old_versions_go_and_nothing_else_is_left(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("not ours")
     (tmp_path / f".fresh-1-{'0' * 32}").write_bytes(b"of a writer that died")
 
-    for version in range(2 * KEPT):
+    for version in range(2 * VERSIONS_RETAINED):
         assert folder.write_if(version, record("a#1"))
 
-    kept = {f"record-{number}" for number in range(KEPT + 1, 2 * KEPT + 1)}
+    kept = {
+        f"record-{number}" for number in range(VERSIONS_RETAINED + 1, 2 * VERSIONS_RETAINED + 1)
+    }
     assert names(tmp_path) == kept | {"notes.txt"}
 
 
@@ -49,12 +56,12 @@ class LateLink(WitnessFolder):
         super().__init__(path)
         self.meanwhile = meanwhile
 
-    def _put(self, path: Path, content: bytes) -> None:
-        super()._put(path, content)
+    def _write_synced(self, path: Path, content: bytes) -> None:
+        super()._write_synced(path, content)
         self.meanwhile()
 
 
-@pytest.mark.parametrize("others", [1, KEPT, 3 * KEPT])
+@pytest.mark.parametrize("others", [1, VERSIONS_RETAINED, 3 * VERSIONS_RETAINED])
 def test_a_writer_that_was_frozen_is_told_no_however_long_ago_it_looked(
     tmp_path: Path, others: int
 ) -> None:
@@ -167,7 +174,7 @@ def test_a_folder_that_is_not_there_is_said_to_be_wanted(tmp_path: Path) -> None
 class NoLinks(WitnessFolder):
     """A share that takes no new file: read-only, full, or without links."""
 
-    def _put(self, path: Path, content: bytes) -> None:
+    def _write_synced(self, path: Path, content: bytes) -> None:
         raise OSError(30, "Read-only file system")
 
 
@@ -205,12 +212,12 @@ class Slow:
 class Way:
     """A door on the test's own loop, and what came through it."""
 
-    def __init__(self, path: Path, port: Callable[[Path], WitnessPort] = WitnessFolder) -> None:
+    def __init__(self, path: Path, port: Callable[[Path], WitnessStore] = WitnessFolder) -> None:
         self.witness = Witness("w", WitnessKind.SHARE, str(path))
         self.events: asyncio.Queue[WitnessEvent] = asyncio.Queue()
         self.timers: list[Callable[[], None]] = []
         loop = asyncio.get_running_loop()
-        self.door = WitnessDoor(
+        self.door = WitnessRunner(
             self.events.put_nowait,
             lambda _, call: self.timers.append(call),
             loop.call_soon_threadsafe,
@@ -218,7 +225,7 @@ class Way:
         )
 
     def read(self, begun_at: float) -> None:
-        self.door.go(ReadWitness(self.witness, begun_at))
+        self.door.submit(ReadWitness(self.witness, begun_at))
 
     async def next(self) -> WitnessEvent:
         return await asyncio.wait_for(self.events.get(), 20.0)
@@ -229,9 +236,9 @@ async def test_looks_and_writes_come_back_as_events_with_their_beginning(tmp_pat
 
     way.read(1.0)
     assert await way.next() == WitnessRead(0, None, 1.0)
-    way.door.go(WriteWitness(way.witness, 0, record("a#1"), 2.0))
+    way.door.submit(WriteWitness(way.witness, 0, record("a#1"), 2.0))
     assert await way.next() == WitnessWritten(0, True, 2.0)
-    way.door.go(WriteWitness(way.witness, 0, record("b#1"), 3.0))
+    way.door.submit(WriteWitness(way.witness, 0, record("b#1"), 3.0))
     assert await way.next() == WitnessWritten(0, False, 3.0)
     for ring in way.timers:
         ring()
@@ -253,13 +260,13 @@ async def test_a_share_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
 ) -> None:
     slow = Slow(tmp_path)
     way = Way(tmp_path, lambda _: slow)
-    way.door.go(WriteWitness(way.witness, 0, record("a#1"), 1.0))
+    way.door.submit(WriteWitness(way.witness, 0, record("a#1"), 1.0))
 
     way.timers[0]()
     failed = await way.next()
     assert isinstance(failed, WitnessFailed)
     assert failed.begun_at == 1.0
-    assert f"did not respond within {ANSWER_MAX_S:g} s" in failed.reason
+    assert f"did not respond within {OPERATION_TIMEOUT_S:g} s" in failed.reason
     way.read(2.0)
     again = await way.next()
     assert isinstance(again, WitnessFailed)

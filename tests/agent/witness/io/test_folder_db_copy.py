@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from agent.actions import FetchCopy, StoreCopy
-from agent.events import CopyEvent, CopyFailed, CopyFetched, CopyStored
-from agent.witness.db_copy_record import CopyPort, DatabaseCopy
+from agent.actions import FetchDbCopy, StoreDbCopy
+from agent.events import DbCopyEvent, DbCopyFailed, DbCopyFetched, DbCopyStored
+from agent.witness.db_copy_record import CopyStore, DatabaseCopy
 from agent.witness.io.folder import WitnessFolder
-from agent.witness.io.folder_db_copy import ANSWER_MAX_S, CopyDoor, CopyFolder
+from agent.witness.io.folder_db_copy import OPERATION_TIMEOUT_S, CopyFolder, CopyRunner
 from protocol.errors import NotReady, PeerUnreachable
 from protocol.names import Witness, WitnessKind
 from tests.agent.witness.copy_port import CopyPortContract, Ways, copy_of
@@ -46,8 +46,8 @@ class LateRename(CopyFolder):
         super().__init__(path)
         self.meanwhile = meanwhile
 
-    def _put(self, path: Path, content: bytes) -> None:
-        super()._put(path, content)
+    def _write_synced(self, path: Path, content: bytes) -> None:
+        super()._write_synced(path, content)
         self.meanwhile()
 
 
@@ -61,8 +61,8 @@ def test_a_writer_that_was_frozen_replaces_nothing(tmp_path: Path) -> None:
 
 
 class Full(CopyFolder):
-    def _put(self, path: Path, content: bytes) -> None:
-        super()._put(path, content[:10])
+    def _write_synced(self, path: Path, content: bytes) -> None:
+        super()._write_synced(path, content[:10])
         raise OSError(28, "No space left on device")
 
 
@@ -122,32 +122,32 @@ class Slow:
 class Way:
     """A door on the test's own loop, and what came through it."""
 
-    def __init__(self, path: Path, port: Callable[[Path], CopyPort] = CopyFolder) -> None:
+    def __init__(self, path: Path, port: Callable[[Path], CopyStore] = CopyFolder) -> None:
         self.witness = Witness("w", WitnessKind.DISK, str(path))
-        self.events: asyncio.Queue[CopyEvent] = asyncio.Queue()
+        self.events: asyncio.Queue[DbCopyEvent] = asyncio.Queue()
         self.timers: list[Callable[[], None]] = []
         loop = asyncio.get_running_loop()
-        self.door = CopyDoor(
+        self.door = CopyRunner(
             self.events.put_nowait,
             lambda _, call: self.timers.append(call),
             loop.call_soon_threadsafe,
             port,
         )
 
-    async def next(self) -> CopyEvent:
+    async def next(self) -> DbCopyEvent:
         return await asyncio.wait_for(self.events.get(), 20.0)
 
 
 async def test_a_copy_goes_there_and_comes_back(tmp_path: Path) -> None:
     way = Way(tmp_path)
-    store, fetch = StoreCopy(way.witness, copy_of(3, 1), 1.0), FetchCopy(way.witness, 2.0)
+    store, fetch = StoreDbCopy(way.witness, copy_of(3, 1), 1.0), FetchDbCopy(way.witness, 2.0)
 
-    way.door.go(fetch)
-    assert await way.next() == CopyFetched(fetch, None)
-    way.door.go(store)
-    assert await way.next() == CopyStored(store)
-    way.door.go(fetch)
-    assert await way.next() == CopyFetched(fetch, copy_of(3, 1))
+    way.door.submit(fetch)
+    assert await way.next() == DbCopyFetched(fetch, None)
+    way.door.submit(store)
+    assert await way.next() == DbCopyStored(store)
+    way.door.submit(fetch)
+    assert await way.next() == DbCopyFetched(fetch, copy_of(3, 1))
     for ring in way.timers:
         ring()
     assert way.events.empty(), "what was answered does not fail afterwards"
@@ -155,10 +155,10 @@ async def test_a_copy_goes_there_and_comes_back(tmp_path: Path) -> None:
 
 async def test_a_disk_that_is_away_is_a_failure_with_its_reason(tmp_path: Path) -> None:
     way = Way(tmp_path / "away")
-    way.door.go(FetchCopy(way.witness, 1.0))
+    way.door.submit(FetchDbCopy(way.witness, 1.0))
 
     failed = await way.next()
-    assert isinstance(failed, CopyFailed)
+    assert isinstance(failed, DbCopyFailed)
     assert "must exist" in failed.reason
 
 
@@ -167,17 +167,17 @@ async def test_a_disk_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
 ) -> None:
     slow = Slow(tmp_path)
     way = Way(tmp_path, lambda _: slow)
-    store, fetch = StoreCopy(way.witness, copy_of(3, 1), 1.0), FetchCopy(way.witness, 2.0)
-    way.door.go(store)
+    store, fetch = StoreDbCopy(way.witness, copy_of(3, 1), 1.0), FetchDbCopy(way.witness, 2.0)
+    way.door.submit(store)
 
     way.timers[0]()
     failed = await way.next()
-    assert isinstance(failed, CopyFailed)
+    assert isinstance(failed, DbCopyFailed)
     assert failed.order is store
-    assert f"did not respond within {ANSWER_MAX_S:g} s" in failed.reason
-    way.door.go(fetch)
+    assert f"did not respond within {OPERATION_TIMEOUT_S:g} s" in failed.reason
+    way.door.submit(fetch)
     again = await way.next()
-    assert isinstance(again, CopyFailed)
+    assert isinstance(again, DbCopyFailed)
     assert again.order is fetch, "one at a time"
 
     slow.may_answer.set()
@@ -185,5 +185,5 @@ async def test_a_disk_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
         await asyncio.to_thread(threads[0].join)
     await asyncio.sleep(0)
     assert way.events.empty()
-    way.door.go(fetch)
-    assert await way.next() == CopyFetched(fetch, copy_of(3, 1)), "it was done, and is seen"
+    way.door.submit(fetch)
+    assert await way.next() == DbCopyFetched(fetch, copy_of(3, 1)), "it was done, and is seen"

@@ -4,7 +4,7 @@ import pytest
 
 from agent.witness.io.folder import WitnessFolder
 from agent.witness.io.folder_db_copy import CopyFolder
-from agent.witness.io.locator import DiskPort, WitnessPlaces
+from agent.witness.io.locator import DiskStore, WitnessLocator
 from protocol.disks import DiskId, witness_path
 from protocol.errors import NotReady
 
@@ -17,20 +17,20 @@ class Asked:
     def __init__(self) -> None:
         self.disks: list[DiskId] = []
 
-    def at(self, disk: DiskId) -> DiskPort:
+    def at(self, disk: DiskId) -> DiskStore:
         self.disks.append(disk)
         raise NotReady("this is all that it does")
 
 
 def test_a_path_from_the_root_is_a_folder_also_where_there_is_a_san(tmp_path: Path) -> None:
-    for places in (WitnessPlaces(None), WitnessPlaces(Asked())):
+    for places in (WitnessLocator(None), WitnessLocator(Asked())):
         assert isinstance(places.records(tmp_path), WitnessFolder)
         assert isinstance(places.copies(tmp_path), CopyFolder)
 
 
 def test_a_disk_is_asked_of_the_san() -> None:
     asked = Asked()
-    places = WitnessPlaces(asked)
+    places = WitnessLocator(asked)
 
     for port in (places.records, places.copies):
         with pytest.raises(NotReady):
@@ -41,4 +41,4 @@ def test_a_disk_is_asked_of_the_san() -> None:
 
 def test_without_a_san_a_disk_is_out_of_reach_and_says_so() -> None:
     with pytest.raises(NotReady, match="no access to a SAN"):
-        WitnessPlaces(None).records(Path(witness_path(DISK)))
+        WitnessLocator(None).records(Path(witness_path(DISK)))

@@ -18,7 +18,7 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.targets import Account
 from agent.witness.db_copy_record import DatabaseCopy
 from agent.witness.io.lun import WitnessDisks, WitnessLun
-from agent.witness.lun_layout import COPIES_AT_BYTES
+from agent.witness.lun_layout import COPIES_OFFSET_BYTES
 from lab.bench.tgtd import TARGET
 from protocol.disks import WITNESS_BYTES_MIN, DiskId
 from protocol.errors import NotReady, PeerUnreachable
@@ -107,13 +107,13 @@ class Way:
         portals = [Portal("127.0.0.1", port) for port in ports or self.san.ports]
         account = Account(f"iqn.2026-01.test:{name}", TARGET)
         disks = WitnessDisks(self.thread, portals, account)
-        disks.begin(Incarnation(f"{name}#{life}"))
+        disks.start(Incarnation(f"{name}#{life}"))
         self._made.append(disks)
         return disks.at(self.disk)
 
     def end(self) -> None:
         for disks in self._made:
-            asyncio.run_coroutine_threadsafe(disks.end(), self.thread.loop).result(10)
+            asyncio.run_coroutine_threadsafe(disks.stop(), self.thread.loop).result(10)
 
 
 @pytest.fixture
@@ -273,7 +273,7 @@ def test_a_damaged_copy_is_a_failure_and_not_an_older_one(way: Way) -> None:
     assert node.write_if(0, record("a#1"))
     node.keep(copy_of(1, 1, b"x" * 10_000))
     with way.san.image(way.number).open("r+b") as image:
-        image.seek(COPIES_AT_BYTES + 4096 + 5_000)
+        image.seek(COPIES_OFFSET_BYTES + 4096 + 5_000)
         image.write(b"y")
 
     with pytest.raises(NotReady, match="cannot be read"):
@@ -285,10 +285,10 @@ def test_a_disk_that_is_too_small_or_not_there_is_said_with_its_reason(
 ) -> None:
     account = Account("iqn.2026-01.test:a", TARGET)
     disks = WitnessDisks(thread, [Portal("127.0.0.1", san.ports[0])], account)
-    disks.begin(Incarnation("a#1"))
+    disks.start(Incarnation("a#1"))
 
     with pytest.raises(NotReady, match="a witness needs"):
         disks.at(san.disks[LUNS]).read()
     with pytest.raises(NotReady, match="does not present the witness disk"):
         disks.at(DiskId("3000000000000000")).read()
-    asyncio.run_coroutine_threadsafe(disks.end(), thread.loop).result(10)
+    asyncio.run_coroutine_threadsafe(disks.stop(), thread.loop).result(10)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from coordinator.io.api.event_stream import KEPT_EVENTS, PAGE_EVENTS, SUBSCRIBERS_MAX
+from coordinator.io.api.event_stream import CACHED_EVENTS, PAGE_EVENTS, SUBSCRIBERS_MAX
 from coordinator.io.api.schemas import attempts, responses
 from coordinator.store.interface import Put, Txn
 from coordinator.store.io.sqlite import SqliteStore
@@ -59,7 +59,7 @@ async def test_a_subscriber_is_told_of_what_happens_from_now_on() -> None:
 
 
 async def test_who_comes_back_goes_on_behind_the_last_event_it_has_seen() -> None:
-    many = KEPT_EVENTS + 2 * PAGE_EVENTS + 1
+    many = CACHED_EVENTS + 2 * PAGE_EVENTS + 1
     async with coordinator(store_with(many)) as bench:
         await bench.until("/status", leader="here")
         newest = (await bench.get("/log?limit=1"))[0]["index"]
@@ -180,7 +180,7 @@ class Unreadable(InstantStore):
 
 
 async def test_a_log_that_cannot_be_read_ends_the_stream_with_where_to_resume() -> None:
-    store = Unreadable(store_with(3).truth)
+    store = Unreadable(store_with(3).backend)
     async with coordinator(store) as bench:
         await bench.until("/status", leader="here")
         store.broken = True

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.io.api.log_query import ALL, PAGE_ROWS, LogFilter, following, newest
+from coordinator.io.api.log_query import ALL, PAGE_ROWS, LogFilter, read_after, read_newest
 from coordinator.store.interface import Put, Row, Txn
 from coordinator.store.rows import COUNTER, event_key
 from lab.simulation.store import InstantStore, MemoryStore
@@ -48,7 +48,7 @@ def store_of(events: int) -> CountedStore:
 
 
 def slowly(events: int, wanted: LogFilter) -> list[int]:
-    return [i for i in range(1, events + 1) if wanted.takes(event(i))]
+    return [i for i in range(1, events + 1) if wanted.matches(event(i))]
 
 
 FILTERS = [
@@ -68,8 +68,8 @@ FILTERS = [
 async def test_every_filter_finds_what_the_slow_way_finds(wanted: LogFilter) -> None:
     store, expected = store_of(2000), slowly(2000, wanted)
 
-    back = await newest(store, 50, wanted)
-    forth = await following(store, 0, 50, wanted)
+    back = await read_newest(store, 50, wanted)
+    forth = await read_after(store, 0, 50, wanted)
 
     assert [e["index"] for e in back] == expected[-50:]
     assert [e["index"] for e in forth] == expected[:50]
@@ -79,7 +79,7 @@ async def test_reading_on_from_the_last_event_leaves_nothing_out() -> None:
     store, wanted = store_of(2000), LogFilter(level="error")
     found: list[int] = []
 
-    while page := await following(store, found[-1] if found else 0, 37, wanted):
+    while page := await read_after(store, found[-1] if found else 0, 37, wanted):
         found += [e["index"] for e in page]
 
     assert found == slowly(2000, wanted)
@@ -88,9 +88,9 @@ async def test_reading_on_from_the_last_event_leaves_nothing_out() -> None:
 async def test_a_long_log_is_read_a_page_at_a_time() -> None:
     store = store_of(10_000)
 
-    recent = await newest(store, 200, LogFilter(since=9_000.0, level="critical"))
+    recent = await read_newest(store, 200, LogFilter(since=9_000.0, level="critical"))
     assert len(store.pages) <= 1000 / PAGE_ROWS + 2
-    rare = await newest(store, 200, LogFilter(node="nobody"))
+    rare = await read_newest(store, 200, LogFilter(node="nobody"))
 
     assert [e["index"] for e in recent] == slowly(10_000, LogFilter(9_000.0, level="critical"))
     assert rare == []

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from prometheus_client.metrics_core import Metric
 
-from coordinator.io.api.metrics import families
+from coordinator.io.api.metrics import collect_metrics
 from coordinator.leadership.leading import Phase
-from coordinator.migration.machine import Travelling
-from coordinator.migration.orchestrator import Conducted
-from coordinator.status.snapshot import Picture, picture_of
+from coordinator.migration.machine import Transferring
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from protocol.messages import RoundRecord
 from protocol.names import PAGE_BYTES, Decision, Outcome
 from tests.coordinator.io.scripted import ScriptedAgent, coordinator
@@ -21,12 +21,12 @@ API = Path(__file__).parents[4] / "docs/reference/api.md"
 ROUND = RoundRecord(0, 100, 1, 400_000, 0.1, 7)
 
 
-def picture(stage: Stage, phase: Phase = Phase.LEADING) -> Picture:
-    return picture_of(stage.state, phase, {})
+def picture(stage: Stage, phase: Phase = Phase.LEADING) -> StatusSnapshot:
+    return build_snapshot(stage.state, phase, {})
 
 
-def told(picture: Picture, **events: int) -> dict[str, Metric]:
-    return {family.name: family for family in families(picture, events)}
+def told(picture: StatusSnapshot, **events: int) -> dict[str, Metric]:
+    return {family.name: family for family in collect_metrics(picture, events)}
 
 
 def value(family: Metric, suffix: str = "", **labels: str) -> float:
@@ -98,9 +98,9 @@ def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
     stage = Stage()
     stage.vm()
     row = stage.attempt()
-    under_way = {row.id: Conducted(Travelling(), 98.0, pages_sent=1000)}
+    under_way = {row.id: ActiveAttempt(Transferring(), 98.0, pages_sent=1000)}
 
-    metrics = told(picture_of(stage.state, Phase.LEADING, under_way))
+    metrics = told(build_snapshot(stage.state, Phase.LEADING, under_way))
 
     assert value(metrics["hvlab_migration_sent_bytes"], vm="sql01") == 1000 * PAGE_BYTES
     assert value(metrics["hvlab_migration_sent_bytes_per_second"]) == 500 * PAGE_BYTES
@@ -121,7 +121,7 @@ def test_events_are_counted_by_level() -> None:
 
 
 @pytest.mark.parametrize(
-    "family", [*families(picture(Stage()), {})], ids=lambda family: family.name
+    "family", [*collect_metrics(picture(Stage()), {})], ids=lambda family: family.name
 )
 def test_every_metric_is_documented(family: Metric) -> None:
     name = f"{family.name}_total" if family.type == "counter" else family.name

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 import pytest
 
-from coordinator.leadership.candidacy import Decides, Deposed, Rival
+from coordinator.leadership.candidacy import Candidate as Rival
+from coordinator.leadership.candidacy import Deposed, QuorumChanged
 from coordinator.leadership.io.election import Election
 from coordinator.store.io.etcd import EtcdStore
 from protocol.io.clock import boottime
@@ -63,7 +64,7 @@ async def candidate(etcd: Etcd, prefix: str, name: str) -> AsyncIterator[Candida
 async def test_one_leads_and_the_other_sees_it_until_it_leaves(etcd: Etcd) -> None:
     async with candidate(etcd, "leaving", "c1") as first:
         assert await first.next() == "begin"
-        first.election.feed(Decides(True))
+        first.election.feed(QuorumChanged(True))
         async with candidate(etcd, "leaving", "c2") as second:
             async with asyncio.timeout(PATIENCE_S):
                 while await second.seen.get() != Rival("c1", "http://c1"):
@@ -88,11 +89,11 @@ async def test_one_that_was_deposed_makes_room_for_the_other(etcd: Etcd) -> None
 async def test_one_whose_lease_was_taken_away_lets_go(etcd: Etcd) -> None:
     async with candidate(etcd, "revoked", "c1") as first:
         assert await first.next() == "begin"
-        first.election.feed(Decides(True))
+        first.election.feed(QuorumChanged(True))
         store = await EtcdStore.open(etcd.urls, "revoked")
         try:
-            for lease in (await store.gateway.change("lease/leases", {}))["leases"]:
-                await store.gateway.change("lease/revoke", {"ID": lease["ID"]})
+            for lease in (await store.gateway.write("lease/leases", {}))["leases"]:
+                await store.gateway.write("lease/revoke", {"ID": lease["ID"]})
         finally:
             await store.close()
         assert "lease" in await first.next()

@@ -12,8 +12,8 @@ from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.server import application
 from coordinator.io.program import serve_http
-from coordinator.multicluster.io.cluster_host import Rooms
-from coordinator.multicluster.io.slot import LoneSeat
+from coordinator.multicluster.io.cluster_host import ClusterHost
+from coordinator.multicluster.io.slot import StandaloneDriver
 from lab import polling
 from lab.simulation.store import InstantStore, MemoryStore
 from protocol.io.clock import boottime
@@ -86,7 +86,7 @@ class House(Operator):
 async def house(stores: Stores) -> AsyncIterator[House]:
     """A coordinator on these stores, by the numbers of their rooms. It may add more."""
 
-    async def furnish(number: int) -> tuple[InstantStore, LoneSeat]:
+    async def furnish(number: int) -> tuple[InstantStore, StandaloneDriver]:
         store = InstantStore(stores.setdefault(number, MemoryStore()))
         config = CoordinatorConfig(
             lab="lab",
@@ -94,9 +94,9 @@ async def house(stores: Stores) -> AsyncIterator[House]:
             networks=(Network(MANAGEMENT, "127.0.0.0/8", 3, 1000),),
             secret=b"%d" % number,
         )
-        return store, LoneSeat(CoordinatorCore(config, boottime()), store, config.leader)
+        return store, StandaloneDriver(CoordinatorCore(config, boottime()), store, config.leader)
 
-    rooms = Rooms(furnish, Timing())
+    rooms = ClusterHost(furnish, Timing())
     for number in sorted(stores) or [1]:
         await rooms.open(number)
     app = application(rooms.first.routes.values(), rooms.first.feed, (), rooms.of)

@@ -21,7 +21,7 @@ def owned_by(nodes: str, personality: Personality = Personality.R2012) -> Stage:
     assert cluster is not None
     stage.put(CLUSTER, replace(cluster, personality=personality).data())
     for name in "abc":
-        stage.state.regroup.proven.add(life(name))
+        stage.state.regroup.confirmed.add(life(name))
     disks = [DiskId(f"600{number}") for number in range(len(nodes))]
     lives = tuple(Registrant(life(name), 1) for name in "abc")
     for number, (disk, node) in enumerate(zip(disks, nodes, strict=True), start=1):

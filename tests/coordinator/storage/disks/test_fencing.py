@@ -14,7 +14,7 @@ from coordinator.storage.disks.fencing import Admit, Banish, TakeFenced
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.interface import Applied, Indefinite, Result
 from coordinator.store.rows import VIEW, ViewRow
-from protocol.disks import GENERATION_LAST, DiskId, FencedLife, key_of_life
+from protocol.disks import GENERATION_LAST, DiskId, FenceTarget, key_prefix
 from protocol.names import NodeName, VmName
 from tests.coordinator.driver import World, another
 from tests.coordinator.stage import Stage, life
@@ -70,7 +70,7 @@ class Watched:
             if disk == of
             and use.granted
             and life not in members
-            and key_of_life(cluster, life) in keys
+            and key_prefix(cluster, life) in keys
         }
 
     def owners(self) -> list[str]:
@@ -80,7 +80,7 @@ class Watched:
         return [
             life
             for (life, disk), use in self.san.uses.items()
-            if disk == self.disk and use.owns is not None and key_of_life(cluster, life) in keys
+            if disk == self.disk and use.owns is not None and key_prefix(cluster, life) in keys
         ]
 
     # ---- what befalls it
@@ -183,8 +183,8 @@ def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
     row = stage.state.cache.disks[DISK]
 
     assert fencing.departed(stage.state, row) == [
-        FencedLife(life("b", 7), GENERATION_LAST),
-        FencedLife(life("c"), 3),
+        FenceTarget(life("b", 7), GENERATION_LAST),
+        FenceTarget(life("c"), 3),
     ]
     assert not fencing.may_move(stage.state, row)
 
@@ -192,11 +192,11 @@ def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
 def test_only_what_was_fenced_far_enough_is_taken_off_and_who_lives_on_stays() -> None:
     stage = staged(Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3))
 
-    assert TakeFenced(DISK, (FencedLife(life("c"), 2),)).prepare(stage.state) is None
-    stage.write(TakeFenced(DISK, (FencedLife(life("c"), 3), FencedLife(life("a")))))
+    assert TakeFenced(DISK, (FenceTarget(life("c"), 2),)).prepare(stage.state) is None
+    stage.write(TakeFenced(DISK, (FenceTarget(life("c"), 3), FenceTarget(life("a")))))
     registrants = stage.state.cache.disks[DISK].registrants
     assert registrants == (Registrant(life("b", 7), 1), Registrant(life("c"), 1))
-    stage.write(TakeFenced(DISK, (FencedLife(life("b", 7)),)))
+    stage.write(TakeFenced(DISK, (FenceTarget(life("b", 7)),)))
     assert stage.state.cache.disks[DISK].registrants == (Registrant(life("c"), 1),)
 
 
@@ -216,7 +216,7 @@ def test_who_is_to_be_fenced_is_not_admitted_again_before() -> None:
     stage.write(Banish(DISK, life("a")))
 
     assert Admit(DISK, life("a"), 2).prepare(stage.state) is None
-    assert fencing.departed(stage.state, stage.state.cache.disks[DISK]) == [FencedLife(life("a"))]
+    assert fencing.departed(stage.state, stage.state.cache.disks[DISK]) == [FenceTarget(life("a"))]
 
 
 @pytest.mark.parametrize("state", list(DiskState))

@@ -61,12 +61,12 @@ def test_what_could_not_be_removed_is_tried_until_it_can() -> None:
     assert left(world).files == (disk,)
     world.after(10)
     assert san.removed == []
-    assert world.core.picture().volumes[0]["being_removed"] == [SQL]
+    assert world.core.snapshot().volumes[0]["being_removed"] == [SQL]
     san.cannot_remove = ""
     world.after(5)
     assert len(san.removed) == 1
     assert left(world).files == ()
-    assert world.core.picture().volumes[0]["being_removed"] == []
+    assert world.core.snapshot().volumes[0]["being_removed"] == []
 
 
 def test_a_new_vm_of_the_name_and_the_volume_wait_until_the_files_are_gone() -> None:

@@ -17,7 +17,15 @@ from coordinator.requests import (
     StopVm,
 )
 from protocol.disks import DiskContent, DiskId
-from protocol.messages import GaveUp, OwnDisk, Progress, ReleaseDisk, RemoveFiles, StartVm, VolumeAt
+from protocol.messages import (
+    AttemptAbandoned,
+    OwnDisk,
+    Progress,
+    ReleaseDisk,
+    RemoveFiles,
+    StartVm,
+    VolumeLocation,
+)
 from protocol.names import AttemptId, NodeName, Step, Verify, VmDisk, VmName, VmSpec, VolumeName
 from tests.coordinator.agent import Scripted
 from tests.coordinator.driver import World, another
@@ -94,7 +102,7 @@ def test_a_disk_of_available_storage_joins_the_group_and_comes_online_before_the
     sent = [send.message for send in world.actions if hasattr(send, "message")]
     owned = max(i for i, m in enumerate(sent) if isinstance(m, OwnDisk) and m.volume == DISK)
     assert owned < next(i for i, m in enumerate(sent) if isinstance(m, StartVm))
-    (group,) = world.core.picture().groups
+    (group,) = world.core.snapshot().groups
     assert [part["name"] for part in group["resources"]] == [
         DISK,
         "Virtual Machine Configuration sql01",
@@ -112,7 +120,7 @@ def test_no_other_node_is_told_who_serves_it() -> None:
 
     told = {
         world.links[NodeName(name)]: [
-            m for m in world[name].heard if isinstance(m, VolumeAt) and m.disk == disk
+            m for m in world[name].heard if isinstance(m, VolumeLocation) and m.disk == disk
         ]
         for name in "abc"
     }
@@ -272,7 +280,9 @@ def test_an_attempt_that_ends_after_the_move_brings_the_disk_back_and_says_so(wh
             head = (agent.known, agent.term, agent.incarnation)
             is_source = agent is source
             epoch = world.row(f"vm/{SQL}")["epoch"]
-            said = GaveUp(*head, FIRST, SQL, epoch, is_source, Step.STORAGE, "it was too slow")
+            said = AttemptAbandoned(
+                *head, FIRST, SQL, epoch, is_source, Step.STORAGE, "it was too slow"
+            )
             agent.say(said)
             world.drain()
     world.after(4)
@@ -341,7 +351,9 @@ def test_a_new_coordinator_at_s10_goes_on_from_the_rows(point: object, commits: 
         source.consent(order)
     else:
         head = (source.known, source.term, source.incarnation)
-        source.say(GaveUp(*head, FIRST, SQL, order.epoch, True, Step.STORAGE, "it took too long"))
+        source.say(
+            AttemptAbandoned(*head, FIRST, SQL, order.epoch, True, Step.STORAGE, "it took too long")
+        )
     later.drain()
     later.after(5)
 

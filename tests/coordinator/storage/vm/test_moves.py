@@ -76,7 +76,7 @@ def test_all_files_go_to_the_other_volume_under_the_same_epoch() -> None:
     assert isinstance(order, MoveStorage)
     assert (order.move, order.spec.volumes, row(world).spec.volumes) == (1, (V2,), (V1,))
     says(world, "a", StorageProgress, 1, 100, 200)
-    shown = world.core.picture().vms[0]["storage_move"]
+    shown = world.core.snapshot().vms[0]["storage_move"]
     assert (shown["state"], shown["copied_bytes"], shown["total_bytes"]) == ("Copying", 100, 200)
 
     says(world, "a", StorageMirrored, 1)
@@ -91,7 +91,7 @@ def test_all_files_go_to_the_other_volume_under_the_same_epoch() -> None:
 
     assert [(disk, vm, epoch) for _, disk, vm, epoch in san.removed] == [(first, SQL, 1)]
     assert world.events()[-3:] == [9080, 9081, 9084]
-    assert world.core.picture().vms[0]["storage_move"]["outcome"] == "completed"
+    assert world.core.snapshot().vms[0]["storage_move"]["outcome"] == "completed"
     assert world.ask(MoveVmStorage(SQL, "Volume1")) != Accepted({"vm": SQL, "move": 2})
     world.after(12)
     assert world.ask(MoveVmStorage(SQL, "Volume1")) == Accepted({"vm": SQL, "move": 2})
@@ -152,7 +152,7 @@ def test_the_vm_of_a_node_that_dies_starts_from_what_the_store_says() -> None:
 
         after = row(world)
         assert (after.owner != A, after.live, after.spec.volumes) == (True, True, (volume,))
-        assert not after.storage_moves
+        assert not after.is_moving_storage
         left = disks[0] if consents else disks[1]
         assert {disk for _, disk, _, _ in san.removed} == {left}
 
@@ -192,7 +192,7 @@ def test_another_leader_goes_on_with_what_is_in_the_row() -> None:
     third = followed(heir, san, "c3")
     assert heard(third["a"], StorageDecided), "until it is heard of"
     says(third, "a", StorageMoveEnded, 1)
-    assert not row(third).storage_moves
+    assert not row(third).is_moving_storage
 
 
 def test_consent_of_another_life_or_another_move_counts_for_nothing() -> None:

@@ -7,8 +7,8 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create, TurnOn
-from coordinator.groups.ownership import Give
-from coordinator.groups.stops import TakeStopped
+from coordinator.groups.ownership import PlaceVm
+from coordinator.groups.stops import RecordStopped
 from coordinator.requests import CreateVm
 from coordinator.storage.vm import requirements
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
@@ -114,8 +114,8 @@ RUNNING = replace(ON, live=True, owner_incarnation=life("a"))
     [
         (None, Create(Q1, CreateVm(SQL, STORED, A, start=True))),
         (OFF, TurnOn(Q1, SQL)),
-        (ON, Give(SQL)),
-        (RUNNING, TakeStopped(SQL, life("a"), Epoch(2), "it crashed")),
+        (ON, PlaceVm(SQL)),
+        (RUNNING, RecordStopped(SQL, life("a"), Epoch(2), "it crashed")),
     ],
 )
 def test_whatever_gives_a_vm_to_a_node_rests_on_the_disks_of_its_files(

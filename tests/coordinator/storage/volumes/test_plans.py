@@ -18,7 +18,7 @@ from coordinator.requests import (
     SetProperty,
 )
 from protocol.disks import DiskContent, VolumeAccess, VolumeMode
-from protocol.messages import VolumeAt
+from protocol.messages import VolumeLocation
 from protocol.names import VmDisk, VolumeName
 from tests.coordinator.driver import formed
 from tests.coordinator.storage.san import with_san
@@ -211,4 +211,4 @@ def test_what_nodes_report_becomes_events_once() -> None:
     world.after(3)
     assert (world.events().count(5121), world.events().count(9073)) == (1, 1)
     assert VolumeAccess.DIRECT.value == "direct"
-    assert world.sent(VolumeAt)
+    assert world.sent(VolumeLocation)

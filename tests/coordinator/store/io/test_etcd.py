@@ -27,7 +27,7 @@ from coordinator.store.interface import (
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import Gateway, check_endpoint
 from protocol.errors import Refused, StoreError
-from tests.authority import vouched_for
+from tests.authority import make_certificate
 from tests.cli.fake_api import FakeApi, serving
 from tests.coordinator.store import test_interface as contract
 from tests.etcd_server import Etcd, running_etcd
@@ -181,7 +181,7 @@ async def test_a_watch_from_before_what_was_compacted_is_refused(etcd: Etcd) -> 
             await store.transact(Txn(term, puts=(Put("vm/a", {}),)))
             await store.transact(Txn(term, deletes=(Delete("vm/a"),)))
         now = await store.revision()
-        await store.gateway.change("kv/compaction", {"revision": str(now)})
+        await store.gateway.write("kv/compaction", {"revision": str(now)})
         with pytest.raises(Compacted, match="read the range again"):
             await anext(store.watch("", 1))
         await store.transact(Txn(term, puts=(Put("vm/b", {}),)))
@@ -251,7 +251,7 @@ async def test_an_answer_that_leaves_it_open_is_indefinite(
         content = await real.term_content(term)
         assert isinstance(content, bytes)
         broken = EtcdStore(Gateway([url, *etcd.urls]), "x")
-        broken.remember(term, content)
+        broken.cache_term(term, content)
         try:
             result = await broken.transact(Txn(term, puts=(Put("vm/a", {}),)))
         finally:
@@ -264,7 +264,7 @@ async def test_what_etcd_refuses_was_certainly_not_done(etcd: Etcd) -> None:
     said = http("429 Later", '{"error": "etcdserver: mvcc: database space exceeded"}')
     async with answering(said) as url:
         store = EtcdStore(Gateway([url]), "x")
-        store.remember(1, b"anything")
+        store.cache_term(1, b"anything")
         try:
             with pytest.raises(StoreError, match="space exceeded") as failure:
                 await store.transact(Txn(1, puts=(Put("vm/a", {}),)))
@@ -282,7 +282,7 @@ def test_what_is_no_endpoint_is_refused(url: str) -> None:
 async def test_an_etcd_behind_https_is_believed_if_an_authority_vouches_for_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    authority, secret = vouched_for(tmp_path)
+    authority, secret = make_certificate(tmp_path)
     etcd = FakeApi()
     etcd.say("POST /v3/kv/range", (200, {"count": "7"}))
 

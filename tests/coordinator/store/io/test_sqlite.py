@@ -20,7 +20,7 @@ from coordinator.store.interface import (
     Indefinite,
     Put,
     Row,
-    StoreTaken,
+    StoreLocked,
     Txn,
 )
 from coordinator.store.io.sqlite import SqliteStore
@@ -91,7 +91,9 @@ async def test_only_its_owner_may_read_the_store(tmp_path: Path) -> None:
 
 async def test_a_second_coordinator_on_a_store_is_told_who_holds_it(tmp_path: Path) -> None:
     async with opened(tmp_path / "db") as store:
-        with pytest.raises(StoreTaken, match=rf"locked by the coordinator with pid {os.getpid()}:"):
+        with pytest.raises(
+            StoreLocked, match=rf"locked by the coordinator with pid {os.getpid()}:"
+        ):
             await SqliteStore.open(tmp_path / "db")
         assert await store.take_term(0, "c1") == 1
     async with opened(tmp_path / "db") as store:
@@ -210,7 +212,7 @@ async def test_a_store_killed_in_mid_writing_is_whole_and_has_all_it_acknowledge
     assert writer.stdout is not None
     try:
         acknowledged = [int(await writer.stdout.readline()) for _ in range(killed_after)]
-        with pytest.raises(StoreTaken, match=f"pid {writer.pid}:"):
+        with pytest.raises(StoreLocked, match=f"pid {writer.pid}:"):
             await SqliteStore.open(path)
     finally:
         writer.kill()

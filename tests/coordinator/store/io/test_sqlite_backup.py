@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.store.interface import Put, StoreTaken, Txn
+from coordinator.store.interface import Put, StoreLocked, Txn
 from coordinator.store.io.sqlite import STORE, SqliteStore
 from coordinator.store.io.sqlite_backup import backup, main, restore
 from coordinator.store.io.sqlite_check import check_store
@@ -89,7 +89,9 @@ async def test_nothing_is_put_under_a_running_coordinator(tmp_path: Path) -> Non
     await made(tmp_path)
     backup(tmp_path, tmp_path / "kept")
     async with opened(tmp_path):
-        with pytest.raises(StoreTaken, match=r"locked by the coordinator with pid .*stop that one"):
+        with pytest.raises(
+            StoreLocked, match=r"locked by the coordinator with pid .*stop that one"
+        ):
             restore(tmp_path, tmp_path / "kept", force=True)
 
 

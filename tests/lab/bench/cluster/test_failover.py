@@ -2,22 +2,29 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from lab.bench.cluster.failover import TIMING, Failover, as_data, rows, topology_lines, why_wrong
-from lab.bench.cluster.failover_bounds import (
-    EACH_S,
-    MODES,
-    Case,
-    Dies,
-    cases,
-    parts,
-    until_running_s,
-    until_view_s,
+from lab.bench.cluster.failover import (
+    TIMING,
+    Failover,
+    as_data,
+    check_single_instance,
+    rows,
+    topology_lines,
 )
-from lab.cluster import topology_of
+from lab.bench.cluster.failover_bounds import (
+    MODES,
+    PER_VM_S,
+    Case,
+    Victim,
+    bound_terms,
+    cases,
+    running_bound_s,
+    view_bound_s,
+)
+from lab.cluster import make_topology
 from protocol.names import QuorumMode, Timing
 
-MAJORITY = Case(QuorumMode.NODE_MAJORITY, 3, Dies.ANY)
-HOLDER = Case(QuorumMode.NODE_AND_DISK, 2, Dies.HOLDER)
+MAJORITY = Case(QuorumMode.NODE_MAJORITY, 3, Victim.ANY)
+HOLDER = Case(QuorumMode.NODE_AND_DISK, 2, Victim.HOLDER)
 ONCE = Failover(MAJORITY, 10, 0.9, 1.0, 1.1, 1.2, ())
 
 
@@ -35,24 +42,24 @@ class Seen:
     ("case", "to_start_s"),
     [
         (MAJORITY, 8.05),
-        (Case(QuorumMode.NODE_AND_DISK, 2, Dies.OTHER), 8.05),
+        (Case(QuorumMode.NODE_AND_DISK, 2, Victim.OTHER), 8.05),
         (HOLDER, 12.07),
-        (Case(QuorumMode.NODE_AND_SHARE, 4, Dies.HOLDER), 8.05),
-        (Case(QuorumMode.DISK_ONLY, 2, Dies.OTHER), 8.05),
-        (Case(QuorumMode.DISK_ONLY, 2, Dies.HOLDER), 12.07),
+        (Case(QuorumMode.NODE_AND_SHARE, 4, Victim.HOLDER), 8.05),
+        (Case(QuorumMode.DISK_ONLY, 2, Victim.OTHER), 8.05),
+        (Case(QuorumMode.DISK_ONLY, 2, Victim.HOLDER), 12.07),
     ],
     ids=str,
 )
 def test_with_the_clocks_of_the_field_the_sums_are_those_of_the_document(
     case: Case, to_start_s: float
 ) -> None:
-    assert sum(parts(case, Timing()).values()) == pytest.approx(to_start_s, abs=0.01)
-    assert until_view_s(case, Timing()) == pytest.approx(to_start_s - 1.0, abs=0.01)
+    assert sum(bound_terms(case, Timing()).values()) == pytest.approx(to_start_s, abs=0.01)
+    assert view_bound_s(case, Timing()) == pytest.approx(to_start_s - 1.0, abs=0.01)
 
 
 def test_each_vm_adds_to_the_sum_what_its_transaction_may_take() -> None:
-    more = until_running_s(MAJORITY, TIMING, 100) - until_running_s(MAJORITY, TIMING, 1)
-    assert more == pytest.approx(99 * EACH_S)
+    more = running_bound_s(MAJORITY, TIMING, 100) - running_bound_s(MAJORITY, TIMING, 1)
+    assert more == pytest.approx(99 * PER_VM_S)
 
 
 def test_every_quorum_mode_is_measured_with_and_without_its_witness_s_holder() -> None:
@@ -60,17 +67,17 @@ def test_every_quorum_mode_is_measured_with_and_without_its_witness_s_holder() -
 
     assert {case.mode for case in measured} == set(QuorumMode)
     for case in measured:
-        assert topology_of(case.nodes, more=topology_lines(case)).quorum.mode == case.mode.value
+        assert make_topology(case.nodes, more=topology_lines(case)).quorum.mode == case.mode.value
         dead = {c.dies for c in measured if c.mode is case.mode}
-        assert dead == ({Dies.HOLDER, Dies.OTHER} if case.has_witness else {Dies.ANY})
+        assert dead == ({Victim.HOLDER, Victim.OTHER} if case.has_witness else {Victim.ANY})
 
 
 def test_a_failover_is_within_the_sum_or_says_what_is_not() -> None:
-    assert ONCE.trouble is None
-    assert "view" in str(replace(ONCE, held_s=1.3).trouble)
-    assert "all VMs" in str(replace(ONCE, last_s=3.0).trouble)
+    assert ONCE.problem is None
+    assert "view" in str(replace(ONCE, held_s=1.3).problem)
+    assert "all VMs" in str(replace(ONCE, last_s=3.0).problem)
     assert (
-        replace(ONCE, wrong=("vm1 has 2 running instances",)).trouble
+        replace(ONCE, wrong=("vm1 has 2 running instances",)).problem
         == "vm1 has 2 running instances"
     )
 
@@ -80,7 +87,7 @@ def test_rounds_of_one_case_are_told_as_their_median_and_spread() -> None:
 
     assert [row[1] for row in table] == ["1", "10"]
     assert table[1][3] == "1.10 (1.00 - 1.20)"
-    assert as_data([ONCE])[0]["sum"] == parts(MAJORITY, TIMING)
+    assert as_data([ONCE])[0]["sum"] == bound_terms(MAJORITY, TIMING)
 
 
 @pytest.mark.parametrize(
@@ -98,12 +105,12 @@ def test_a_vm_runs_elsewhere_exactly_once_and_never_before_it_has_ended(
     after: list[Seen], says: str
 ) -> None:
     before = [Seen("node1", runs=False, beat_s=9.0)]
-    found = why_wrong("vm1", "node1", before, after)
+    found = check_single_instance("vm1", "node1", before, after)
     assert says in found
     assert bool(says) is bool(found)
 
 
 def test_a_guest_that_outlives_its_node_is_found() -> None:
     alive = [Seen("node1")]
-    found = why_wrong("vm1", "node1", alive, [Seen("node2")])
+    found = check_single_instance("vm1", "node1", alive, [Seen("node2")])
     assert "still runs" in found

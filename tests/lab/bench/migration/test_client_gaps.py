@@ -2,44 +2,54 @@ import socket
 
 import pytest
 
-from agent.guests.requests import Heard
-from lab.bench.migration.client_gaps import OVER, Crossing, kept, topology, waits
+from agent.guests.requests import ReceivedTotals
+from lab.bench.migration.client_gaps import (
+    WAIT_GOALS,
+    ClientSample,
+    connections_row,
+    topology,
+    wait_row,
+)
 from lab.clients.clients import Client
 
 
 def test_a_wait_is_held_against_the_blackout_of_its_own_migration() -> None:
-    crossings = [Crossing(0.03, (0.01, 0.05)), Crossing(0.5, (0.3, 0.51)), Crossing(0.02, (0.4,))]
+    crossings = [
+        ClientSample(0.03, (0.01, 0.05)),
+        ClientSample(0.5, (0.3, 0.51)),
+        ClientSample(0.02, (0.4,)),
+    ]
 
-    row = waits(OVER[1], crossings)
+    row = wait_row(WAIT_GOALS[1], crossings)
 
     assert row.figures == pytest.approx([20.0, 10.0, 380.0])
-    assert row.is_held
+    assert row.is_met
 
 
 def test_a_single_one_of_a_thousand_clients_that_waits_too_long_is_a_miss() -> None:
-    good, bad = Crossing(0.03, (0.05,)), Crossing(0.03, (0.05, 1.2), late_s=(1.2,))
+    good, bad = ClientSample(0.03, (0.05,)), ClientSample(0.03, (0.05, 1.2), late_s=(1.2,))
 
-    row = waits(OVER[1000], [good, good, bad])
+    row = wait_row(WAIT_GOALS[1000], [good, good, bad])
 
-    assert not row.is_held
+    assert not row.is_met
     assert "retransmission: 1: 1200" in row.beside
 
 
 def test_without_a_migration_there_is_no_verdict() -> None:
-    assert waits(OVER[1], []).verdict == "not available: no migration was completed"
+    assert wait_row(WAIT_GOALS[1], []).verdict == "not available: no migration was completed"
 
 
 def test_one_connection_that_is_lost_is_a_miss_and_says_why() -> None:
     ours, theirs = socket.socketpair()
     with ours, theirs:
-        clients = [Client(ours, known=Heard(3, 60), answers=3) for _ in range(1000)]
-        well = kept(clients, 5, 5)
-        clients[7].trouble = "the guest hung up"
-        ill = kept(clients, 5, 5)
+        clients = [Client(ours, expected=ReceivedTotals(3, 60), answers=3) for _ in range(1000)]
+        well = connections_row(clients, 5, 5)
+        clients[7].error = "the guest hung up"
+        ill = connections_row(clients, 5, 5)
 
-    assert well.is_held
+    assert well.is_met
     assert "3000 answers to 60000 bytes" in well.beside
-    assert not ill.is_held
+    assert not ill.is_met
     assert "the guest hung up" in ill.beside
 
 

@@ -5,7 +5,7 @@ from lab.bench import Part
 from lab.bench.loads import LOADS, RECORDS, Load
 from lab.bench.migration.comparisons import BY_NAME, COMPARISONS, Comparison
 from lab.bench.migration.goals import COMPARISONS as OF_GOALS
-from lab.bench.running import chosen, rows_of
+from lab.bench.runner import parse_goals, select_benchmarks
 from protocol.workload import parse_workload
 
 
@@ -30,17 +30,17 @@ def test_parts_and_comparisons_do_not_share_a_name() -> None:
 
 
 def test_names_are_measured_once_and_in_their_order() -> None:
-    assert chosen(["rounds", "scale", "rounds"]) == ["rounds", "scale"]
+    assert select_benchmarks(["rounds", "scale", "rounds"]) == ["rounds", "scale"]
 
 
 def test_goals_are_chosen_by_name_and_what_is_none_is_refused() -> None:
-    assert rows_of("") == []
-    assert rows_of("blackout, post-copy") == ["blackout", "post-copy"]
+    assert parse_goals("") == []
+    assert parse_goals("blackout, post-copy") == ["blackout", "post-copy"]
     with pytest.raises(
         typer.BadParameter, match="unknown goal 'speed': choose from page-path, total"
     ):
-        rows_of("speed")
+        parse_goals("speed")
 
 
 def test_all_parts_and_the_curves_of_marking_are_measured_when_nothing_is_named() -> None:
-    assert chosen([]) == [*(part.value for part in Part), "marking"]
+    assert select_benchmarks([]) == [*(part.value for part in Part), "marking"]

@@ -3,7 +3,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.migration.curves import MEMORY_SHARES, PROGRAMS, Curves, causes_of, counting, section
+from lab.bench.migration.curves import MEMORY_SHARES, PROGRAMS, Curves, busy_loops, factors, section
 
 pytestmark = pytest.mark.usefixtures("_fonts")
 
@@ -12,7 +12,7 @@ VM_BYTES = 256 << 20
 
 def found() -> Curves:
     """Twice as long at each step, and a bit more than the wire alone asks for."""
-    curves = Curves(VM_BYTES, causes_of(VM_BYTES))
+    curves = Curves(VM_BYTES, factors(VM_BYTES))
     for cause in curves.causes:
         curves.totals_s[cause.name] = {
             value: [2.0**step, 2.0**step * 1.1] for step, value in enumerate(cause.values)
@@ -25,19 +25,19 @@ def test_what_a_wire_asks_for_grows_with_the_memory_and_falls_with_the_rate() ->
     curves = found()
     rate, memory, *busy = curves.causes
 
-    assert curves.reckoned_s(rate, 118.0) == pytest.approx(VM_BYTES / 118e6)
-    told = [curves.reckoned_s(memory, value) or 0.0 for value in memory.values]
+    assert curves.expected_s(rate, 118.0) == pytest.approx(VM_BYTES / 118e6)
+    told = [curves.expected_s(memory, value) or 0.0 for value in memory.values]
     assert [one / told[0] for one in told] == pytest.approx(
         [share / MEMORY_SHARES[0] for share in MEMORY_SHARES]
     )
-    assert {curves.reckoned_s(one, value) for one in busy for value in one.values} == {None}
+    assert {curves.expected_s(one, value) for one in busy for value in one.values} == {None}
 
 
 def test_each_cause_has_its_rows_and_a_picture_of_its_own() -> None:
     told = section(found())
 
     (table,) = told.tables
-    assert len(table.rows) == sum(len(cause.values) for cause in causes_of(VM_BYTES))
+    assert len(table.rows) == sum(len(cause.values) for cause in factors(VM_BYTES))
     assert table.rows[1][-1] == "2.00 (2.00 to 2.00)"
     assert len(told.pictures) == 4
     assert all(svg.startswith("<svg") for svg, _ in told.pictures)
@@ -48,7 +48,7 @@ def test_programs_that_count_have_one_processor_and_end_with_their_measurement()
     processor = min(os.sched_getaffinity(0))
     before = children()
 
-    with counting(processor, int(PROGRAMS[2])):
+    with busy_loops(processor, int(PROGRAMS[2])):
         started = children() - before
         assert len(started) == 2
         assert all(os.sched_getaffinity(pid) == {processor} for pid in started)

@@ -6,15 +6,15 @@ import pytest
 from rich.console import Console
 
 from lab.bench.loads import Load
-from lab.bench.migration.draining import AT_ONCE, LOADS, Drained, Drains, as_table
+from lab.bench.migration.draining import AT_ONCE, LOADS, DrainResult, Drains, as_table
 from protocol.workload import parse_workload
 
 TOLD = {"likely": 5.0, "least": 4.0, "most": 6.0, "limit": 50.0}
 ORDER = ("records", "zipf", "uniform", "idle")
 
 
-def a_drain(took_s: float, order: tuple[str, ...] = ORDER, at_once: int = 1) -> Drained:
-    return Drained(at_once, TOLD, ORDER, took_s, order, {"zipf": 0.1, "idle": 0.02})
+def a_drain(took_s: float, order: tuple[str, ...] = ORDER, at_once: int = 1) -> DrainResult:
+    return DrainResult(at_once, TOLD, ORDER, took_s, order, {"zipf": 0.1, "idle": 0.02})
 
 
 def shown(found: Drains) -> str:

@@ -1,12 +1,12 @@
 import pytest
 
-from lab.bench.loads import CALM, IDLE, Load
+from lab.bench.loads import IDLE, LIGHT, Load
 from lab.bench.migration.emulated import (
     BYTES_PER_S,
     PAGE_BYTES_PER_S,
-    Emulated,
+    EmulatedResult,
     as_table,
-    reckoned_s,
+    theoretical_s,
     topology,
 )
 
@@ -14,7 +14,7 @@ MEMORY = 1 << 30
 
 
 def test_an_idle_guest_takes_its_memory_by_the_wire() -> None:
-    assert reckoned_s(MEMORY, IDLE) == pytest.approx(MEMORY / PAGE_BYTES_PER_S)
+    assert theoretical_s(MEMORY, IDLE) == pytest.approx(MEMORY / PAGE_BYTES_PER_S)
 
 
 def test_a_guest_that_writes_little_of_a_large_set_takes_as_long_as_the_geometric_series() -> None:
@@ -22,13 +22,15 @@ def test_a_guest_that_writes_little_of_a_large_set_takes_as_long_as_the_geometri
     share = 0.1
     load = Load("calm", "uniform", round(share * PAGE_BYTES_PER_S), MEMORY << 10)
 
-    total_s = reckoned_s(MEMORY << 11, load)
+    total_s = theoretical_s(MEMORY << 11, load)
 
     assert total_s == pytest.approx((MEMORY << 11) / PAGE_BYTES_PER_S / (1 - share), rel=0.01)
 
 
 def test_it_is_judged_by_the_median_beside_what_was_reckoned() -> None:
-    found = Emulated(10.0, {"loopback": [9.5, 10.9, 30.0], "netns": [11.2]}, {"other": "no rights"})
+    found = EmulatedResult(
+        10.0, {"loopback": [9.5, 10.9, 30.0], "netns": [11.2]}, {"other": "no rights"}
+    )
 
     assert found.verdict("loopback") == "held: +9.0 %"
     assert found.verdict("netns") == "missed: +12.0 %"
@@ -39,4 +41,4 @@ def test_only_the_wire_of_migrations_is_slow() -> None:
     rates = {name: network.rate for name, network in topology(MEMORY).networks.items()}
 
     assert rates == {"management": None, "migration": BYTES_PER_S, "csv": None}
-    assert CALM.in_memory(MEMORY) == CALM.set_bytes
+    assert LIGHT.working_set_bytes(MEMORY) == LIGHT.set_bytes

@@ -3,28 +3,28 @@ from pathlib import Path
 
 import pytest
 
-from lab.bench.flushing import flush_s
-from lab.bench.migration.comparing import Compared, Found
+from lab.bench.flush_latency import measure_flush_s
+from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
 from lab.bench.migration.comparisons import Comparison
 from lab.bench.migration.goals import (
     BLACKOUT,
     COMPARISONS,
+    COMPRESSED_RANDOM,
+    COMPRESSED_TEXT,
     DELTAS,
     FASTEST,
     FORECASTS,
-    PACKED_RANDOM,
-    PACKED_TEXT,
     TOTAL,
     VERIFIED,
     Goal,
-    Row,
+    GoalResult,
 )
-from lab.bench.migration.run_goals import ALONE, HEADS, NAMES
-from lab.bench.migration.verdicts import ROWS_OF, Book
-from lab.bench.moving import Measured
+from lab.bench.migration.run_goals import HEADINGS, NAMES, STANDALONE
+from lab.bench.migration.verdicts import EVALUATORS, CaseIndex
 from lab.bench.qemu.qmp import MULTIFD
+from lab.bench.testbed import Measurement
 
-RUN = Measured(
+RUN = Measurement(
     total_s=1.0,
     blackout_s=0.010,
     cpu_s=1.0,
@@ -49,16 +49,16 @@ RUN = Measured(
 )
 
 
-def book(comparison: Comparison, **totals: float) -> Book:
+def book(comparison: Comparison, **totals: float) -> CaseIndex:
     found = [
-        Found(case, [replace(RUN, total_s=totals.get(case.name, 1.0))] * 2)
+        CaseResult(case, [replace(RUN, total_s=totals.get(case.name, 1.0))] * 2)
         for case in comparison.cases
     ]
-    return Book(Compared(comparison, 1 << 30, found))
+    return CaseIndex(ComparisonResult(comparison, 1 << 30, found))
 
 
-def rows(of: Book) -> dict[str, Row]:
-    return {row.goal.name: row for row in ROWS_OF[of.result.comparison.name](of)}
+def rows(of: CaseIndex) -> dict[str, GoalResult]:
+    return {row.goal.name: row for row in EVALUATORS[of.result.comparison.name](of)}
 
 
 @pytest.mark.parametrize(
@@ -72,18 +72,18 @@ def rows(of: Book) -> dict[str, Row]:
 def test_a_goal_is_held_by_its_median_or_says_by_how_much_not(
     figures: list[float], verdict: str
 ) -> None:
-    assert Row(Goal("pause", 3.0, "ms"), figures, "nobody measured it").verdict == verdict
+    assert GoalResult(Goal("pause", 3.0, "ms"), figures, "nobody measured it").verdict == verdict
 
 
 def test_a_least_is_missed_from_below() -> None:
     goal = Goal("goodput", 0.9, at_least=True)
 
-    assert Row(goal, [0.95]).is_held
-    assert Row(goal, [0.45]).verdict == "missed by 0.45 x, 50 %"
+    assert GoalResult(goal, [0.95]).is_met
+    assert GoalResult(goal, [0.45]).verdict == "missed by 0.45 x, 50 %"
 
 
 def test_of_what_must_always_hold_the_worst_figure_counts() -> None:
-    assert not Row(Goal("memory", 64.0, "MiB", worst=True), [10.0, 10.0, 65.0]).is_held
+    assert not GoalResult(Goal("memory", 64.0, "MiB", worst=True), [10.0, 10.0, 65.0]).is_met
 
 
 def test_total_time_is_held_against_the_better_of_qemus_ways_in_each_round() -> None:
@@ -93,8 +93,8 @@ def test_total_time_is_held_against_the_better_of_qemus_ways_in_each_round() -> 
     assert total.figures == [0.5, 0.5]
     assert "with checksums: 0.50 (0.50 to 0.50) x" in total.beside
     assert f"{FASTEST}: 1.00 (1.00 to 1.00) s" in total.beside
-    assert found["memory of the source's agent over its VM's"].is_held
-    assert not found["memory of the target's agent over its VM's"].is_held
+    assert found["memory of the source's agent over its VM's"].is_met
+    assert not found["memory of the target's agent over its VM's"].is_met
 
 
 def test_without_one_of_qemus_ways_the_other_is_the_yardstick_and_it_is_said() -> None:
@@ -102,7 +102,7 @@ def test_without_one_of_qemus_ways_the_other_is_the_yardstick_and_it_is_said() -
     measured.by_name[MULTIFD.name].runs.clear()
     measured.by_name[MULTIFD.name].missing = "There is no multifd."
 
-    total, *_ = ROWS_OF[TOTAL.name](measured)
+    total, *_ = EVALUATORS[TOTAL.name](measured)
 
     assert total.figures == [0.25, 0.25]
     assert "QEMU multifd: There is no multifd." in total.beside
@@ -120,49 +120,49 @@ def test_each_part_of_a_blackout_is_shown_with_its_spread() -> None:
 
 
 def test_a_flush_takes_time_and_leaves_nothing_behind(tmp_path: Path) -> None:
-    assert flush_s(tmp_path) > 0
+    assert measure_flush_s(tmp_path) > 0
     assert list(tmp_path.iterdir()) == []
 
 
 def test_packing_is_judged_by_times_in_the_same_round() -> None:
-    (text,) = ROWS_OF[PACKED_TEXT.name](book(PACKED_TEXT, auto=0.25))
-    (random,) = ROWS_OF[PACKED_RANDOM.name](book(PACKED_RANDOM, auto=1.02))
+    (text,) = EVALUATORS[COMPRESSED_TEXT.name](book(COMPRESSED_TEXT, auto=0.25))
+    (random,) = EVALUATORS[COMPRESSED_RANDOM.name](book(COMPRESSED_RANDOM, auto=1.02))
 
     assert text.figures == [4.0, 4.0]
-    assert random.is_held
+    assert random.is_met
 
 
 def test_a_row_says_how_many_figures_its_median_is_of() -> None:
     goal = Goal("pause", 3.0, "ms")
 
-    assert len(Row(goal, [1.0, 2.0]).cells) == len(Row(goal).cells) == len(HEADS)
-    assert Row(goal, [1.0, 2.0]).cells[3] == "2"
+    assert len(GoalResult(goal, [1.0, 2.0]).cells) == len(GoalResult(goal).cells) == len(HEADINGS)
+    assert GoalResult(goal, [1.0, 2.0]).cells[3] == "2"
 
 
 def test_every_goal_has_a_name_to_ask_for_it_by() -> None:
-    assert set(NAMES) == {comparison.name for comparison in COMPARISONS} | ALONE.keys()
-    assert ROWS_OF.keys() == {comparison.name for comparison in COMPARISONS}
+    assert set(NAMES) == {comparison.name for comparison in COMPARISONS} | STANDALONE.keys()
+    assert EVALUATORS.keys() == {comparison.name for comparison in COMPARISONS}
 
 
 def test_a_verification_that_failed_counts_though_the_next_try_went_well() -> None:
     measured = book(VERIFIED)
-    assert rows(measured)["both memories alike at the switch"].is_held
+    assert rows(measured)["both memories alike at the switch"].is_met
 
     measured.result.found[0].failures.append("The target's memory differs.")
 
     row = rows(measured)["both memories alike at the switch"]
-    assert not row.is_held
+    assert not row.is_met
     assert "memory differs" in row.beside
 
 
 @pytest.mark.parametrize(("case", "is_held"), [("delta: delta", True), ("text: auto", False)])
 def test_only_a_cache_for_deltas_may_take_more_memory(case: str, is_held: bool) -> None:
     modest = replace(RUN, over_bytes={"source": 50 << 20})
-    found = [Found(one, [RUN if one.name == case else modest]) for one in VERIFIED.cases]
+    found = [CaseResult(one, [RUN if one.name == case else modest]) for one in VERIFIED.cases]
 
-    _, memory = ROWS_OF[VERIFIED.name](Book(Compared(VERIFIED, 1 << 30, found)))
+    _, memory = EVALUATORS[VERIFIED.name](CaseIndex(ComparisonResult(VERIFIED, 1 << 30, found)))
 
-    assert memory.is_held == is_held
+    assert memory.is_met == is_held
 
 
 def test_deltas_are_judged_by_the_rounds_after_the_first() -> None:
@@ -183,7 +183,9 @@ def test_a_forecast_is_of_the_whole_migration_with_making_room_and_cleaning_up()
     run = replace(RUN, prepare_s=0.04, clean_s=0.01)
     case = FORECASTS.cases[0]
 
-    total, *_ = ROWS_OF[FORECASTS.name](Book(Compared(FORECASTS, 1 << 30, [Found(case, [run])])))
+    total, *_ = EVALUATORS[FORECASTS.name](
+        CaseIndex(ComparisonResult(FORECASTS, 1 << 30, [CaseResult(case, [run])]))
+    )
 
     assert run.whole_s == pytest.approx(1.05)
     assert total.figures == pytest.approx([0.0])
@@ -191,9 +193,9 @@ def test_a_forecast_is_of_the_whole_migration_with_making_room_and_cleaning_up()
 
 @pytest.mark.parametrize("comparison", COMPARISONS, ids=lambda one: one.name)
 def test_what_is_missing_is_a_sentence_in_every_row_that_needs_it(comparison: Comparison) -> None:
-    found = [Found(case, missing="There is no such thing here.") for case in comparison.cases]
+    found = [CaseResult(case, missing="There is no such thing here.") for case in comparison.cases]
 
-    told = ROWS_OF[comparison.name](Book(Compared(comparison, 1 << 30, found)))
+    told = EVALUATORS[comparison.name](CaseIndex(ComparisonResult(comparison, 1 << 30, found)))
 
     assert told
     assert all(row.verdict.startswith("not available: ") for row in told)

@@ -1,7 +1,7 @@
 import pytest
 
 from lab.bench.migration.growth import Series, goodput_rows, lag_rows, large_bytes
-from lab.bench.moving import Measured
+from lab.bench.testbed import Measurement
 from lab.errors import LabError
 
 GIB = 1 << 30
@@ -9,7 +9,9 @@ GIB = 1 << 30
 
 def series(memory_bytes: int, *totals_s: float) -> Series:
     over = {"source": 50 << 20, "target": 70 << 20}
-    runs = [Measured(total_s, 0.0, 0.0, 0, memory_bytes, over_bytes=over) for total_s in totals_s]
+    runs = [
+        Measurement(total_s, 0.0, 0.0, 0, memory_bytes, over_bytes=over) for total_s in totals_s
+    ]
     return Series(memory_bytes, runs, [[[0.001], [0.03]] for _ in runs])
 
 

@@ -4,7 +4,13 @@ import io
 
 from rich.console import Console
 
-from lab.bench.migration.interference import RATES, Beside, Interference, as_table, topology
+from lab.bench.migration.interference import (
+    RATES,
+    Interference,
+    InterferenceSamples,
+    as_table,
+    topology,
+)
 
 
 def test_each_figure_stands_beside_what_it_is_alone() -> None:
@@ -28,7 +34,7 @@ def test_limits_have_lists_of_their_own() -> None:
 
     assert list(found) == list(RATES)
     assert len({id(one) for one in found.values()}) == len(RATES)
-    assert Beside().disk_alone == []
+    assert InterferenceSamples().disk_alone == []
 
 
 def test_the_volume_and_the_migrations_have_a_network_in_common() -> None:

@@ -2,10 +2,17 @@ import re
 
 import pytest
 
-from lab.bench.migration.comparing import Compared, Found
-from lab.bench.migration.comparisons import MARKED, MARKED_SET_BYTES, MarkedCase
-from lab.bench.migration.marking import dirty_share, picture, plateaus, sent_share, shown, table
-from lab.bench.moving import Measured
+from lab.bench.migration.comparison_runner import CaseResult, ComparisonResult
+from lab.bench.migration.comparisons import MARKED_SET_BYTES, MARKING_COMPARISON, MarkingCase
+from lab.bench.migration.marking import (
+    dirty_share,
+    plateaus,
+    plot,
+    report_section,
+    sent_share,
+    table,
+)
+from lab.bench.testbed import Measurement
 from protocol.names import PAGE_BYTES
 
 pytestmark = pytest.mark.usefixtures("_fonts")
@@ -13,7 +20,7 @@ pytestmark = pytest.mark.usefixtures("_fonts")
 SET_PAGES = MARKED_SET_BYTES // PAGE_BYTES
 
 
-def a_run(share: float) -> Measured:
+def a_run(share: float) -> Measurement:
     pages = round(SET_PAGES * share)
     rows = [
         {
@@ -26,16 +33,16 @@ def a_run(share: float) -> Measured:
         for number in range(10)
     ]
     last = {**rows[-1], "dirty_pages_at_end": 0, "pages": 1}
-    return Measured(1.0, 0.1, 1.0, 1, 64 << 20, prepare_s=0.1, rounds=[*rows, last])
+    return Measurement(1.0, 0.1, 1.0, 1, 64 << 20, prepare_s=0.1, rounds=[*rows, last])
 
 
-def compared(off: float = 0.0) -> Compared:
+def compared(off: float = 0.0) -> ComparisonResult:
     found = []
-    for case in MARKED.cases:
-        assert isinstance(case, MarkedCase)
+    for case in MARKING_COMPARISON.cases:
+        assert isinstance(case, MarkingCase)
         share = dirty_share(case.marking, case.times_the_wire) + off
-        found.append(Found(case, [a_run(share), a_run(share), a_run(share)]))
-    return Compared(MARKED, MARKED.fixed_bytes, found)
+        found.append(CaseResult(case, [a_run(share), a_run(share), a_run(share)]))
+    return ComparisonResult(MARKING_COMPARISON, MARKING_COMPARISON.fixed_bytes, found)
 
 
 @pytest.mark.parametrize(
@@ -65,18 +72,22 @@ def test_measured_and_theory_stand_side_by_side() -> None:
     rows = table(plateaus(compared(off=0.01))).rows
 
     assert list(rows[2]) == ["round", "2.00", "0.81 (0.81 to 0.81)", "0.80", *rows[2][4:]]
-    assert len(rows) == len(MARKED.cases)
+    assert len(rows) == len(MARKING_COMPARISON.cases)
 
 
 def test_the_report_shows_each_marking_as_points_on_a_curve() -> None:
-    drawn = picture(plateaus(compared()))
+    drawn = plot(plateaus(compared()))
 
     assert all(re.search(rf">{name}<", drawn) for name in ("round", "sent", "peek"))
-    assert shown(compared()).pictures[0][0] == drawn
+    assert report_section(compared()).pictures[0][0] == drawn
 
 
 def test_what_was_not_measured_is_not_drawn() -> None:
-    missing = Compared(MARKED, 1 << 26, [Found(case, missing="No.") for case in MARKED.cases])
+    missing = ComparisonResult(
+        MARKING_COMPARISON,
+        1 << 26,
+        [CaseResult(case, missing="No.") for case in MARKING_COMPARISON.cases],
+    )
 
     assert plateaus(missing) == []
-    assert not shown(missing).pictures
+    assert not report_section(missing).pictures

@@ -5,9 +5,9 @@ import io
 import pytest
 from rich.console import Console
 
-from lab.bench.storage.guest_io import Storage, as_table, death_max_s, spread
+from lab.bench.storage.guest_io import GuestIoResult, as_table, death_max_s, spread
 
-FOUND = Storage([100e6, 80e6], [50e6, 60e6], [0.2, 0.3], [5.0])
+FOUND = GuestIoResult([100e6, 80e6], [50e6, 60e6], [0.2, 0.3], [5.0])
 
 
 def test_redirected_is_held_against_direct_of_the_same_round() -> None:
@@ -29,4 +29,4 @@ def test_the_table_has_medians_with_their_spread_beside_what_may_be() -> None:
     assert ">= 0.4" in shown.getvalue()
     assert spread([]) == "-"
     with pytest.raises(ValueError, match="zip"):
-        _ = Storage([1.0], [], [], []).ratios
+        _ = GuestIoResult([1.0], [], [], []).ratios

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from lab.chaos.storage.evidence import EntryFound, Findings, Owned, judged
+from lab.chaos.storage.evidence import Findings, LedgerEntry, Ownership, check_storage
 from lab.scenarios.expectations import Verdict
-from san.io.evidence import KeysSeen, Seen, WriteSeen
+from san.io.write_log import KeysEntry, WriteEntry, WriteLogEntry
 
 A, B = "iqn.2026-01.hvlab:a,i,0x1", "iqn.2026-01.hvlab:b,i,0x1"
 LIFE_A, LIFE_B = b"aaaaaaa", b"bbbbbbb"
@@ -19,10 +19,10 @@ class Story:
     """A owns the disk and runs the guest; then A is fenced, and B does."""
 
     def __init__(self) -> None:
-        self.log: list[Seen] = []
-        self.entries: list[EntryFound] = []
+        self.log: list[WriteLogEntry] = []
+        self.entries: list[LedgerEntry] = []
         self.counted = {LEDGER: 6}
-        self.owners = [Owned(0, 1, LIFE_A), Owned(0, 2, LIFE_B)]
+        self.owners = [Ownership(0, 1, LIFE_A), Ownership(0, 2, LIFE_B)]
         self.keys((A, KEY_A), (B, KEY_B))
         self.write(A, KEY_A, 0)
         for number in (1, 2, 3):
@@ -33,20 +33,20 @@ class Story:
             self.append(number, 2, B, KEY_B)
 
     def keys(self, *pairs: tuple[str, int]) -> None:
-        self.log.append(KeysSeen(len(self.log), 0, len(self.log), pairs))
+        self.log.append(KeysEntry(len(self.log), 0, len(self.log), pairs))
 
     def write(self, writer: str, key: int, lba: int, xxh64: int = 0) -> None:
-        self.log.append(WriteSeen(len(self.log), writer, key, 0, lba, 1, xxh64))
+        self.log.append(WriteEntry(len(self.log), writer, key, 0, lba, 1, xxh64))
 
     def append(self, number: int, epoch: int, writer: str, key: int) -> None:
-        entry = EntryFound(
+        entry = LedgerEntry(
             LEDGER, number, epoch, number - 1, number, 0, FIRST_LBA + number, 7000 + number
         )
         self.entries.append(entry)
         self.write(writer, key, entry.lba, entry.xxh64)
 
     def judged(self) -> Findings:
-        return judged(self.log, self.entries, self.counted, self.owners, 2, HEAD_BLOCKS)
+        return check_storage(self.log, self.entries, self.counted, self.owners, 2, HEAD_BLOCKS)
 
 
 def test_a_fence_and_a_new_owner_are_right_and_so_is_a_write_that_was_under_way() -> None:
@@ -130,7 +130,7 @@ def test_wrong_evidence_fails(hurt: Callable[[Story], None], says: str) -> None:
     found = story.judged()
 
     assert found.verdict is Verdict.FAIL
-    assert any(says in sentence for sentence in found.wrong), found
+    assert any(says in sentence for sentence in found.violations), found
 
 
 def _no_log_of_an_entry(story: Story) -> None:
@@ -139,11 +139,11 @@ def _no_log_of_an_entry(story: Story) -> None:
 
 def _nobody_looked_at_the_guest(story: Story) -> None:
     story.counted = {0x1: 1, LEDGER: 6}
-    story.entries.append(EntryFound(0x1, 1, 1, 0, 1, 0, FIRST_LBA + 50, 1))
+    story.entries.append(LedgerEntry(0x1, 1, 1, 0, 1, 0, FIRST_LBA + 50, 1))
 
 
 def _no_registrations_logged(story: Story) -> None:
-    story.log = [seen for seen in story.log if isinstance(seen, WriteSeen)]
+    story.log = [seen for seen in story.log if isinstance(seen, WriteEntry)]
 
 
 @pytest.mark.parametrize(
@@ -161,8 +161,8 @@ def test_evidence_that_is_missing_is_no_success(hurt: Callable[[Story], None], s
     found = story.judged()
 
     assert found.verdict is Verdict.INCONCLUSIVE
-    assert any(says in sentence for sentence in found.unknown), found
+    assert any(says in sentence for sentence in found.inconclusive), found
 
 
 def test_a_lab_in_which_nothing_was_written_proves_nothing() -> None:
-    assert judged([], [], {}, [], 2, HEAD_BLOCKS).verdict is Verdict.INCONCLUSIVE
+    assert check_storage([], [], {}, [], 2, HEAD_BLOCKS).verdict is Verdict.INCONCLUSIVE

@@ -9,9 +9,9 @@ import pytest
 
 from lab.links.impairment import Impairment
 from lab.relay.faults import Fault, dump
-from lab.relay.io.relay import Relay, ask
-from lab.relay.io.splicing import readable
-from lab.relay.plan import Door, behind
+from lab.relay.io.relay import Relay, send_request
+from lab.relay.io.splicing import wait_readable
+from lab.relay.plan import Listener, backend_address
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import parse_topology
 
@@ -25,7 +25,7 @@ def free_port(kind: socket.SocketKind) -> int:
         with contextlib.ExitStack() as stack:
             port = 0
             try:
-                for address in (A, B, behind(A), behind(B)):
+                for address in (A, B, backend_address(A), backend_address(B)):
                     sock = stack.enter_context(socket.socket(socket.AF_INET, kind))
                     sock.bind((address, port))
                     port = sock.getsockname()[1]
@@ -44,7 +44,15 @@ class Ground:
         self.tcp, self.udp = free_port(socket.SOCK_STREAM), free_port(socket.SOCK_DGRAM)
         self.control = folder / "relay"
         all_doors = [
-            Door("lan", host, address, behind(address), port, kind, kind is TrafficClass.MIGRATION)
+            Listener(
+                "lan",
+                host,
+                address,
+                backend_address(address),
+                port,
+                kind,
+                kind is TrafficClass.MIGRATION,
+            )
             for host, address in (("a", A), ("b", B))
             for kind, port in (
                 (TrafficClass.HEARTBEAT, self.udp),
@@ -57,12 +65,12 @@ class Ground:
         """A connection from `a` to `b`, as both ends have it."""
         loop = asyncio.get_running_loop()
         with socket.socket() as listener:
-            listener.bind((behind(B), self.tcp))
+            listener.bind((backend_address(B), self.tcp))
             listener.listen()
             listener.setblocking(False)
             client = socket.socket()
             client.setblocking(False)
-            client.bind((behind(A), 0))
+            client.bind((backend_address(A), 0))
             await loop.sock_connect(client, (B, self.tcp))
             server, peer = await loop.sock_accept(listener)
             assert peer[0] == A  # as if nothing were between them
@@ -71,7 +79,7 @@ class Ground:
 
     def ear(self, address: str) -> socket.socket:
         sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        sock.bind((behind(address), self.udp))
+        sock.bind((backend_address(address), self.udp))
         sock.setblocking(False)
         return sock
 
@@ -150,7 +158,7 @@ async def test_a_delay_is_what_it_says_for_streams_and_datagrams(tmp_path: Path)
                     streams.append(await carry(client, server, b"x"))
                 sent_s = _now()
                 a.sendto(b"beat", (B, made.udp))
-                await readable(b)
+                await wait_readable(b)
                 datagrams.append(_now() - sent_s)
                 assert b.recvfrom(100) == (b"beat", (A, made.udp))
     assert min(streams) == pytest.approx(0.04, abs=0.01)
@@ -175,7 +183,7 @@ async def test_loss_is_what_it_says_and_counted_by_class(tmp_path: Path) -> None
 
 async def _until_counted(made: Ground, offered: int, kind: str = "heartbeat") -> dict[str, int]:
     while True:
-        answer = await ask(made.control, {"do": "counters"})
+        answer = await send_request(made.control, {"do": "counters"})
         for row in answer["wires"]:
             seen = row["host"], row["way"], row["kind"], row["offered"]
             if seen == ("a", "out", kind, offered):
@@ -190,7 +198,7 @@ async def test_a_cut_of_one_class_one_way_stops_that_alone_until_it_is_healed(
         loop = asyncio.get_running_loop()
         client, server = await made.pair()
         cut = Fault("lan", "a", "b", Impairment(cut=True), (TrafficClass.MIGRATION,))
-        answer = await ask(made.control, {"do": "hurt", "faults": dump([cut])})
+        answer = await send_request(made.control, {"do": "hurt", "faults": dump([cut])})
         assert answer == {"ways": 1}
         with client, server, made.ear(A) as a, made.ear(B) as b:
             client.send(b"held")
@@ -200,7 +208,7 @@ async def test_a_cut_of_one_class_one_way_stops_that_alone_until_it_is_healed(
             assert await loop.sock_recv(b, 100) == b"beat"
             with pytest.raises(BlockingIOError):
                 server.recv(100)
-            await ask(made.control, {"do": "hurt", "faults": []})
+            await send_request(made.control, {"do": "hurt", "faults": []})
             assert await loop.sock_recv(server, 100) == b"held"
 
 
@@ -211,7 +219,7 @@ async def test_bytes_of_a_clean_way_are_counted_though_the_kernel_moves_them(
         client, server = await made.pair()
         with client, server:
             await carry(client, server, bytes(1_000_000))
-        rows = (await ask(made.control, {"do": "counters"}))["wires"]
+        rows = (await send_request(made.control, {"do": "counters"}))["wires"]
         counted = {
             (row["host"], row["way"]): row["delivered_bytes"]
             for row in rows
@@ -227,17 +235,20 @@ async def test_who_listens_hears_of_no_connection_whose_answers_would_not_arrive
     async with ground(tmp_path) as made:
         loop = asyncio.get_running_loop()
         with socket.socket() as listener, socket.socket() as client:
-            for sock, address in ((listener, (behind(B), made.tcp)), (client, (behind(A), 0))):
+            for sock, address in (
+                (listener, (backend_address(B), made.tcp)),
+                (client, (backend_address(A), 0)),
+            ):
                 sock.setblocking(False)
                 sock.bind(address)
             listener.listen()
             back = Fault("lan", "b", "a", Impairment(cut=True))
-            await ask(made.control, {"do": "hurt", "faults": dump([back])})
+            await send_request(made.control, {"do": "hurt", "faults": dump([back])})
             await loop.sock_connect(client, (B, made.tcp))
             await _until_counted(made, 1, "migration")
             with pytest.raises(BlockingIOError):
                 listener.accept()
-            await ask(made.control, {"do": "hurt", "faults": []})
+            await send_request(made.control, {"do": "hurt", "faults": []})
             server, _ = await loop.sock_accept(listener)
             server.close()
 
@@ -258,7 +269,7 @@ async def test_where_nobody_listens_the_connection_is_reset(tmp_path: Path) -> N
         loop = asyncio.get_running_loop()
         with socket.socket() as client:
             client.setblocking(False)
-            client.bind((behind(A), 0))
+            client.bind((backend_address(A), 0))
             await loop.sock_connect(client, (B, made.tcp))
             with pytest.raises(ConnectionResetError):
                 await loop.sock_recv(client, 100)
@@ -274,4 +285,4 @@ async def test_requests_that_mean_nothing_are_answered_with_what_is_off(tmp_path
             ({"do": "hurt", "faults": [{**fault, "kinds": ["all"]}]}, "all"),
         ):
             with pytest.raises(ValueError, match=says):
-                await ask(made.control, request)
+                await send_request(made.control, request)

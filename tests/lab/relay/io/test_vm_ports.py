@@ -9,11 +9,11 @@ import numpy as np
 import pytest
 
 from agent.guests.service import ConnectionPages, Service
-from agent.network.io.proxy_adapter import Cable, ProxiedAdapter
-from agent.network.tcp_state import ECHO_PORT, WEB_PORT
+from agent.network.io.proxy_adapter import ProxiedAdapter, TunnelConfig
+from agent.network.tcp_state import ECHO_PORT, HTTP_PORT
 from lab.clients import clients
-from lab.clients.datagrams import sending
-from lab.clients.words import WEB
+from lab.clients.datagrams import open_udp_clients
+from lab.clients.dialects import WEB
 from lab.relay.io.vm_ports import VmPorts
 from lab.relay.plan import VmNetwork, client_port
 from protocol.names import PAGE_BYTES, Epoch, Workload
@@ -39,26 +39,26 @@ class Guest:
 
     def move(self) -> None:
         """To another worker, which has nothing of it but its pages."""
-        cable = Cable(SUBNET, "127.0.0.1", SWITCH, PORT)
+        cable = TunnelConfig(SUBNET, "127.0.0.1", SWITCH, PORT)
         self.adapter = ProxiedAdapter(VM, cable, lambda: Epoch(self.epoch))
         self.guest = Service(Workload("service"), self.memory, self.adapter)
 
     def go(self) -> None:
-        self.adapter.plug_in(self.pages.stored, LEASE_S)
+        self.adapter.connect(self.pages.load, LEASE_S)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run)
         self._thread.start()
 
     def _run(self) -> None:
         while not self._stop.is_set():
-            self.adapter.live(LEASE_S)
+            self.adapter.renew(LEASE_S)
             if not self.guest.step(100):
                 self._stop.wait(0.001)
 
     async def stand(self) -> None:
         self._stop.set()
         await asyncio.to_thread(self._thread.join)
-        self.adapter.pull_out(self.pages.store, self.pages.room_bytes)
+        self.adapter.disconnect(self.pages.store, self.pages.room_bytes)
 
 
 @pytest.fixture
@@ -104,11 +104,11 @@ async def test_more_than_fits_under_way_is_said_while_the_vm_is_nowhere(guest: G
 async def test_http_and_datagrams_are_carried_as_well(guest: Guest) -> None:
     _, writer = await connected()
     writer.close()
-    web = clients.connected(VM, 1, client_port(WEB_PORT), WEB)
-    asking = (*web, *sending(VM, 1, client_port(ECHO_PORT)))
-    seen = await asyncio.to_thread(clients.keep_asking, asking, 0.2)
+    web = clients.open_tcp_clients(VM, 1, client_port(HTTP_PORT), WEB)
+    asking = (*web, *open_udp_clients(VM, 1, client_port(ECHO_PORT)))
+    seen = await asyncio.to_thread(clients.run_load, asking, 0.2)
     clients.close(asking)
-    assert seen.troubles == ()
+    assert seen.errors == ()
     assert all(one.answers for one in asking)
 
 

@@ -4,14 +4,14 @@ import pytest
 
 from lab.errors import LabError
 from lab.scenarios.live.lab import (
+    check_container_support,
+    check_live_support,
     guest_for,
+    migration_options_for,
     topology_for,
-    travel_for,
-    why_not,
-    why_not_in_containers,
 )
 from lab.scenarios.script import parse
-from lab.scenarios.script_checks import mistake
+from lab.scenarios.script_checks import find_error
 
 SCRIPTS = sorted((Path(__file__).parents[3] / "scenarios").glob("*/script"))
 
@@ -20,8 +20,8 @@ def test_all_scenarios_can_be_played_on_real_labs() -> None:
     scripts = {path.parent.name: parse(path.read_text()) for path in SCRIPTS}
 
     assert len(scripts) >= 40
-    assert {name: why for name, one in scripts.items() if (why := mistake(one))} == {}
-    assert {name: why for name, one in scripts.items() if (why := why_not(one))} == {}
+    assert {name: why for name, one in scripts.items() if (why := find_error(one))} == {}
+    assert {name: why for name, one in scripts.items() if (why := check_live_support(one))} == {}
 
 
 def test_a_real_lab_has_the_mode_of_the_script_and_its_times_as_the_clocks_are() -> None:
@@ -63,9 +63,9 @@ def test_what_no_real_lab_can_do_is_refused_with_the_reason(words: str) -> None:
 
 def test_what_only_labs_of_containers_cannot_do_is_found_with_its_line() -> None:
     script = parse("5 cut-off node1\n6 kill node1\n7 revive node1")
-    found = why_not_in_containers(script)
+    found = check_container_support(script)
 
-    assert why_not(script) is None
+    assert check_live_support(script) is None
     assert found is not None
     assert found.line == 3
     assert "heal it" in str(found)
@@ -74,7 +74,7 @@ def test_what_only_labs_of_containers_cannot_do_is_found_with_its_line() -> None
 def test_a_cut_that_is_healed_in_time_is_no_obstacle_to_containers() -> None:
     words = "5 cut-off node1\n6 kill node1\n7 heal node1\n8 revive node1"
 
-    assert why_not_in_containers(parse(words)) is None
+    assert check_container_support(parse(words)) is None
 
 
 def test_those_of_a_drain_are_as_slow_and_a_guest_whose_blackout_counts_writes_little() -> None:
@@ -83,14 +83,14 @@ def test_those_of_a_drain_are_as_slow_and_a_guest_whose_blackout_counts_writes_l
 
     assert topology_for(drain).properties["MigrationRate"] == 40
     assert guest_for(asleep) == guest_for(parse("5 kill node1"))
-    assert travel_for(asleep) == travel_for(drain)
+    assert migration_options_for(asleep) == migration_options_for(drain)
 
 
 def test_a_migration_is_as_slow_as_it_takes_to_meet_it_at_a_step() -> None:
     texts = ("5 kill node1", "S6 kill node1", "S11 kill node1", "when round = 1: kill node1")
     calm, *slow = map(parse, texts)
 
-    assert travel_for(calm) == ()
+    assert migration_options_for(calm) == ()
     for script in slow:
-        rate = dict(travel_for(script))["rate_bytes_per_s"]
+        rate = dict(migration_options_for(script))["rate_bytes_per_s"]
         assert guest_for(script).memory_bytes / rate > 0.3, "seconds of its first round"

@@ -1,13 +1,13 @@
 """What is written down of a simulated run, beside what its own log tells."""
 
-from lab.scenarios.history import History, figures_of
+from lab.scenarios.history import History, compute_metrics
 from lab.scenarios.script import parse
-from lab.scenarios.simulated.runner import Story
+from lab.scenarios.simulated.runner import SimScenarioRunner
 
 
 def played(text: str) -> tuple[str, History]:
-    story = Story(parse(text))
-    return story.play(), story.history()
+    story = SimScenarioRunner(parse(text))
+    return story.run(), story.history()
 
 
 def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blackout() -> None:
@@ -17,7 +17,7 @@ def test_a_guest_that_migrates_has_a_span_on_each_node_and_the_gap_is_its_blacko
     (attempt,) = history.attempts
     assert (first.node, first.epoch, second.node, second.epoch) == ("node1", 1, "node2", 2)
     assert abs(second.began_s - first.ended_s - attempt["blackout_s"]) < 0.01
-    assert figures_of(history)["restarts"] == 0
+    assert compute_metrics(history)["restarts"] == 0
 
 
 def test_a_guest_stops_with_its_lease_and_not_when_somebody_looks() -> None:
@@ -42,14 +42,14 @@ def test_a_fault_comes_in_the_middle_of_a_round() -> None:
 
 def test_a_seed_decides_what_comes_by_chance() -> None:
     text = "0 vm a on node1\nwhen event 1201 times 9 chance 50%: kill-guest a\n30 look"
-    logs = [Story(parse(text), seed).play() for seed in (1, 1, 2, 3, 4)]
+    logs = [SimScenarioRunner(parse(text), seed).run() for seed in (1, 1, 2, 3, 4)]
 
     assert logs[0] == logs[1]
     assert len({log.count("# kill-guest") for log in logs}) > 1
 
 
 def test_a_fault_that_did_nothing_is_told() -> None:
-    story = Story(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
-    story.play()
+    story = SimScenarioRunner(parse("5 kill node1\nwhen event 9999: kill node2\n40 revive node1"))
+    story.run()
 
-    assert [words for words, _ in story.in_vain()] == ["line 2: kill node2"]
+    assert [words for words, _ in story.ineffective_commands()] == ["line 2: kill node2"]

@@ -4,7 +4,7 @@ import pytest
 
 from agent.policies import DEFAULT_POLICY
 from coordinator.requests import CreateVm, MigrateVm
-from lab.simulation.cluster import Setting, SimCluster
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.faults.catalog import (
     ATTEMPT_FAULTS,
     FAULTS,
@@ -22,9 +22,9 @@ VM = VmName("vm1")
 
 def lab(mode: QuorumMode = QuorumMode.NODE_MAJORITY) -> SimCluster:
     """Three nodes and a spare one; node1 has a running VM."""
-    cluster = SimCluster(5, Setting(spares=("node4",), mode=mode))
+    cluster = SimCluster(5, SimConfig(spares=("node4",), mode=mode))
     cluster.start()
-    cluster.ask(CreateVm(VM, wave_vm(10), ONE, start=True))
+    cluster.submit(CreateVm(VM, wave_vm(10), ONE, start=True))
     cluster.run(8.0)
     assert not cluster.settle(10.0)
     return cluster
@@ -35,21 +35,21 @@ def test_a_fault_takes_effect_and_heals(name: str) -> None:
     cluster = lab(QuorumMode.NODE_AND_DISK if "witness" in name else QuorumMode.NODE_MAJORITY)
     target = name == "storage-fails"
     if name == "evict":
-        cluster.checker.expected.discard(TWO)
+        cluster.checker.expected_members.discard(TWO)
     fault = (
         NODE_FAULTS[name](cluster, TWO if target or name == "evict" else ONE)
         if name in NODE_FAULTS
         else LAB_FAULTS[name](cluster)
     )
 
-    assert fault.begin()
+    assert fault.inject()
     if target:
-        cluster.ask(MigrateVm(VM, TWO, DEFAULT_POLICY, Verify.FULL))
+        cluster.submit(MigrateVm(VM, TWO, DEFAULT_POLICY, Verify.FULL))
     for number in range(2, 12):
         cluster.run(2.0)
-        cluster.ask(CreateVm(VmName(f"vm{number}"), wave_vm(10), None, start=False))
-    fault.end()
-    cluster.start_a_coordinator("c1")
+        cluster.submit(CreateVm(VmName(f"vm{number}"), wave_vm(10), None, start=False))
+    fault.heal()
+    cluster.ensure_coordinator("c1")
     cluster.run(5.0)
 
     assert fault.took_effect()
@@ -63,14 +63,14 @@ def test_a_fault_of_a_migration_takes_effect_and_heals(name: str) -> None:
     cluster.on_step.append(
         lambda step, attempt: attempts.append(attempt) if step is Step.ROUND else None
     )
-    cluster.ask(MigrateVm(VM, TWO, DEFAULT_POLICY, Verify.FULL))
+    cluster.submit(MigrateVm(VM, TWO, DEFAULT_POLICY, Verify.FULL))
     cluster.world.run_while(lambda: not attempts, cluster.world.now + 20.0, 0.001)
     hurt = CancelMigration(cluster, attempts[0]) if name == "cancel" else None
     fault = hurt or cut_between(cluster, ONE, TWO)
 
-    assert fault.begin()
+    assert fault.inject()
     cluster.run(20.0)
-    fault.end()
+    fault.heal()
 
     assert fault.took_effect()
     assert cluster.settle(60.0) == []
@@ -86,10 +86,10 @@ def test_a_node_whose_state_was_lost_comes_back_as_a_member() -> None:
     fault = NODE_FAULTS["wipe-state"](cluster, ONE)
     home = machine.disk.cluster
 
-    assert fault.begin()
+    assert fault.inject()
     assert machine.disk.cluster is None
     cluster.run(1.0)
-    fault.end()
+    fault.heal()
 
     assert cluster.settle(60.0) == []
     assert machine.disk.cluster == home
@@ -99,11 +99,11 @@ def test_a_node_that_joins_changes_the_votes() -> None:
     cluster = lab()
     fault = LAB_FAULTS["add-node"](cluster)
 
-    assert fault.begin()
+    assert fault.inject()
     assert not fault.took_effect()
     cluster.run(20.0)
 
     assert fault.took_effect()
     assert cluster.checker.view is not None
     assert len(cluster.checker.view["members"]) == 4
-    assert not LAB_FAULTS["add-node"](cluster).begin()
+    assert not LAB_FAULTS["add-node"](cluster).inject()

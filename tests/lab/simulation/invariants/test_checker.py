@@ -7,7 +7,7 @@ import pytest
 
 from agent.actions import NodeRecord
 from coordinator.store.interface import Put, Txn
-from lab.simulation.guest import LeasePage, SimWorker, wave_is_whole
+from lab.simulation.guest import LeasePage, SimWorker, is_wave_consistent
 from lab.simulation.invariants.checker import CheckedStore, Checker
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.operators import wave_vm
@@ -68,7 +68,7 @@ class Ground:
         self.voter.disk = NodeRecord(HOME, Term(1), ViewNumber(number), votes)
         life = Incarnation(f"{VOTER}-1")
         said = ViewAcked(HOME, Term(1), life, ViewNumber(number))
-        self.checker.agent_says(VOTER, life, said)
+        self.checker.on_agent_message(VOTER, life, said)
 
     def owner(self, life: str, epoch: int, live: bool = True) -> None:
         row = {"owner_incarnation": life, "epoch": epoch, "live": live, "attempt": None}
@@ -86,8 +86,8 @@ class Ground:
             wave_vm(10),
             Hold.NONE,
         )
-        made.begins = self.checker.guest_begins
-        self.checker.guest_made(made)
+        made.on_start = self.checker.on_guest_start
+        self.checker.on_guest_created(made)
         return made
 
 
@@ -109,7 +109,7 @@ def test_the_owner_runs_its_guest() -> None:
     ground.owner("a-1", 1)
     worker = ground.worker("a-1", 1)
 
-    worker.look()
+    worker.update_run_state()
 
     assert worker.is_running()
 
@@ -118,11 +118,11 @@ def test_a_second_copy_is_seen_when_it_begins() -> None:
     ground = Ground()
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 1)
-    ground.worker("a-1", 1).look()
+    ground.worker("a-1", 1).update_run_state()
     second = ground.worker("a-1", 1)
 
     with pytest.raises(Violation, match=r"vm1 starts on a-1.* \(I1\)$"):
-        second.look()
+        second.update_run_state()
 
 
 def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
@@ -130,13 +130,13 @@ def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 1)
     first = ground.worker("a-1", 1, lease_s=5.0)
-    first.look()
+    first.update_run_state()
     ground.world.run(6.0)
     ground.view(2, "b-1")
     ground.owner("b-1", 2)
 
     second = ground.worker("b-1", 2)
-    second.look()
+    second.update_run_state()
 
     assert second.is_running()
     assert not first.is_running()
@@ -144,14 +144,14 @@ def test_a_copy_whose_lease_has_ended_does_not_count_as_running() -> None:
 
 def test_a_guest_of_nobody_may_not_run() -> None:
     with pytest.raises(Violation, match="does not exist"):
-        Ground().worker("a-1", 1).look()
+        Ground().worker("a-1", 1).update_run_state()
 
 
 def test_a_view_that_holds_while_the_one_left_out_runs_is_seen() -> None:
     ground = Ground()
     ground.view(1, "a-1", "b-1")
     ground.owner("a-1", 1)
-    ground.worker("a-1", 1).look()
+    ground.worker("a-1", 1).update_run_state()
 
     with pytest.raises(Violation, match=r"view 2 .* without a-1.* \(I19\)$"):
         ground.view(2, "b-1")
@@ -213,7 +213,7 @@ def test_a_node_that_forgets_a_term_is_seen() -> None:
     old, new = NodeRecord(HOME, highest_term=Term(3)), NodeRecord(HOME, highest_term=Term(2))
 
     with pytest.raises(Violation, match=r"went back.* \(I8\)$"):
-        ground.checker.persisted(NodeName("a"), old, new)
+        ground.checker.on_persist(NodeName("a"), old, new)
 
 
 @pytest.mark.parametrize("count", [0, 1, 7, 15, 16, 200])
@@ -221,7 +221,7 @@ def test_a_wave_is_whole_after_any_number_of_steps(count: int) -> None:
     worker = Ground().worker("a-1", 1)
     worker.step(count)
 
-    assert wave_is_whole(worker.pages)
+    assert is_wave_consistent(worker.pages)
     assert worker.steps == count
 
 
@@ -230,7 +230,7 @@ def test_a_page_that_is_one_step_behind_breaks_the_wave() -> None:
     worker.step(20)
     worker.pages[3] -= 1
 
-    assert not wave_is_whole(worker.pages)
+    assert not is_wave_consistent(worker.pages)
 
 
 def test_however_steps_are_cut_the_pages_and_marks_are_the_same() -> None:

@@ -7,7 +7,7 @@ import pytest
 from lab.simulation.invariants.storage import StorageChecks
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.storage.ledger import FIRST_BLOCK, HEAD_BLOCK, entry_block, head_block
-from lab.simulation.storage.san import Accepted, SimSan
+from lab.simulation.storage.san import AcceptedWrite, SimSan
 from lab.simulation.storage.volume_files import FIRST_FILE_LBA, VolumeFiles
 from lab.simulation.store import MemoryStore
 from lab.simulation.world import World
@@ -27,26 +27,26 @@ class Stage:
         self.keys = {"node1-1", "node2-1"}
         self.checks.has_key = lambda disk, life: life in self.keys
         self.row("node1-1", 3)
-        self.checks.serves(DISK, "node1-1", 3)
-        self.checks.booted("vm1", [], 2)
+        self.checks.on_serving(DISK, "node1-1", 3)
+        self.checks.on_booted("vm1", [], 2)
 
     def row(self, life: str, epoch: int) -> None:
         row = {"owner_incarnation": life, "epoch": epoch}
-        self.checks.disk_written(f"disk/{DISK}", row)
+        self.checks.on_disk_row(f"disk/{DISK}", row)
 
     def head(self, life: str, epoch: int) -> None:
-        self.checks.took(self.write(0, b"", ("head", DISK, epoch, life)))
+        self.checks.on_write(self.write(0, b"", ("head", DISK, epoch, life)))
 
     def file(self, block: int, data: bytes, life: str = "node1-1", epoch: int = 2) -> None:
-        self.checks.took(self.write(FIRST_FILE_LBA + block, data, ("file", "vm1", epoch, life)))
+        self.checks.on_write(self.write(FIRST_FILE_LBA + block, data, ("file", "vm1", epoch, life)))
 
-    def write(self, lba: int, data: bytes, stamp: object) -> Accepted:
-        return Accepted(DISK, Nexus("iqn.2026-01.hvlab:node1"), 1, lba, (data,), stamp)
+    def write(self, lba: int, data: bytes, stamp: object) -> AcceptedWrite:
+        return AcceptedWrite(DISK, Nexus("iqn.2026-01.hvlab:node1"), 1, lba, (data,), stamp)
 
     def append(self, number: int) -> None:
         self.file(FIRST_BLOCK + number, entry_block("vm1", number))
         self.file(HEAD_BLOCK, head_block(number + 1))
-        self.checks.acknowledged("vm1", number + 1, 2)
+        self.checks.on_acknowledged("vm1", number + 1, 2)
 
 
 def test_a_right_history_is_right() -> None:
@@ -54,15 +54,15 @@ def test_a_right_history_is_right() -> None:
     stage.append(0)
     stage.append(1)
     stage.head("node1-1", 3)
-    stage.checks.handed_over("vm1", 2, 2)
+    stage.checks.on_handover("vm1", 2, 2)
     stage.keys.clear()
     stage.row("node2-1", 4)
-    stage.checks.serves(DISK, "node2-1", 4)
+    stage.checks.on_serving(DISK, "node2-1", 4)
     stage.head("node2-1", 4)
     stage.vms["vm1"] = {"owner_incarnation": "node2-1", "epoch": 3}
-    stage.checks.booted("vm1", [entry_block("vm1", 0), entry_block("vm1", 1)], 3)
-    stage.checks.acknowledged("vm1", 2, 2)  # a copy that slept hears of it late
-    stage.checks.booted("vm1", [entry_block("vm1", 0)], 2)  # and so does one that had just begun
+    stage.checks.on_booted("vm1", [entry_block("vm1", 0), entry_block("vm1", 1)], 3)
+    stage.checks.on_acknowledged("vm1", 2, 2)  # a copy that slept hears of it late
+    stage.checks.on_booted("vm1", [entry_block("vm1", 0)], 2)  # and so does one that had just begun
     assert stage.checks.entries == {"vm1": 2}
 
 
@@ -78,12 +78,12 @@ def _deposed_guest_writes(stage: Stage) -> None:
 
 def _stopped_copy_writes_after_a_new_start_on_its_node(stage: Stage) -> None:
     stage.vms["vm1"] = {"owner_incarnation": "node1-1", "epoch": 3}
-    stage.checks.booted("vm1", [], 3)
+    stage.checks.on_booted("vm1", [], 3)
     stage.file(FIRST_BLOCK, entry_block("vm1", 0), epoch=2)
 
 
 def _write_without_a_name(stage: Stage) -> None:
-    stage.checks.took(stage.write(5, b"", None))
+    stage.checks.on_write(stage.write(5, b"", None))
 
 
 def _write_of_no_vm(stage: Stage) -> None:
@@ -105,35 +105,35 @@ def _late_write_takes_the_head_back(stage: Stage) -> None:
 def _entry_lost_at_boot(stage: Stage) -> None:
     stage.append(0)
     stage.append(1)
-    stage.checks.booted("vm1", [entry_block("vm1", 0)], 2)
+    stage.checks.on_booted("vm1", [entry_block("vm1", 0)], 2)
 
 
 def _entry_replaced_at_boot(stage: Stage) -> None:
     stage.append(0)
-    stage.checks.booted("vm1", [entry_block("vm1", 1)], 2)
+    stage.checks.on_booted("vm1", [entry_block("vm1", 1)], 2)
 
 
 def _entries_from_nowhere(stage: Stage) -> None:
-    stage.checks.booted("vm1", [entry_block("vm1", n) for n in range(2)], 2)
+    stage.checks.on_booted("vm1", [entry_block("vm1", n) for n in range(2)], 2)
 
 
 def _entry_counted_twice(stage: Stage) -> None:
     stage.append(0)
-    stage.checks.acknowledged("vm1", 1, 2)
+    stage.checks.on_acknowledged("vm1", 1, 2)
 
 
 def _entry_skipped(stage: Stage) -> None:
-    stage.checks.acknowledged("vm1", 2, 2)
+    stage.checks.on_acknowledged("vm1", 2, 2)
 
 
 def _ram_behind_disk(stage: Stage) -> None:
     stage.append(0)
-    stage.checks.handed_over("vm1", 0, 1)
+    stage.checks.on_handover("vm1", 0, 1)
 
 
 def _disk_behind_ram(stage: Stage) -> None:
     stage.append(0)
-    stage.checks.handed_over("vm1", 1, 0)
+    stage.checks.on_handover("vm1", 1, 0)
 
 
 def _epoch_goes_back(stage: Stage) -> None:
@@ -148,29 +148,29 @@ def test_who_slept_while_it_was_deposed_may_believe_what_it_likes() -> None:
     stage = Stage()
     stage.keys.discard("node2-1")
 
-    stage.checks.serves(DISK, "node2-1", 3)
+    stage.checks.on_serving(DISK, "node2-1", 3)
 
     stage.row("node2-1", 4)
     stage.keys = {"node2-1"}
-    stage.checks.serves(DISK, "node2-1", 4)
+    stage.checks.on_serving(DISK, "node2-1", 4)
     assert stage.checks.has_key(DISK, "node2-1")
 
 
 def _owner_of_no_row(stage: Stage) -> None:
-    stage.checks.serves(DISK, "node2-1", 3)
+    stage.checks.on_serving(DISK, "node2-1", 3)
 
 
 def _two_can_write_as_owners(stage: Stage) -> None:
     stage.row("node2-1", 4)
-    stage.checks.serves(DISK, "node2-1", 4)
+    stage.checks.on_serving(DISK, "node2-1", 4)
 
 
 def _acknowledged_and_not_safe(stage: Stage) -> None:
     files = VolumeFiles("label", 3)
-    files.opened("vm1/vm1.vhd", "vm1", 2)
-    stage.san.media[0].write(0, [files.block()], is_safe=True)
+    files.record_open("vm1/vm1.vhd", "vm1", 2)
+    stage.san.media[0].write(0, [files.encode()], is_stable=True)
     stage.append(0)
-    stage.checks.all_there()
+    stage.checks.check_durability()
 
 
 @pytest.mark.parametrize(

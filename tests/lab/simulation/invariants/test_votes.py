@@ -6,7 +6,7 @@ import pytest
 
 from agent.actions import NodeRecord
 from agent.witness.record import WitnessRecord
-from lab.simulation.invariants.votes import Ballots, Violation
+from lab.simulation.invariants.votes import Violation, VoteChecker
 from lab.simulation.net import Network
 from lab.simulation.witness import SimWitness
 from lab.simulation.world import World
@@ -22,7 +22,7 @@ class Count:
 
     def __init__(self) -> None:
         world = World(1)
-        self.ballots = Ballots()
+        self.ballots = VoteChecker()
         self.witness = SimWitness(world, Network(world), PATH)
         self.ballots.watch(self.witness)
 
@@ -32,7 +32,7 @@ class Count:
             votes = VoteConfig(index, ((node, 1),))
             disk = NodeRecord(HOME, Term(1), ViewNumber(view), votes)
             said = ViewAcked(HOME, Term(1), life, ViewNumber(view), with_witness)
-            self.ballots.acknowledged(said, disk)
+            self.ballots.on_view_acked(said, disk)
 
     def write(self, node: str, view: int = 2) -> None:
         life = Incarnation(f"{node}-1")
@@ -40,7 +40,7 @@ class Count:
         self.witness._write(self.witness.version, record)
 
     def holds(self, view: dict[str, Any], before: dict[str, Any] | None = None) -> None:
-        self.ballots.view_holds(view, before)
+        self.ballots.on_view_committed(view, before)
 
 
 def view(
@@ -76,7 +76,7 @@ def test_a_witness_counts_if_a_member_has_written_the_view_to_it() -> None:
 
     count.holds(view("node1", "node2", with_witness=True))
 
-    assert count.ballots.exempt == [], "nothing was let pass that was not counted"
+    assert count.ballots.exemptions == [], "nothing was let pass that was not counted"
 
 
 def test_a_witness_counts_once_whoever_says_it() -> None:
@@ -113,7 +113,7 @@ def test_an_acknowledgement_that_is_not_on_disk_is_seen() -> None:
     said = ViewAcked(HOME, Term(1), Incarnation("node1-1"), ViewNumber(2))
 
     with pytest.raises(Violation, match="only view 1 on disk"):
-        Ballots().acknowledged(said, NodeRecord(HOME, Term(1), ViewNumber(1)))
+        VoteChecker().on_view_acked(said, NodeRecord(HOME, Term(1), ViewNumber(1)))
 
 
 def test_an_acknowledgement_without_the_votes_on_disk_is_seen() -> None:
@@ -129,12 +129,12 @@ def test_a_forced_view_is_exempt_aloud() -> None:
 
     count.holds(view("node1", forced=True))
 
-    assert len(count.ballots.exempt) == 1
-    assert "forced by an operator" in count.ballots.exempt[0]
+    assert len(count.ballots.exemptions) == 1
+    assert "forced by an operator" in count.ballots.exemptions[0]
 
 
 def test_a_node_that_forgets_its_vote_configuration_is_seen() -> None:
     old, new = (NodeRecord(HOME, votes=VoteConfig(index, ())) for index in (3, 2))
 
     with pytest.raises(Violation, match="from 3 back to 2"):
-        Ballots().persisted(NodeName("node1"), old, new)
+        VoteChecker().on_persist(NodeName("node1"), old, new)

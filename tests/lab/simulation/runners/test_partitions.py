@@ -6,8 +6,14 @@ import itertools
 
 import pytest
 
-from lab.simulation.runners.partition_play import TIMING, all_shapes, play
-from lab.simulation.runners.partitions import Shape, apart, names, promise, shapes
+from lab.simulation.runners.partition_runner import TIMING, all_partitions, run_partition
+from lab.simulation.runners.partitions import (
+    Partition,
+    cuts_between,
+    expected_outcome,
+    node_names,
+    partitions,
+)
 from protocol.names import QuorumMode
 from tests.vote_drills import split, voting_lab
 
@@ -17,10 +23,10 @@ EVERY = {3: 1, 4: 2, 5: 8, 7: 10}
 MAJORITY, DISK = QuorumMode.NODE_MAJORITY, QuorumMode.NODE_AND_DISK
 
 
-def played(size: int, mode: QuorumMode) -> list[Shape]:
+def played(size: int, mode: QuorumMode) -> list[Partition]:
     """Another part for each mode, so that the modes together see all."""
     first, every = list(QuorumMode).index(mode), EVERY[size]
-    chosen = (shape for shape, of in all_shapes((size,)) if of is mode)
+    chosen = (shape for shape, of in all_partitions((size,)) if of is mode)
     return list(itertools.islice(chosen, first % every, None, every))
 
 
@@ -33,10 +39,10 @@ def test_the_side_with_the_votes_runs_everything_once_and_no_other_side_does(
     wrong = []
     promised = 0
     for shape in played(size, mode):
-        came_of_it = play(shape, mode)
-        promised += came_of_it.is_promised
-        if came_of_it.trouble:
-            wrong.append(f"{came_of_it.name}: {came_of_it.trouble}")
+        came_of_it = run_partition(shape, mode)
+        promised += came_of_it.expects_failover
+        if came_of_it.failure:
+            wrong.append(f"{came_of_it.name}: {came_of_it.failure}")
 
     assert not wrong, "\n".join(wrong)
     assert promised >= len(played(size, mode)) // 8, "too little was promised to prove anything"
@@ -44,26 +50,26 @@ def test_the_side_with_the_votes_runs_everything_once_and_no_other_side_does(
 
 def test_every_shape_of_a_size_has_a_name_of_its_own() -> None:
     for mode in QuorumMode:
-        told = [shape.name for shape in shapes(5, mode, TIMING)]
+        told = [shape.name for shape in partitions(5, mode, TIMING)]
 
         assert len(told) == len(set(told))
 
 
-def halves(of: int, blind: tuple[str, ...] = ()) -> Shape:
-    nodes = names(of)
+def halves(of: int, blind: tuple[str, ...] = ()) -> Partition:
+    nodes = node_names(of)
     left, right = nodes[: of // 2], nodes[of // 2 :]
-    return Shape("halves", nodes, apart([*left, "c1"], right), frozenset(blind))
+    return Partition("halves", nodes, cuts_between([*left, "c1"], right), frozenset(blind))
 
 
 def test_halves_have_a_majority_on_neither_side() -> None:
-    expected = promise(halves(4), MAJORITY, "")
+    expected = expected_outcome(halves(4), MAJORITY, "")
 
     assert (expected.sides, expected.may_run) == ((), frozenset())
 
 
 def test_the_half_that_holds_the_witness_goes_on() -> None:
-    ours = promise(halves(4), DISK, "node1")
-    theirs = promise(halves(4), DISK, "node4")
+    ours = expected_outcome(halves(4), DISK, "node1")
+    theirs = expected_outcome(halves(4), DISK, "node4")
 
     assert ours.sides == (frozenset({"node1", "node2"}),)
     assert theirs.sides == ()
@@ -71,16 +77,16 @@ def test_the_half_that_holds_the_witness_goes_on() -> None:
 
 
 def test_a_holder_that_does_not_reach_its_witness_loses_it() -> None:
-    expected = promise(halves(4, blind=("node3", "node4")), DISK, "node4")
+    expected = expected_outcome(halves(4, blind=("node3", "node4")), DISK, "node4")
 
     assert expected.sides == (frozenset({"node1", "node2"}),)
 
 
 def test_with_disk_only_one_node_that_sees_the_disk_is_enough() -> None:
-    shape = Shape("alone", names(3), apart(["node1", "c1"], ["node2", "node3"]))
+    shape = Partition("alone", node_names(3), cuts_between(["node1", "c1"], ["node2", "node3"]))
 
-    assert promise(shape, QuorumMode.DISK_ONLY, "node1").sides == (frozenset({"node1"}),)
-    assert promise(shape, QuorumMode.DISK_ONLY, "node2").sides == ()
+    assert expected_outcome(shape, QuorumMode.DISK_ONLY, "node1").sides == (frozenset({"node1"}),)
+    assert expected_outcome(shape, QuorumMode.DISK_ONLY, "node2").sides == ()
 
 
 @pytest.mark.parametrize("how", ["wipe", "put_back"])
@@ -90,13 +96,13 @@ def test_a_witness_that_was_emptied_or_put_back_decides_no_split_twice(
 ) -> None:
     cluster = voting_lab(4, DISK, grace_s=30.0)
     witness = cluster.witnesses["/disk"]
-    witness.keep()
+    witness.take_backup()
     cluster.run(5.0)
     getattr(witness, how)()
     cluster.run(gap_s)
 
     cut = split(cluster, ["node3", "node4", "c1"], ["node1", "node2"])
     cluster.run(40.0)
-    cut.end()
+    cut.heal()
 
     assert cluster.settle(60.0) == []

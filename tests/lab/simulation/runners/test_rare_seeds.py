@@ -5,41 +5,41 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from lab.simulation.runners import rare_orders
-from lab.simulation.runners.rare_orders import ORDERS, Order
-from lab.simulation.runners.rare_seeds import play
+from lab.simulation.runners import rare_sequences
+from lab.simulation.runners.rare_seeds import run_seed
+from lab.simulation.runners.rare_sequences import SEQUENCES, FaultSequence
 from tests import mutants
 
-SEEDS = range(2 * len(ORDERS))
+SEEDS = range(2 * len(SEQUENCES))
 TRIES = 12
-SHOWN: dict[Callable[[], AbstractContextManager[None]], Order] = {
-    mutants.take_a_lost_state_for_a_first_life: rare_orders.promiser_returns,
-    mutants.decide_on_after_changed_votes: rare_orders.promiser_dies_as_others_join,
-    mutants.forget_longer_promises: rare_orders.promises_become_shorter,
-    mutants.count_the_lease_from_the_answer: rare_orders.answers_come_late,
-    mutants.forget_what_the_witness_remembers: rare_orders.minority_takes_over,
-    mutants.commit_without_comparing_the_view: rare_orders.target_leaves_during_the_consent,
-    mutants.tell_of_a_death_after_the_end: rare_orders.nobody_has_patience,
+SHOWN: dict[Callable[[], AbstractContextManager[None]], FaultSequence] = {
+    mutants.take_a_lost_state_for_a_first_life: rare_sequences.grantor_restarts,
+    mutants.decide_on_after_changed_votes: rare_sequences.grantor_dies_as_nodes_join,
+    mutants.forget_longer_promises: rare_sequences.leases_are_shortened,
+    mutants.count_the_lease_from_the_answer: rare_sequences.heartbeat_replies_are_delayed,
+    mutants.forget_what_the_witness_remembers: rare_sequences.minority_takes_over,
+    mutants.commit_without_comparing_the_view: rare_sequences.target_leaves_during_commit,
+    mutants.tell_of_a_death_after_the_end: rare_sequences.restart_during_cleanup,
 }
 
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_every_order_ends_well(seed: int) -> None:
-    assert play(seed).trouble == ""
+    assert run_seed(seed).failure == ""
 
 
 def test_every_order_is_there_for_a_rule() -> None:
-    assert set(SHOWN.values()) == set(ORDERS)
+    assert set(SHOWN.values()) == set(SEQUENCES)
 
 
 @pytest.mark.parametrize(
     ("mutant", "order"), SHOWN.items(), ids=lambda one: getattr(one, "__name__", one)
 )
 def test_it_shows_who_breaks_that_rule(
-    mutant: Callable[[], AbstractContextManager[None]], order: Order
+    mutant: Callable[[], AbstractContextManager[None]], order: FaultSequence
 ) -> None:
-    first = list(ORDERS).index(order)
+    first = list(SEQUENCES).index(order)
     with mutant():
-        found = (play(first + turn * len(ORDERS)).trouble for turn in range(TRIES))
+        found = (run_seed(first + turn * len(SEQUENCES)).failure for turn in range(TRIES))
 
         assert "Violation" in next(filter(None, found), "")

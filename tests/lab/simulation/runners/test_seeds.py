@@ -6,12 +6,12 @@ from typing import Any, cast
 import pytest
 from rich.console import Console
 
-from lab.simulation.cluster import Setting, SimCluster
+from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.faults.catalog import FAULTS
-from lab.simulation.runners.chaos import CODED_EVERY, setting_of
+from lab.simulation.runners.chaos import CODEC_EVERY, random_config
 from lab.simulation.runners.seeds import Report, coverage_table
 from protocol.errors import ProtocolError
-from protocol.messages import TurnedAway
+from protocol.messages import HelloRejected
 from protocol.names import Step
 
 
@@ -29,14 +29,14 @@ def test_the_table_of_coverage_fits_80_columns_with_whole_labels() -> None:
 
 
 def test_in_every_tenth_lab_messages_become_bytes_on_their_way() -> None:
-    coded = [seed for seed in range(40) if setting_of(seed).is_coded]
+    coded = [seed for seed in range(40) if random_config(seed).use_codec]
 
-    assert len(coded) == 40 // CODED_EVERY
+    assert len(coded) == 40 // CODEC_EVERY
 
 
 def test_what_cannot_become_bytes_does_not_travel_in_such_a_lab() -> None:
-    cluster = SimCluster(1, Setting(is_coded=True))
+    cluster = SimCluster(1, SimConfig(use_codec=True))
 
-    assert cluster.wire(TurnedAway("no")) == TurnedAway("no")
+    assert cluster.round_trip(HelloRejected("no")) == HelloRejected("no")
     with pytest.raises(ProtocolError):
-        cluster.wire(cast(Any, Setting()))
+        cluster.round_trip(cast(Any, SimConfig()))

@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS, FreezeWriting
-from lab.simulation.runners.storage_seeds import StoragePlayer, play
+from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS, FreezeInWrite
+from lab.simulation.runners.storage_seeds import StorageRunner, run_seed
 from lab.simulation.storage import san
 from san.logical_unit import LogicalUnit
 
@@ -15,15 +15,15 @@ SEED_OF_THREE_NODES = 1
 def test_seeds_keep_every_promise_about_shared_storage() -> None:
     met: set[str] = set()
     for seed in SEEDS:
-        report = play(seed)
-        assert not report.trouble, f"hvlab sim --storage --seed {seed}: {report.trouble}"
+        report = run_seed(seed)
+        assert not report.failure, f"hvlab sim --storage --seed {seed}: {report.failure}"
         assert report.is_conclusive, report
         met |= report.faults.keys()
     assert set(STORAGE_FAULTS) <= met
 
 
 def test_a_seed_tells_the_same_story_again() -> None:
-    assert play(3).fingerprint == play(3).fingerprint
+    assert run_seed(3).fingerprint == run_seed(3).fingerprint
 
 
 def test_a_disk_that_forgets_what_it_called_safe_is_noticed(
@@ -35,7 +35,7 @@ def test_a_disk_that_forgets_what_it_called_safe_is_noticed(
         whole(self, lba, pieces, False)
 
     monkeypatch.setattr(san.Medium, "write", forgetful)
-    troubles = [play(seed).trouble for seed in range(3)]
+    troubles = [run_seed(seed).failure for seed in range(3)]
     assert any("Violation" in trouble for trouble in troubles)
 
 
@@ -47,17 +47,17 @@ def test_a_disk_that_refuses_nobody_is_noticed(monkeypatch: pytest.MonkeyPatch) 
 
 
 def _zombie_writes() -> str:
-    player = StoragePlayer(SEED_OF_THREE_NODES)
+    player = StorageRunner(SEED_OF_THREE_NODES)
     player.cluster.start()
     player._make_volumes()
     cluster = player.cluster
     cluster.run(10.0)
     row = next(iter(cluster.checker.vms.values()))
-    fault = FreezeWriting(cluster, row["owner"])
-    assert fault.begin()
+    fault = FreezeInWrite(cluster, row["owner"])
+    assert fault.inject()
     try:
         cluster.run(60.0)
-        fault.end()
+        fault.heal()
         cluster.run(5.0)
     except Exception as broken:
         return str(broken)

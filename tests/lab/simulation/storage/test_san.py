@@ -15,8 +15,8 @@ from protocol.scsi.commands import (
 )
 from protocol.scsi.persistent import Kind, OutAction, OutParameters
 from protocol.scsi.status import Status
-from san.answers import Answer
 from san.nexus import Nexus
+from san.results import CommandResult
 
 DISK = DiskId("6" + "0" * 31)
 A, B = Nexus("iqn.2026-01.hvlab:a"), Nexus("iqn.2026-01.hvlab:b")
@@ -40,18 +40,20 @@ class Bench:
 
     def send(
         self, nexus: Nexus, command: Command, data: bytes = b""
-    ) -> Callable[[], list[Answer | None]]:
-        found: list[Answer | None] = []
+    ) -> Callable[[], list[CommandResult | None]]:
+        found: list[CommandResult | None] = []
         self.san.send(NODES[nexus], nexus, DISK, command, data, found.append, "stamp")
         return lambda: found
 
-    def do(self, nexus: Nexus, command: Command, data: bytes = b"") -> Answer | None:
+    def do(self, nexus: Nexus, command: Command, data: bytes = b"") -> CommandResult | None:
         found = self.send(nexus, command, data)
         self.world.run(self.world.now + 20.0)
         assert len(found()) == 1
         return found()[0]
 
-    def reserve(self, nexus: Nexus, action: OutAction, key: int, other: int = 0) -> Answer | None:
+    def reserve(
+        self, nexus: Nexus, action: OutAction, key: int, other: int = 0
+    ) -> CommandResult | None:
         command = PersistentReserveOut(action, Kind.WRITE_REGISTRANTS)
         return self.do(nexus, command, OutParameters(key, other).write())
 

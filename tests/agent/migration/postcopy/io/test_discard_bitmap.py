@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from agent.events import GuestPaused, PeerLost
-from agent.migration.postcopy.events import LateLanded, SendLate
+from agent.migration.postcopy.events import LatePagesArrived, SendLatePages
 from protocol.names import Hold
 from tests.agent.io.machine import VM, A, E, machines
 from tests.agent.migration.io.test_migration import works
@@ -28,11 +28,13 @@ async def test_what_is_named_again_is_missing_too_and_need_not_travel_in_the_pau
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
         await here.heard(GuestPaused)
 
-        here.source.name_again(A)
+        here.source.rescan_dirty(A)
         missing = await taken_out(here, there)
-        here.source.send_late(SendLate(A, 1, most_pages=0))
+        here.source.send_late_pages(SendLatePages(A, 1, most_pages=0))
 
-        assert (await there.heard(LateLanded)).pages == missing, "nothing else was left to name"
+        assert (await there.heard(LatePagesArrived)).pages == missing, (
+            "nothing else was left to name"
+        )
         await resumed(here, there)
         await pulled_whole(there)
 
@@ -45,6 +47,6 @@ async def test_of_a_vm_that_is_gone_nothing_is_named_and_the_core_hears_why(tmp_
         vm = here.vms[VM]
         vm.is_ending = True
 
-        here.source.name_again(A)
+        here.source.rescan_dirty(A)
 
         assert "no longer exists on the source" in (await here.heard(PeerLost)).reason

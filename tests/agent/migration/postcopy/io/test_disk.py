@@ -5,18 +5,18 @@ from pathlib import Path
 import pytest
 
 from agent.actions import OpenStorage, SendRound
-from agent.events import GuestResumed, PeerSaid, RoundLanded, RoundSent, StorageDone
-from agent.guests.ledger import recorded
+from agent.events import GuestResumed, PeerMessageReceived, RoundArrived, RoundSent, StorageReady
+from agent.guests.ledger import read_entries
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.migration.postcopy.events import (
-    LateLanded,
-    MapDrawn,
-    MissingCounted,
-    OpenPull,
-    PullDone,
-    PullServed,
-    PunchPages,
-    SendLate,
+    DiscardBitmapReady,
+    DiscardPages,
+    LatePagesArrived,
+    OpenPostcopy,
+    PagesDiscarded,
+    PostcopyDone,
+    PostcopyServed,
+    SendLatePages,
 )
 from protocol.messages import MissingPages
 from protocol.names import AttemptId, Epoch, Hold
@@ -37,29 +37,29 @@ async def pulled(here: Machine, there: Machine, epoch: Epoch, attempt: AttemptId
     await connected(here, there, LEDGER, attempt, epoch)
     here.source.send_round(SendRound(attempt, 0))
     await here.heard(RoundSent)
-    await there.heard(RoundLanded)
+    await there.heard(RoundArrived)
     await more(here, 20)
-    here.source.open_pull(OpenPull(attempt))
-    parts = (await here.heard(MapDrawn)).parts
+    here.source.open_postcopy(OpenPostcopy(attempt))
+    parts = (await here.heard(DiscardBitmapReady)).parts
     for part in parts:
-        here.source.say(attempt, part)
-        said = (await there.heard(PeerSaid)).message
+        here.source.send(attempt, part)
+        said = (await there.heard(PeerMessageReceived)).message
         assert isinstance(said, MissingPages)
-        there.target.punch(PunchPages(attempt, said.first, said.bitmap))
-    there.target.count_missing(attempt)
-    assert (await there.heard(MissingCounted)).reason == ""
+        there.target.discard(DiscardPages(attempt, said.first, said.bitmap))
+    there.target.finish_discard(attempt)
+    assert (await there.heard(PagesDiscarded)).reason == ""
     stands = await stood(here, epoch)
-    here.source.send_late(SendLate(attempt, 1, most_pages=epoch % 2 * 10_000))
-    await there.heard(LateLanded)
+    here.source.send_late_pages(SendLatePages(attempt, 1, most_pages=epoch % 2 * 10_000))
+    await there.heard(LatePagesArrived)
     there.target.open_storage(OpenStorage(attempt, VM, Epoch(epoch + 1)))
-    await there.heard(StorageDone)
+    await there.heard(StorageReady)
 
-    here.vms.end_guest(VM)
-    there.target.pull(attempt)
+    here.vms.stop_guest(VM)
+    there.target.fetch_pages(attempt)
     there.vms.set_holds(VM, Epoch(epoch + 1), Hold.NONE)
     await there.heard(GuestResumed)
-    await there.heard(PullDone)
-    await here.heard(PullServed)
+    await there.heard(PostcopyDone)
+    await here.heard(PostcopyServed)
     for end in (here.source, there.target):
         closing = end.close(attempt)
         assert closing is not None
@@ -79,7 +79,7 @@ async def test_a_ledger_that_is_pulled_to_and_fro_has_no_gap_and_no_entry_twice(
             here, there = there, here
         await stood(here, Epoch(E + 4), Hold.OPERATOR)
 
-        told, stable = recorded(pages(here), WORK), on_disk(volume)
+        told, stable = read_entries(pages(here), WORK), on_disk(volume)
         written = [stable[sequence] for sequence in range(1, told[-1].sequence + 1)]
         assert written[-len(told) :] == told, "memory keeps the newest"
         epochs = [entry.epoch for entry in written]

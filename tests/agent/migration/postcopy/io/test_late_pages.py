@@ -18,7 +18,7 @@ from agent.events import (
 from agent.memory.io.dirty_tracker import DirtyTracker
 from agent.memory.page_runs import Runs, all_pages, no_runs, union
 from agent.migration.postcopy import wire
-from agent.migration.postcopy.events import LateLanded, PullBroke, SendLate
+from agent.migration.postcopy.events import LatePagesArrived, PostcopyDisconnected, SendLatePages
 from protocol.codec import encode_frame
 from protocol.names import Hold, Verify, Workload
 from tests.agent.io.machine import (
@@ -51,7 +51,7 @@ class HeldTracker:
 
     def look(self) -> Runs:
         assert self.goes_on.wait(PATIENCE_S)
-        return self._tracker.look()
+        return self._tracker.scan()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._tracker, name)
@@ -68,13 +68,13 @@ async def test_a_worker_lives_until_it_is_known_what_its_guest_wrote_last(tmp_pa
         assert worker is not None
         assert dirty is not None
         dirty._tracker = held = HeldTracker(dirty._tracker)
-        here.source.send_late(SendLate(A, 1, 0))
-        here.vms.end_guest(VM)  # the commit was quicker
-        assert not worker._ordered_to_end, "its page table is yet to be read"
+        here.source.send_late_pages(SendLatePages(A, 1, 0))
+        here.vms.stop_guest(VM)  # the commit was quicker
+        assert not worker._is_kill_requested, "its page table is yet to be read"
         held.goes_on.set()
 
-        await there.heard(LateLanded)
-        await worker.destroyed()
+        await there.heard(LatePagesArrived)
+        await worker.wait_destroyed()
         await resumed(here, there)
         await pulled_whole(there)
 
@@ -87,13 +87,13 @@ async def test_a_guest_is_held_at_pages_of_which_none_was_named_before_the_pause
         await copied(here, there)
         outgoing = here.source._attempts[A]
         assert outgoing.dirty is not None
-        unsent, outgoing.dirty.left = outgoing.dirty.left, no_runs()
+        unsent, outgoing.dirty.remaining = outgoing.dirty.remaining, no_runs()
         assert await named(here, there) == 0
-        outgoing.dirty.left = unsent  # as if all of them had been written just now
+        outgoing.dirty.remaining = unsent  # as if all of them had been written just now
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
         await here.heard(GuestPaused)
-        here.source.send_late(SendLate(A, 1, 0))
-        assert (await there.heard(LateLanded)).pages >= unsent.pages - 1
+        here.source.send_late_pages(SendLatePages(A, 1, 0))
+        assert (await there.heard(LatePagesArrived)).pages >= unsent.pages - 1
 
         await resumed(here, there)
         await pulled_whole(there)
@@ -108,14 +108,14 @@ async def test_both_ends_leave_out_of_their_digests_what_is_late_and_did_not_tra
         await copied(here, there)
         dirty = here.source._attempts[A].dirty
         assert dirty is not None
-        unsent, dirty.left = dirty.left, no_runs()
+        unsent, dirty.remaining = dirty.remaining, no_runs()
         await named(here, there)
-        dirty.left = union(unsent, all_pages(2))
+        dirty.remaining = union(unsent, all_pages(2))
         here.vms.set_holds(VM, E, Hold.ATTEMPT)
         await here.heard(GuestPaused)
-        here.source.send_late(SendLate(A, 1, 0))
+        here.source.send_late_pages(SendLatePages(A, 1, 0))
         here.source.digest(DigestMemory(A, verify))
-        assert (await there.heard(LateLanded)).pages > 0
+        assert (await there.heard(LatePagesArrived)).pages > 0
 
         there.target.digest(DigestMemory(A, verify))
 
@@ -139,7 +139,7 @@ async def test_a_guest_that_runs_is_not_written_over_by_what_was_late(tmp_path: 
         with socket.create_connection((there.address, there.target.port)) as sock:
             sock.sendall(encode_frame(GREETING))
             sock.sendall(batch(page=0, kind=wire.Kind.LATE) + batch(flip=0))
-            while "magic" not in (await there.heard(PullBroke)).reason:
+            while "magic" not in (await there.heard(PostcopyDisconnected)).reason:
                 pass  # that was the end of the source's own connection
 
         assert pages(there)[0, 0] >= before[0], "its registers go on from where they were"

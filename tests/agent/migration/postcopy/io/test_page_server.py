@@ -11,7 +11,7 @@ import numpy as np
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.migration.postcopy import wire
-from agent.migration.postcopy.io.page_server import Ending, PageServer
+from agent.migration.postcopy.io.page_server import CloseReason, PageServer
 from protocol.codec import encode_frame
 from protocol.messages import Abandoned
 from protocol.names import PAGE_BYTES
@@ -41,11 +41,11 @@ def test_a_target_that_gives_up_under_a_batch_is_heard_before_its_connection_bre
         server = PageServer(A, memory, lambda: False)
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             serving = pool.submit(server.serve, here, threading.Event())
-            for part in wire.lacking_parts(A, np.ones(PAGES, np.bool_)):
+            for part in wire.request_messages(A, np.ones(PAGES, np.bool_)):
                 there.sendall(encode_frame(part))
             assert select.select([there], [], [], 20)[0], "a batch is on its way"
             there.sendall(encode_frame(Abandoned(A, "no room")))
             there.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, AT_ONCE)
             there.close()
 
-            assert serving.result(20) == (Ending.OVER, "the target aborted: no room")
+            assert serving.result(20) == (CloseReason.OVER, "the target aborted: no room")

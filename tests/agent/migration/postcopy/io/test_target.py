@@ -14,8 +14,8 @@ from agent.actions import SendRound
 from agent.events import (
     GuestPaused,
     GuestResumed,
-    PeerSaid,
-    RoundLanded,
+    PeerMessageReceived,
+    RoundArrived,
     RoundSent,
     VmDestroyed,
 )
@@ -23,20 +23,20 @@ from agent.guests import check_wave
 from agent.memory.io.dirty_tracker import KERNEL
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
-    LateLanded,
-    MapDrawn,
-    MissingCounted,
-    OpenPull,
-    PullBroke,
-    PullDone,
-    PullJoined,
-    PullServed,
-    PunchPages,
-    SendLate,
+    DiscardBitmapReady,
+    DiscardPages,
+    LatePagesArrived,
+    OpenPostcopy,
+    PagesDiscarded,
+    PostcopyConnected,
+    PostcopyDisconnected,
+    PostcopyDone,
+    PostcopyServed,
+    SendLatePages,
 )
 from protocol.codec import encode_frame
 from protocol.io.kernel import pidfd_open
-from protocol.messages import MissingPages, PagesComplete, PullGreeting
+from protocol.messages import MissingPages, PagesComplete, PostcopyHello
 from protocol.names import AttemptId, Epoch, Hold, NetworkName, VmSpec, Workload
 from tests.agent.io.machine import (
     CLUSTER,
@@ -69,7 +69,7 @@ async def copied(
     await connected(here, there, spec, is_encrypted=is_encrypted)
     here.source.send_round(SendRound(A, 0))
     await here.heard(RoundSent)
-    await there.heard(RoundLanded)
+    await there.heard(RoundArrived)
     if spec.workload.name != "idle":
         await works(here)
 
@@ -78,21 +78,21 @@ async def named(
     here: Machine, there: Machine, rates: tuple[tuple[NetworkName, int], ...] = ()
 ) -> int:
     """S7: what will be missing goes out of the target's memory. Returns how many pages that is."""
-    here.source.open_pull(OpenPull(A, rates))
+    here.source.open_postcopy(OpenPostcopy(A, rates))
     return await taken_out(here, there)
 
 
 async def taken_out(here: Machine, there: Machine) -> int:
     """The map that is being drawn gets to the target. Returns how many pages it lacks then."""
-    parts = (await here.heard(MapDrawn)).parts
+    parts = (await here.heard(DiscardBitmapReady)).parts
     for part in parts:
-        here.source.say(A, part)
+        here.source.send(A, part)
     for _ in parts:
-        said = (await there.heard(PeerSaid)).message
+        said = (await there.heard(PeerMessageReceived)).message
         assert isinstance(said, MissingPages)
-        there.target.punch(PunchPages(A, said.first, said.bitmap))
-    there.target.count_missing(A)
-    counted = await there.heard(MissingCounted)
+        there.target.discard(DiscardPages(A, said.first, said.bitmap))
+    there.target.finish_discard(A)
+    counted = await there.heard(PagesDiscarded)
     assert counted.reason == ""
     return counted.pages
 
@@ -107,23 +107,23 @@ async def switched(
     missing = await named(here, there, rates)
     here.vms.set_holds(VM, E, Hold.ATTEMPT)
     await here.heard(GuestPaused)
-    here.source.send_late(SendLate(A, 1, most_pages))
-    landed = await there.heard(LateLanded)
+    here.source.send_late_pages(SendLatePages(A, 1, most_pages))
+    landed = await there.heard(LatePagesArrived)
     assert landed.pages == missing if most_pages else landed.pages >= missing
     return landed.pages
 
 
 async def resumed(here: Machine, there: Machine) -> None:
     """S12 and S14."""
-    here.vms.end_guest(VM)
-    there.target.pull(A)
+    here.vms.stop_guest(VM)
+    there.target.fetch_pages(A)
     there.vms.set_holds(VM, NEXT, Hold.NONE)
     await there.heard(GuestResumed)
 
 
 async def pulled_whole(there: Machine) -> None:
     """S14 is over, and the guest has found each page as it had left it."""
-    await there.heard(PullDone)
+    await there.heard(PostcopyDone)
     there.vms.set_holds(VM, NEXT, Hold.OPERATOR)
     await there.heard(GuestPaused)
     assert check_wave(pages(there)) is None
@@ -142,9 +142,9 @@ async def test_a_guest_runs_before_its_pages_are_there_and_finds_every_one_of_th
 
         await resumed(here, there)
         await works(there)
-        await there.heard(PullDone)
+        await there.heard(PostcopyDone)
 
-        served = (await here.heard(PullServed)).record
+        served = (await here.heard(PostcopyServed)).record
         assert served.round == 1
         assert served.pages > missing, "the registers travel in any case"
         await works(there)
@@ -160,7 +160,9 @@ async def test_all_of_a_memory_can_be_missing_but_the_registers(tmp_path: Path) 
         await copied(here, there, spec_of(16 << 20, Workload("wave", 80_000_000)))
         outgoing = here.source._attempts[A]
         assert outgoing.dirty is not None
-        outgoing.dirty.left = outgoing.dirty.begin(0, is_last=True)  # as if no round had been sent
+        outgoing.dirty.remaining = outgoing.dirty.begin(
+            0, is_last=True
+        )  # as if no round had been sent
         missing = await switched(here, there)
         assert missing == (16 << 20) // 4096 - 1
 
@@ -175,21 +177,21 @@ async def test_a_guest_waits_while_its_source_cannot_be_reached_and_goes_on_afte
     async with machines(tmp_path) as (here, there):
         await copied(here, there)
         await switched(here, there)
-        serving = here.source._attempts[A].serving
+        serving = here.source._attempts[A].postcopy
         assert serving is not None
         assert serving._sock is not None
         gate = Gate(there)
         gate.shut()
         serving._sock.shutdown(socket.SHUT_RDWR)
-        await here.heard(PullBroke)
+        await here.heard(PostcopyDisconnected)
 
         await resumed(here, there)
-        assert (await there.heard(PullBroke)).left_pages > 100
+        assert (await there.heard(PostcopyDisconnected)).left_pages > 100
         worker = there.vms[VM].worker
         assert worker is not None
         gate.open()
 
-        await there.heard(PullJoined)
+        await there.heard(PostcopyConnected)
         await pulled_whole(there)
 
 
@@ -205,10 +207,10 @@ class Gate:
         self._machine = machine
 
     def shut(self) -> None:
-        self._machine.target._strangers += 1000
+        self._machine.target._pending_handshakes += 1000
 
     def open(self) -> None:
-        self._machine.target._strangers -= 1000
+        self._machine.target._pending_handshakes -= 1000
 
 
 @needs_kernel
@@ -223,7 +225,7 @@ async def test_a_source_that_is_lost_leaves_the_guest_waiting_and_never_with_zer
         await closing
 
         await resumed(here, there)
-        broke = await there.heard(PullBroke)
+        broke = await there.heard(PostcopyDisconnected)
         worker = there.vms[VM].worker
         assert worker is not None
         assert broke.left_pages == missing
@@ -264,13 +266,13 @@ async def test_a_source_hears_that_a_target_gave_up(tmp_path: Path) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(256 << 20, Workload("wave", 400_000_000)))
         await switched(here, there)
-        there.target.pull(A)
-        await there.heard(PullJoined)
+        there.target.fetch_pages(A)
+        await there.heard(PostcopyConnected)
         closing = there.target.close(A)
         assert closing is not None
         await closing
 
-        while not (broke := await here.heard(PullBroke)).is_over:
+        while not (broke := await here.heard(PostcopyDisconnected)).is_final:
             pass
         assert "aborted" in broke.reason
 
@@ -280,11 +282,11 @@ async def test_an_idle_vm_gets_its_pages_without_a_worker(tmp_path: Path) -> Non
         await copied(here, there, spec_of(8 << 20, Workload("idle")))
         outgoing = here.source._attempts[A]
         assert outgoing.dirty is not None
-        outgoing.dirty.left = outgoing.dirty.begin(0, is_last=True)
+        outgoing.dirty.remaining = outgoing.dirty.begin(0, is_last=True)
         assert await switched(here, there) == (8 << 20) // 4096 - 1
 
         await resumed(here, there)
-        await there.heard(PullDone)
+        await there.heard(PostcopyDone)
         assert np.array_equal(pages(here), pages(there))
 
 
@@ -294,12 +296,12 @@ async def test_pages_are_pulled_no_faster_than_their_network_allows(tmp_path: Pa
         outgoing = here.source._attempts[A]
         assert outgoing.dirty is not None
         assert outgoing.order is not None
-        outgoing.dirty.left = outgoing.dirty.begin(0, is_last=True)
+        outgoing.dirty.remaining = outgoing.dirty.begin(0, is_last=True)
         await switched(here, there, tuple((name, 40_000_000) for name in outgoing.order.networks))
 
         await resumed(here, there)
-        await there.heard(PullDone)
-        served = (await here.heard(PullServed)).record
+        await there.heard(PostcopyDone)
+        served = (await here.heard(PostcopyServed)).record
         assert served.seconds > 0.15, "8 MiB at 40 MB/s"
 
 
@@ -309,13 +311,13 @@ async def test_a_guest_that_cannot_be_held_at_a_missing_page_does_not_come(tmp_p
         worker = there.vms[VM].worker
         assert worker is not None
         taken = worker.faults()  # as on a kernel that has no such watch
-        there.target.punch(PunchPages(A, 8, b"\xff"))
-        there.target.count_missing(A)
+        there.target.discard(DiscardPages(A, 8, b"\xff"))
+        there.target.finish_discard(A)
 
-        counted = await there.heard(MissingCounted)
+        counted = await there.heard(PagesDiscarded)
         assert "cannot block a guest" in counted.reason
         assert (counted.pages, counted.is_whole) == (0, True)
-        assert not there.vms[VM].lacks_pages, "its pages come before the switch"
+        assert not there.vms[VM].has_missing_pages, "its pages come before the switch"
         if taken is not None:
             taken.close()
 
@@ -326,10 +328,10 @@ async def test_a_map_that_lies_is_told_and_takes_no_page(
 ) -> None:
     async with machines(tmp_path) as (here, there):
         await copied(here, there, spec_of(64 * 4096, Workload("wave", 1_000_000)))
-        there.target.punch(PunchPages(A, *bad))
-        there.target.count_missing(A)
+        there.target.discard(DiscardPages(A, *bad))
+        there.target.finish_discard(A)
 
-        counted = await there.heard(MissingCounted)
+        counted = await there.heard(PagesDiscarded)
         assert "map" in counted.reason
         assert not counted.is_whole
 
@@ -366,24 +368,24 @@ async def test_a_source_that_lies_brings_nothing_and_may_try_again(
         assert closing is not None
         await closing
         await resumed(here, there)
-        await there.heard(PullBroke)
+        await there.heard(PostcopyDisconnected)
 
         with socket.create_connection((there.address, there.target.port)) as sock:
             sock.sendall(encode_frame(GREETING))
-            await there.heard(PullJoined)
+            await there.heard(PostcopyConnected)
             with contextlib.suppress(OSError):  # it hangs up as soon as it has seen the lie
                 sock.sendall(words)
                 sock.shutdown(socket.SHUT_WR)
-            broke = await there.heard(PullBroke)
+            broke = await there.heard(PostcopyDisconnected)
 
         assert why in broke.reason
         assert broke.left_pages == missing
 
 
-GREETING = PullGreeting(CLUSTER, A, VM, E, HERE, THERE, TOKEN)
+GREETING = PostcopyHello(CLUSTER, A, VM, E, HERE, THERE, TOKEN)
 STRANGERS = {
-    "wrong token": encode_frame(PullGreeting(CLUSTER, A, VM, E, HERE, THERE, "x" * 32)),
-    "wrong epoch": encode_frame(PullGreeting(CLUSTER, A, VM, Epoch(4), HERE, THERE, TOKEN)),
+    "wrong token": encode_frame(PostcopyHello(CLUSTER, A, VM, E, HERE, THERE, "x" * 32)),
+    "wrong epoch": encode_frame(PostcopyHello(CLUSTER, A, VM, Epoch(4), HERE, THERE, TOKEN)),
     "no greeting": encode_frame(PagesComplete(A)),
 }
 

@@ -3,7 +3,7 @@
 import asyncio
 import socket
 
-from agent.migration.stream.io.tls_asyncio import encrypted
+from agent.migration.stream.io.tls_asyncio import start_tls
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
 
@@ -16,8 +16,8 @@ async def shaken(pair: tuple[socket.socket, socket.socket]) -> EncryptedPair:
     for sock in pair:
         sock.setblocking(False)
     here, there = await asyncio.gather(
-        encrypted(pair[0], source.context([target.certificate], is_server=False), is_server=False),
-        encrypted(pair[1], target.context([source.certificate], is_server=True), is_server=True),
+        start_tls(pair[0], source.context([target.certificate], is_server=False), is_server=False),
+        start_tls(pair[1], target.context([source.certificate], is_server=True), is_server=True),
     )
     here.setblocking(True)
     there.setblocking(True)

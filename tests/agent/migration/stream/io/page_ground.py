@@ -15,9 +15,14 @@ from numpy.typing import NDArray
 from agent.memory.page_runs import Runs, runs_from_map
 from agent.migration.stream.batches import Kind, encode
 from agent.migration.stream.encoding import Encoder
-from agent.migration.stream.io.codecs import decoder_for
-from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived, StreamFailed
-from agent.migration.stream.io.sender import PageSender, RoundSent
+from agent.migration.stream.io.codecs import create_decoder
+from agent.migration.stream.io.receiver import (
+    PageReceiver,
+    RoundReceived,
+    StreamEvent,
+    StreamFailed,
+)
+from agent.migration.stream.io.sender import PageSender, RoundStats
 from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES, AttemptId
 
@@ -57,11 +62,11 @@ class Path:
     target: Memory
     sender: PageSender
     receivers: list[PageReceiver]
-    arrivals: "queue.Queue[Arrival]"
+    arrivals: "queue.Queue[StreamEvent]"
 
     def send(
         self, round_no: int, runs: Runs, *, zero_check: bool = False, rate_bytes_per_s: int = 0
-    ) -> RoundSent:
+    ) -> RoundStats:
         return self.sender.send_round(
             round_no,
             runs,
@@ -91,7 +96,7 @@ def path(
     starts: bool = True,
 ) -> Iterator[Path]:
     """With `starts` off nobody receives until `start`."""
-    arrivals: queue.Queue[Arrival] = queue.Queue()
+    arrivals: queue.Queue[StreamEvent] = queue.Queue()
     pairs = [pair() for _ in range(streams)]
     fresh = np.ones(vm_pages, dtype=np.bool_)
     with closing(Memory(vm_pages)) as source, closing(Memory(vm_pages)) as target:
@@ -103,7 +108,7 @@ def path(
                 on_arrival=arrivals.put,
                 fresh=fresh,
                 stream_no=number,
-                decoder=decoder_for(),
+                decoder=create_decoder(),
             )
             for number, (_, there) in enumerate(pairs, 1)
         ]
@@ -129,13 +134,13 @@ def scribble(rng: np.random.Generator, memory: Memory, runs: Runs) -> None:
     memory.array[runs.numbers()] = rng.integers(1, 2**63, (runs.pages, 512), dtype=np.uint64)
 
 
-Abused = tuple[socket.socket, "queue.Queue[Arrival]", Memory, PageReceiver]
+Abused = tuple[socket.socket, "queue.Queue[StreamEvent]", Memory, PageReceiver]
 
 
 @contextmanager
 def hostile(vm_pages: int = 16, patience_s: float = PATIENCE_S) -> Iterator[Abused]:
     """A receiver whose other end is ours to abuse."""
-    arrivals: queue.Queue[Arrival] = queue.Queue()
+    arrivals: queue.Queue[StreamEvent] = queue.Queue()
     here, there = tcp_pair()
     with closing(Memory(vm_pages)) as target, here:
         receiver = PageReceiver(
@@ -144,7 +149,7 @@ def hostile(vm_pages: int = 16, patience_s: float = PATIENCE_S) -> Iterator[Abus
             ATTEMPT,
             on_arrival=arrivals.put,
             fresh=np.ones(vm_pages, dtype=np.bool_),
-            decoder=decoder_for(),
+            decoder=create_decoder(),
             progress_timeout_s=patience_s,
         )
         receiver.start()
@@ -155,7 +160,7 @@ def hostile(vm_pages: int = 16, patience_s: float = PATIENCE_S) -> Iterator[Abus
             assert not target.behind.any(), "written outside the VM"
 
 
-def failure(arrivals: "queue.Queue[Arrival]") -> Exception:
+def failure(arrivals: "queue.Queue[StreamEvent]") -> Exception:
     arrival = arrivals.get(timeout=PATIENCE_S)
     assert isinstance(arrival, StreamFailed)
     return arrival.error

@@ -15,9 +15,9 @@ from hypothesis import strategies as st
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import Content, Runs, all_pages, runs_from_numbers
 from agent.migration.stream.batches import Kind
-from agent.migration.stream.io.codecs import StreamEncoder, decoder_for, encoders_for
-from agent.migration.stream.io.receiver import Arrival, PageReceiver, RoundReceived
-from agent.migration.stream.io.sender import PageSender, RoundSent
+from agent.migration.stream.io.codecs import StreamEncoder, create_decoder, create_encoders
+from agent.migration.stream.io.receiver import PageReceiver, RoundReceived, StreamEvent
+from agent.migration.stream.io.sender import PageSender, RoundStats
 from protocol.errors import BadBatch
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES, AttemptId
@@ -35,11 +35,11 @@ class Way:
     source: VmMemory
     target: VmMemory
     sender: PageSender
-    arrivals: "queue.Queue[Arrival]"
+    arrivals: "queue.Queue[StreamEvent]"
     streams: int
     rate_bytes_per_s: int
 
-    def send(self, round_no: int, runs: Runs) -> RoundSent:
+    def send(self, round_no: int, runs: Runs) -> RoundStats:
         sent = self.sender.send_round(
             round_no,
             runs,
@@ -55,7 +55,7 @@ class Way:
 
 @contextmanager
 def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
-    arrivals: queue.Queue[Arrival] = queue.Queue()
+    arrivals: queue.Queue[StreamEvent] = queue.Queue()
     fresh = np.ones(vm_pages, np.bool_)
     with ExitStack() as opened:
         source, target = (
@@ -73,7 +73,7 @@ def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
                     on_arrival=arrivals.put,
                     fresh=fresh,
                     stream_no=number,
-                    decoder=decoder_for(),
+                    decoder=create_decoder(),
                 )
             opened.enter_context(closing(receiver))
             receiver.start()
@@ -82,7 +82,7 @@ def way(travel: MigrationOptions, vm_pages: int = VM_PAGES) -> Iterator[Way]:
             source,
             ATTEMPT,
             checked=travel.checked,
-            encoders=encoders_for(travel, vm_pages),
+            encoders=create_encoders(travel, vm_pages),
         )
         opened.enter_context(closing(sender))
         yield Way(source, target, sender, arrivals, travel.streams, travel.rate_bytes_per_s)
@@ -144,7 +144,7 @@ def test_memories_are_the_same_in_the_end(
 
 
 def test_a_choice_that_changes_nothing_costs_nothing() -> None:
-    assert encoders_for(MigrationOptions(streams=4), VM_PAGES) == []
+    assert create_encoders(MigrationOptions(streams=4), VM_PAGES) == []
 
 
 def test_pages_with_64_changed_bytes_take_a_few_percent_of_themselves() -> None:
@@ -197,7 +197,7 @@ def test_random_pages_are_not_packed_and_soon_hardly_tried() -> None:
 
 def test_what_is_remembered_keeps_within_the_budget_of_all_streams() -> None:
     budget = 8 * MIB
-    encoders = encoders_for(MigrationOptions(streams=4, delta_bytes=budget), VM_PAGES)
+    encoders = create_encoders(MigrationOptions(streams=4, delta_bytes=budget), VM_PAGES)
     memories = [one.memory_bytes for one in encoders if isinstance(one, StreamEncoder)]
     assert len(memories) == 4
     assert 0.9 * budget <= sum(memories) <= budget
@@ -220,7 +220,7 @@ def test_whatever_is_written_between_rounds_the_target_can_follow(
 ) -> None:
     """The encoder beside a target that has just what it was sent, without sockets."""
     encoder = StreamEncoder(MigrationOptions(compress=compress, delta_bytes=delta_bytes), 40)
-    decoder = decoder_for()
+    decoder = create_decoder()
     here, there = half_random(40), empty(40)
     generator = np.random.default_rng(1)
     for round_no, (some, how) in enumerate([(set(range(40)), "all"), *rounds]):
@@ -228,15 +228,15 @@ def test_whatever_is_written_between_rounds_the_target_can_follow(
         _write(here, numbers, how, generator)
         encoder.begin(round_no)
         if how == "zero":
-            encoder.zeroed(numbers)
+            encoder.on_zero_pages(numbers)
             there[numbers] = 0
         elif how == "unwanted":
-            encoder.passed(numbers)
+            encoder.on_raw_pages(numbers)
             there[numbers] = here[numbers]
         else:
             seen = []
             for part in encoder.encode(numbers, here[numbers]):
-                which = numbers[part.which]
+                which = numbers[part.indexes]
                 seen += which.tolist()
                 if part.kind is Kind.PAGES:
                     there[which] = here[which]
@@ -246,7 +246,7 @@ def test_whatever_is_written_between_rounds_the_target_can_follow(
                 out = decoder.decode(part.kind, which, memoryview(part.payload), out)
                 there[which] = out
             assert sorted(seen) == numbers.tolist()
-            encoder.sent(len(numbers) * 1000, 0.001)
+            encoder.on_sent(len(numbers) * 1000, 0.001)
         assert np.array_equal(here, there)
 
 
@@ -265,4 +265,4 @@ def _write(memory: Content, numbers: np.ndarray, how: str, generator: np.random.
 @pytest.mark.parametrize("kind", [Kind.PAGES, Kind.ZERO, Kind.END, Kind.KEPT])
 def test_what_nobody_packed_is_not_unpacked(kind: Kind) -> None:
     with pytest.raises(BadBatch, match=kind.name):
-        decoder_for().decode(kind, np.array([1]), memoryview(b""), empty(1))
+        create_decoder().decode(kind, np.array([1]), memoryview(b""), empty(1))

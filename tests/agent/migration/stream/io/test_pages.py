@@ -18,11 +18,11 @@ from hypothesis import strategies as st
 
 from agent.memory.page_runs import Runs, all_pages, minus, no_runs, runs_from_numbers
 from agent.migration.stream.batches import HEADER_BYTES, PIECE_PAGES
-from agent.migration.stream.io.codecs import encoders_for
+from agent.migration.stream.io.codecs import create_encoders
 from agent.migration.stream.io.connection import StreamClosed
-from agent.migration.stream.io.pages import zeros_in
+from agent.migration.stream.io.pages import find_zeros_in_place
 from agent.migration.stream.io.round import RoundStopped
-from agent.migration.stream.io.sender import RoundSent
+from agent.migration.stream.io.sender import RoundStats
 from protocol.errors import BadBatch
 from protocol.migration_options import Compress, MigrationOptions
 from protocol.names import PAGE_BYTES
@@ -130,7 +130,7 @@ def test_a_page_with_a_single_bit_is_not_zero() -> None:
     array = np.zeros((6, 512), dtype=np.uint64)
     array[1, 1], array[3, 255], array[5, 510] = 1, 2**63, 1
 
-    zero = zeros_in(array, all_pages(6))
+    zero = find_zeros_in_place(array, all_pages(6))
 
     assert zero is not None
     assert zero.tolist() == [True, False, True, False, True, False]
@@ -145,7 +145,7 @@ def test_zero_pages_are_found_without_a_copy_of_their_batch(every: int, used_sha
 
     tracemalloc.start()
     try:
-        zero = zeros_in(array, runs_from_numbers(numbers))
+        zero = find_zeros_in_place(array, runs_from_numbers(numbers))
         _, most_bytes = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
@@ -180,7 +180,7 @@ def wide_pair() -> SocketPair:
 @contextlib.contextmanager
 def written_on_the_way(
     wrote: list[int], told: list[int]
-) -> Iterator[tuple[Path, "concurrent.futures.Future[RoundSent]"]]:
+) -> Iterator[tuple[Path, "concurrent.futures.Future[RoundStats]"]]:
     """A round of 600 pages, of which a guest writes some when all were sent and none was read. It
     is asked, and says that it wrote those that are `told`.
     """
@@ -234,7 +234,7 @@ def test_what_is_packed_on_the_way_arrives_as_it_was(
     travel: MigrationOptions, streams: int
 ) -> None:
     rng = np.random.default_rng(9)
-    encoders = encoders_for(replace(travel, streams=streams), 3000)
+    encoders = create_encoders(replace(travel, streams=streams), 3000)
     with path(3000, streams, checked=travel.checked, encoders=encoders) as way:
         scribble(rng, way.source, scattered(rng, 3000, 0.4))
         way.source.array[1000:2000] = np.arange(512, dtype=np.uint64) // 7

@@ -15,11 +15,11 @@ from hypothesis import strategies as st
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.page_runs import Content, Runs, runs_from_numbers
-from agent.migration.stream.batches import Kind, checksum_of, encode
-from agent.migration.stream.compression import Packer
-from agent.migration.stream.delta import difference
-from agent.migration.stream.io.codecs import decoder_for
-from agent.migration.stream.io.receiver import Arrival, PageReceiver, StreamFailed
+from agent.migration.stream.batches import Kind, encode, page_checksum
+from agent.migration.stream.compression import Compressor
+from agent.migration.stream.delta import encode_delta
+from agent.migration.stream.io.codecs import create_decoder
+from agent.migration.stream.io.receiver import PageReceiver, StreamEvent, StreamFailed
 from protocol.errors import BadBatch
 from protocol.names import PAGE_BYTES, AttemptId
 from tests.agent.migration.stream.contents import half_random, random_pages
@@ -38,14 +38,14 @@ def batch(kind: Kind, payload: bytes, runs: Runs = SOME, checksum: int = 0) -> b
 
 
 def packed(content: Content) -> bytes:
-    payload = Packer().pack(content, 1)
+    payload = Compressor().compress(content, 1)
     assert payload is not None
     return payload
 
 
-def hit(data: bytes) -> tuple[Arrival, Content]:
+def hit(data: bytes) -> tuple[StreamEvent, Content]:
     """What becomes of a target on whose stream this comes, and of its memory."""
-    arrivals: queue.Queue[Arrival] = queue.Queue()
+    arrivals: queue.Queue[StreamEvent] = queue.Queue()
     with closing(VmMemory.create("target", VM_PAGES * PAGE_BYTES)) as memory:
         memory.array[:] = THERE
         with socket.create_server(("127.0.0.1", 0)) as server:
@@ -56,7 +56,7 @@ def hit(data: bytes) -> tuple[Arrival, Content]:
                 ATTEMPT,
                 on_arrival=arrivals.put,
                 fresh=np.zeros(VM_PAGES, np.bool_),
-                decoder=decoder_for(),
+                decoder=create_decoder(),
             )
         with here, closing(receiver):
             receiver.start()
@@ -74,7 +74,7 @@ OLD = THERE[SOME.numbers()]
 LIES: dict[str, Callable[[], bytes]] = {
     "a wrong checksum of packed pages": lambda: batch(Kind.ZSTD, packed(HERE), checksum=1),
     "a wrong checksum of changes": lambda: batch(
-        Kind.DELTA, difference(OLD, OLD + np.uint64(1)).payload, checksum=1
+        Kind.DELTA, encode_delta(OLD, OLD + np.uint64(1)).payload, checksum=1
     ),
     "more pages than it names": lambda: batch(Kind.ZSTD, packed(half_random(4))),
     "fewer pages than it names": lambda: batch(Kind.ZSTD, packed(half_random(2))),
@@ -83,7 +83,7 @@ LIES: dict[str, Callable[[], bytes]] = {
     "no block": lambda: batch(Kind.LZ4, b"no block"),
     "changes of more pages": lambda: batch(Kind.DELTA, bytes(8)),
     "changes of nothing": lambda: batch(Kind.DELTA, bytes(5)),
-    "pages that were never kept": lambda: batch(Kind.KEPT, b"", checksum=checksum_of(OLD)),
+    "pages that were never kept": lambda: batch(Kind.KEPT, b"", checksum=page_checksum(OLD)),
 }
 
 
@@ -97,7 +97,7 @@ def test_a_lie_ends_the_stream_and_writes_nothing(name: str) -> None:
 
 def test_the_truth_is_written() -> None:
     """Else the lies above would prove nothing."""
-    _, memory = hit(batch(Kind.ZSTD, packed(HERE), checksum=checksum_of(HERE)))
+    _, memory = hit(batch(Kind.ZSTD, packed(HERE), checksum=page_checksum(HERE)))
     assert np.array_equal(memory[SOME.numbers()], HERE)
 
 

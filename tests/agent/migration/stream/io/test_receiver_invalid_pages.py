@@ -9,15 +9,15 @@ from hypothesis import strategies as st
 
 from agent.memory.page_runs import no_runs, runs_from_numbers
 from agent.migration.stream.batches import (
-    ANSWER_BYTES,
     MAGIC,
     PIECE_PAGES,
+    REPLY_BYTES,
     VERSION,
     Kind,
-    checksum_of,
-    decode_answer,
+    decode_reply,
     encode,
-    encode_sums,
+    encode_checksums,
+    page_checksum,
 )
 from agent.migration.stream.io.receiver import RoundReceived
 from protocol.errors import BadBatch, PeerUnreachable
@@ -54,7 +54,7 @@ def test_a_hostile_batch_ends_the_stream_and_writes_nothing(data: bytes, sentenc
 def test_pages_that_are_not_what_the_source_sent_end_the_stream(numbers: list[int]) -> None:
     runs = runs_from_numbers(np.array(numbers))
     content = np.random.default_rng(1).integers(0, 9, (len(numbers), 512), np.uint64)
-    head = encode(Kind.PAGES, ATTEMPT, 0, runs, checksum=checksum_of(content))
+    head = encode(Kind.PAGES, ATTEMPT, 0, runs, checksum=page_checksum(content))
     with hostile() as (peer, arrivals, _, _):
         peer.sendall(head + content.tobytes() + encode(Kind.END, ATTEMPT, 0, no_runs()))
         assert isinstance(arrivals.get(timeout=PATIENCE_S), RoundReceived)
@@ -74,7 +74,7 @@ def test_pages_that_are_not_what_the_sum_behind_them_says_end_the_stream(
     runs = runs_from_numbers(np.array(numbers))
     content = np.random.default_rng(1).integers(0, 9, (len(numbers), 512), np.uint64)
     pieces = [content[at : at + PIECE_PAGES] for at in range(0, len(content), PIECE_PAGES)]
-    behind = encode_sums([checksum_of(piece) for piece in pieces])
+    behind = encode_checksums([page_checksum(piece) for piece in pieces])
     end = encode(Kind.END, ATTEMPT, 0, no_runs())
     with hostile(vm_pages=512) as (peer, arrivals, target, _):
         peer.sendall(encode(Kind.SUMMED, ATTEMPT, 0, runs) + content.tobytes() + behind + end)
@@ -92,10 +92,10 @@ def test_pages_that_are_not_what_the_sum_behind_them_says_end_the_stream(
 
 def test_a_source_whose_sums_are_never_right_ends_the_stream() -> None:
     runs = runs_from_numbers(np.arange(12))
-    wrong = encode(Kind.LIVE, ATTEMPT, 0, runs) + bytes(12 * PAGE_BYTES) + encode_sums([7])
+    wrong = encode(Kind.LIVE, ATTEMPT, 0, runs) + bytes(12 * PAGE_BYTES) + encode_checksums([7])
     with hostile() as (peer, arrivals, _, _):
         peer.sendall(wrong)
-        assert decode_answer(peer.recv(ANSWER_BYTES), 12) == [0]
+        assert decode_reply(peer.recv(REPLY_BYTES), 12) == [0]
         peer.sendall(wrong)
 
         error = failure(arrivals)

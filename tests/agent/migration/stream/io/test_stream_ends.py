@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from agent.memory.page_runs import Runs, all_pages, runs_from_numbers
 from agent.migration.stream.batches import Kind, encode
-from agent.migration.stream.io.connection import IOVEC, Stream, StreamClosed, rest_of
+from agent.migration.stream.io.connection import IOVEC, Stream, StreamClosed, advance_vectors
 from agent.migration.stream.io.round import RoundStopped
 from agent.migration.stream.io.sender import PageSender
 from protocol.errors import PeerUnreachable
@@ -136,7 +136,7 @@ def test_a_transfer_that_was_cut_short_goes_on_where_it_was(case: tuple[list[int
     vectors = np.array([(100 * n, size) for n, size in enumerate(sizes)], dtype=IOVEC)
     whole = [100 * n + byte for n, size in enumerate(sizes) for byte in range(size)]
 
-    rest = rest_of(vectors, moved)
+    rest = advance_vectors(vectors, moved)
 
     left = [int(base) + byte for base, size in rest.tolist() for byte in range(size)]
     assert left == whole[moved:]

@@ -7,7 +7,7 @@ from protocol.errors import Refused
 
 
 def test_each_life_has_a_key_of_its_own_and_shows_its_certificate_alone() -> None:
-    one, other = Credentials().begun(), Credentials()
+    one, other = Credentials().start(), Credentials()
 
     assert one.certificate != other.certificate
     assert one.certificate == one.certificate

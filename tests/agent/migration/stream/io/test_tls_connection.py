@@ -11,9 +11,9 @@ import pytest
 
 from agent.memory.page_runs import runs_from_numbers
 from agent.migration.stream.io.connection import Stream, StreamClosed
-from agent.migration.stream.io.pages import vectors_of
-from agent.migration.stream.io.tls_connection import EncryptedStream, stream_over
-from agent.migration.stream.io.tls_socket import PIECE_BYTES, EncryptedSocket
+from agent.migration.stream.io.pages import build_iovecs
+from agent.migration.stream.io.tls_connection import EncryptedStream, create_stream
+from agent.migration.stream.io.tls_socket import CHUNK_BYTES, EncryptedSocket
 from protocol.errors import PeerUnreachable
 from tests.agent.migration.stream.io.encrypted_ground import shaken
 from tests.agent.migration.stream.io.page_ground import PATIENCE_S, Memory, path, tcp_pair
@@ -29,20 +29,20 @@ def pair() -> tuple[EncryptedSocket, EncryptedSocket]:
 def ends() -> Iterator[tuple[Stream, Stream]]:
     here, there = pair()
     with (
-        closing(stream_over(here, SILENCE_S)) as one,
-        closing(stream_over(there, SILENCE_S)) as two,
+        closing(create_stream(here, SILENCE_S)) as one,
+        closing(create_stream(there, SILENCE_S)) as two,
     ):
         yield one, two
 
 
 def test_a_connection_decides_how_its_stream_works(ends: tuple[Stream, Stream]) -> None:
     plain, other = tcp_pair()
-    with other, closing(stream_over(plain, SILENCE_S)) as stream:
+    with other, closing(create_stream(plain, SILENCE_S)) as stream:
         assert type(stream) is Stream
     assert all(type(end) is EncryptedStream for end in ends)
 
 
-@pytest.mark.parametrize("count", [1, PIECE_BYTES - 1, PIECE_BYTES, 3 * PIECE_BYTES + 5])
+@pytest.mark.parametrize("count", [1, CHUNK_BYTES - 1, CHUNK_BYTES, 3 * CHUNK_BYTES + 5])
 def test_pieces_of_any_length_arrive_whole(ends: tuple[Stream, Stream], count: int) -> None:
     here, there = ends
     data, target = np.random.default_rng(7).bytes(count), bytearray(count)
@@ -58,15 +58,15 @@ def test_pages_leave_from_a_file_and_from_where_they_lie_apart() -> None:
     with (
         closing(Memory(64)) as source,
         closing(Memory(64)) as target,
-        closing(stream_over(here, SILENCE_S)) as out,
-        closing(stream_over(there, SILENCE_S)) as back,
+        closing(create_stream(here, SILENCE_S)) as out,
+        closing(create_stream(there, SILENCE_S)) as back,
     ):
         source.array[:] = np.arange(64 * 512, dtype=np.uint64).reshape(64, 512)
         apart = runs_from_numbers(np.arange(0, 32, 2))
-        out.send_vectors(vectors_of(apart, source.array))
+        out.send_vectors(build_iovecs(apart, source.array))
         out.send_file(source.fd, 32 * 4096, 32 * 4096)
 
-        back.receive_vectors(vectors_of(apart, target.array))
+        back.receive_vectors(build_iovecs(apart, target.array))
         back.receive_into(target.array[32:].data.cast("B"))
 
         assert np.array_equal(target.array[0:32:2], source.array[0:32:2])
@@ -81,7 +81,7 @@ def test_silence_ends_a_transfer_and_not_a_wait_between_rounds(ends: tuple[Strea
         there.receive_into(memoryview(bytearray(100)))
     assert SILENCE_S * 0.9 <= time.monotonic() - began_s < PATIENCE_S
 
-    waiting = threading.Thread(target=there.await_bytes)
+    waiting = threading.Thread(target=there.wait_readable)
     waiting.start()
     waiting.join(2 * SILENCE_S)
     assert waiting.is_alive()
@@ -96,7 +96,7 @@ def test_what_came_with_the_last_read_is_not_waited_for(ends: tuple[Stream, Stre
     end, rest = bytearray(18), bytearray(18)
     there.receive_into(memoryview(end))
 
-    there.await_bytes()
+    there.wait_readable()
     there.receive_into(memoryview(rest))
 
     assert end + rest == b"the end of a round, and the next one"
@@ -109,7 +109,7 @@ def test_a_peer_that_reads_nothing_is_not_waited_for(ends: tuple[Stream, Stream]
 
 def test_another_thread_ends_a_transfer(ends: tuple[Stream, Stream]) -> None:
     here, there = pair()
-    here_stream, patient = stream_over(here, SILENCE_S), stream_over(there, PATIENCE_S)
+    here_stream, patient = create_stream(here, SILENCE_S), create_stream(there, PATIENCE_S)
     ended: list[BaseException] = []
 
     def receive() -> None:
@@ -128,7 +128,7 @@ def test_another_thread_ends_a_transfer(ends: tuple[Stream, Stream]) -> None:
 
 def test_bytes_that_were_changed_on_their_way_break_the_stream(ends: tuple[Stream, Stream]) -> None:
     here, there = pair()
-    with here, closing(stream_over(there, SILENCE_S)) as stream:
+    with here, closing(create_stream(there, SILENCE_S)) as stream:
         sealed = bytearray(here.session.encrypt(b"pages"))
         sealed[-1] ^= 1
         super(EncryptedSocket, here).sendall(sealed)

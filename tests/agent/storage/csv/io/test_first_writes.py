@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from agent.storage.csv.io.mount import Mount, blocks_of, carry_out
-from agent.storage.csv.io.service import Service, extents_of
+from agent.storage.csv.io.mount import Mount, capacity_blocks, write_transaction
+from agent.storage.csv.io.service import VolumeService, extents_from_reply
 from agent.storage.csv.owner import VolumeOwner
-from agent.storage.csvfs.extents import BLOCK_BYTES, runs
+from agent.storage.csvfs.extents import BLOCK_BYTES, map_range
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.csvfs.mkfs import format_volume
 from protocol import messages
@@ -55,22 +55,24 @@ async def lun() -> HeldLun:
     lun.admit(9)
     lun.there.content[:] = OLD * (len(lun.there.content) // len(OLD))
     head = bytes(HEAD_BLOCKS * BLOCK_BYTES)
-    await carry_out(lun, format_volume(head, blocks_of(lun), bytes(16), "Volume1", 1, force=True))
+    await write_transaction(
+        lun, format_volume(head, capacity_blocks(lun), bytes(16), "Volume1", 1, force=True)
+    )
     return lun
 
 
 @pytest.fixture
-async def service(lun: HeldLun) -> AsyncIterator[Service]:
-    mount, _ = await Mount.begin(lun, Epoch(1), lambda _: None)
+async def service(lun: HeldLun) -> AsyncIterator[VolumeService]:
+    mount, _ = await Mount.open(lun, Epoch(1), lambda _: None)
     owner = VolumeOwner(ClusterId("c1"), Incarnation("a-1"), KEY, Epoch(1), {CLIENT})
-    owner.begin(VolumeName("Volume1"))
-    yield Service(owner, mount, lambda: True)
+    owner.start(VolumeName("Volume1"))
+    yield VolumeService(owner, mount, lambda: True)
     for gate in lun.held:
         gate.set()
-    await mount.end()
+    await mount.close()
 
 
-async def opened(service: Service, mibs: int = 4) -> int:
+async def opened(service: VolumeService, mibs: int = 4) -> int:
     change = service.mount.change
     await change(lambda fs: fs.create("/disk", mibs * MIB))
     grant = await change(
@@ -79,7 +81,7 @@ async def opened(service: Service, mibs: int = 4) -> int:
     return int(grant.grant)
 
 
-async def asked(service: Service, request: messages.VolumeRequest) -> messages.FileOpened:
+async def asked(service: VolumeService, request: messages.VolumeRequest) -> messages.FileOpened:
     answer, _ = await service._serve(CLIENT, request, None)
     assert isinstance(answer, messages.FileOpened)
     return answer
@@ -97,7 +99,7 @@ async def read(mount: Mount, grant: int, offset: int) -> bytes:
 
 
 async def test_a_redirected_write_waits_for_the_zeros_that_another_one_asked_for(
-    lun: HeldLun, service: Service
+    lun: HeldLun, service: VolumeService
 ) -> None:
     mount, grant = service.mount, await opened(service)
     (gate,) = lun.hold(1)
@@ -113,7 +115,7 @@ async def test_a_redirected_write_waits_for_the_zeros_that_another_one_asked_for
 
 
 async def test_a_redirected_read_beside_a_first_write_shows_zeros(
-    lun: HeldLun, service: Service
+    lun: HeldLun, service: VolumeService
 ) -> None:
     mount, grant = service.mount, await opened(service)
     (gate,) = lun.hold(1)
@@ -128,7 +130,7 @@ async def test_a_redirected_read_beside_a_first_write_shows_zeros(
 
 
 async def test_an_answer_names_no_blocks_as_written_that_are_still_to_become_zeros(
-    lun: HeldLun, service: Service
+    lun: HeldLun, service: VolumeService
 ) -> None:
     grant = await opened(service)
     gate, later = lun.hold(2)
@@ -138,9 +140,9 @@ async def test_an_answer_names_no_blocks_as_written_that_are_still_to_become_zer
         asked(service, messages.ConvertExtents(2, grant, MIB, BLOCK_BYTES))
     )
     await turns()
-    looking = asyncio.create_task(asked(service, messages.LookAtFile(3, grant, 0)))
+    looking = asyncio.create_task(asked(service, messages.GetExtents(3, grant, 0)))
     gate.set()
-    one = runs(extents_of(await first), 0, 2 * MIB)
+    one = map_range(extents_from_reply(await first), 0, 2 * MIB)
     await turns()
 
     assert [(run.length_bytes, run.written) for run in one] == [(MIB, True), (MIB, False)]
@@ -148,17 +150,17 @@ async def test_an_answer_names_no_blocks_as_written_that_are_still_to_become_zer
     assert not looking.done()
     later.set()
     for answer in (await second, await looking):
-        assert all(run.written for run in runs(extents_of(answer), 0, 2 * MIB))
+        assert all(run.written for run in map_range(extents_from_reply(answer), 0, 2 * MIB))
 
 
 async def test_a_new_owner_shows_what_was_written_and_zeros_around_it(
-    lun: HeldLun, service: Service
+    lun: HeldLun, service: VolumeService
 ) -> None:
     grant = await opened(service)
     await service.mount.write(grant, 0, [NEW], True)
-    await service.mount.end()
+    await service.mount.close()
 
-    mount, _ = await Mount.begin(lun, Epoch(2), lambda _: None)
+    mount, _ = await Mount.open(lun, Epoch(2), lambda _: None)
 
     assert await read(mount, grant, 0) == NEW
     assert await read(mount, grant, BLOCK_BYTES) == bytes(BLOCK_BYTES)
@@ -172,7 +174,7 @@ async def test_first_writes_one_behind_the_other_ask_the_owner_less_and_less(
         a, b = ground.nodes["a"], ground.nodes["b"]
         await b.volumes.make_vhd(VOLUME, "/vm1/disk.vhd", 12 * MIB)
         disk = await b.volumes.open_vhd(VOLUME, "/vm1/disk.vhd", VM, Epoch(1))
-        ownership = a.disks.owned(ground.there.disk)
+        ownership = a.disks.owner_driver(ground.there.disk)
         assert ownership is not None
         assert ownership.service is not None
         before = ownership.service.mount.filesystem.committer.journal.sequence

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.storage.csv.io.framing import Wire
+from agent.storage.csv.io.framing import FrameProtocol
 from protocol import messages
 from protocol.codec import encode_frame
 from protocol.messages import Message
@@ -19,7 +19,7 @@ class Ends:
     def __init__(self) -> None:
         self.heard: list[tuple[object, bytes | None]] = []
         self.lost: list[str] = []
-        self.wire = Wire(self._said, self._place, self.lost.append)
+        self.wire = FrameProtocol(self._said, self._place, self.lost.append)
         self.closed = False
         self.wire.connection_made(self)  # type: ignore[arg-type]
 
@@ -85,7 +85,7 @@ def test_what_was_sent_arrives_however_it_was_sliced(slice_bytes: int) -> None:
         stream(messages.FileRead(1, -1)),
         struct.pack(">I", 1 << 30),
         struct.pack(">I", 8) + b"\x01garbage",
-        stream(messages.TurnedAway("not for a volume")),
+        stream(messages.HelloRejected("not for a volume")),
     ],
     ids=["too much data", "no data", "less than none", "huge frame", "garbage", "another message"],
 )
@@ -101,11 +101,11 @@ def test_a_peer_that_talks_nonsense_is_hung_up_on(sent: bytes) -> None:
 async def test_two_wires_carry_what_is_written_to_them() -> None:
     got: asyncio.Queue[Any] = asyncio.Queue()
     loop = asyncio.get_running_loop()
-    made: list[Wire] = []
+    made: list[FrameProtocol] = []
 
-    def accept() -> Wire:
+    def accept() -> FrameProtocol:
         made.append(
-            Wire(
+            FrameProtocol(
                 lambda message, payload: got.put_nowait((message, bytes(payload or b""))),
                 lambda message: memoryview(bytearray(message.payload_bytes)),
                 got.put_nowait,
@@ -115,11 +115,11 @@ async def test_two_wires_carry_what_is_written_to_them() -> None:
 
     server = await loop.create_server(accept, "127.0.0.1", 0)
     host, port = server.sockets[0].getsockname()
-    wire = Wire(lambda *_: None, lambda _: memoryview(b""), lambda _: None)
+    wire = FrameProtocol(lambda *_: None, lambda _: memoryview(b""), lambda _: None)
     await loop.create_connection(lambda: wire, host, port)
     big = bytes(range(256)) * 4096
     wire.write(messages.WriteFile(1, 7, 0, False, len(big)), [memoryview(big)[:100], big[100:]])
-    await wire.room()
+    await wire.drain()
 
     assert await got.get() == (messages.WriteFile(1, 7, 0, False, len(big)), big)
     wire.close()

@@ -82,7 +82,7 @@ class Play:
             case "net":
                 node = self.dice.choice(self.living)
                 for connection in list(node.server._connections):
-                    connection.wire.abort("the network broke")
+                    connection.frames.abort("the network broke")
             case "owner" if able := [node for node in others if node.lun.is_usable]:
                 await self.lose_owner(self.dice.choice(able))
             case _:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.storage.csv.io.service import Service
+from agent.storage.csv.io.service import VolumeService
 from agent.storage.errors import VolumeError
 from protocol import messages
 from protocol.disks import VolumeAccess
@@ -28,8 +28,8 @@ async def settled(node: Node, access: VolumeAccess) -> None:
     await node.until(lambda: node.access is access)
 
 
-def ground_service(node: Node) -> Service:
-    ownership = node.disks.owned(DISK)
+def ground_service(node: Node) -> VolumeService:
+    ownership = node.disks.owner_driver(DISK)
     assert ownership is not None
     assert ownership.service is not None
     return ownership.service

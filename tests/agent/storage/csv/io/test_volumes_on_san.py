@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from agent.io.disk_loop_bridge import DiskDoor
+from agent.io.disk_loop_bridge import DiskLoopBridge
 from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
-from agent.storage.iscsi.session_states import Patience
+from agent.storage.iscsi.session_states import SessionTimeouts
 from agent.storage.machine import Storage
 from protocol.disks import DiskId, VolumeAccess
 from protocol.names import Epoch, Incarnation, VmName
@@ -29,8 +29,8 @@ LOCAL = {"a": "127.0.0.11", "b": "127.0.0.12"}
 def luns_of(san: Serving, name: str) -> IscsiLuns:
     host, _, port = san.ready["portals"][0].rpartition(":")
     account = Account(f"iqn.2026-01.test:{name}", san.ready.get("target", TARGET))
-    patience = Patience()
-    settings = Settings(patience=patience, no_path_s=0.3)
+    patience = SessionTimeouts()
+    settings = Settings(timeouts=patience, no_path_s=0.3)
     return IscsiLuns([Portal(host, int(port), LOCAL[name])], account, settings)
 
 
@@ -137,12 +137,12 @@ async def test_a_vhd_is_as_long_as_it_was_made_and_reads_zeros(ground: Ground) -
 async def test_the_disks_of_an_agent_live_in_a_thread_of_their_own(
     san: Serving, tmp_path: Path
 ) -> None:
-    door = DiskDoor(tmp_path, {CSV: "127.0.0.1"}, lambda: luns_of(san, "a"), lambda: 0.0)
+    door = DiskLoopBridge(tmp_path, {CSV: "127.0.0.1"}, lambda: luns_of(san, "a"), lambda: 0.0)
     me, seen = Incarnation("a-1"), asyncio.Event()
     storage = Storage(me)
 
     def feed(event: Any) -> None:
-        storage.happened(event)
+        storage.on_event(event)
         if any(here.seen is not None for here in storage.disks.values()):
             seen.set()
 
@@ -150,12 +150,12 @@ async def test_the_disks_of_an_agent_live_in_a_thread_of_their_own(
     faults: asyncio.Queue[Exception] = asyncio.Queue()
     door.watch(faults.put_nowait)
     door.begin(me, feed)
-    door.thread.soon(lambda: {}["a promise that is broken"])
+    door.thread.call_soon(lambda: {}["a promise that is broken"])
     async with asyncio.timeout(5):
         assert isinstance(await faults.get(), KeyError)
     async with asyncio.timeout(5):
         await seen.wait()
-    await door.end_life()
+    await door.end_incarnation()
     await door.close()
 
     assert port > 0

@@ -8,8 +8,8 @@ from agent.storage.csv.io.mount import Mount
 from agent.storage.csvfs.extents import BLOCK_BYTES
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.errors import ForeignContent, MediumError, NotMountable
-from agent.storage.iscsi.io.content import content_of, format_disk
-from agent.witness.lun_layout import sealed, slot_at
+from agent.storage.iscsi.io.content import format_disk, probe_content
+from agent.witness.lun_layout import encode_slot, slot_offset
 from protocol.disks import DiskContent
 from protocol.names import Epoch
 
@@ -47,15 +47,15 @@ class Memory:
 @pytest.mark.parametrize("block_bytes", [512, 1024, 4096])
 async def test_a_disk_with_blocks_that_fit_is_formatted_and_mounted(block_bytes: int) -> None:
     disk = Memory(block_bytes)
-    assert (await content_of(disk)).kind is DiskContent.BLANK
+    assert (await probe_content(disk)).kind is DiskContent.BLANK
 
     await format_disk(disk, "mine", Epoch(1), force=False)
-    found = await content_of(disk)
+    found = await probe_content(disk)
     assert (found.kind, found.label, found.epoch) == (DiskContent.OURS, "mine", 1)
-    mount, _ = await Mount.begin(disk, Epoch(2), lambda reason: None)
+    mount, _ = await Mount.open(disk, Epoch(2), lambda reason: None)
     await mount.change(lambda fs: fs.make_folder("/vm1"))
-    await mount.end()
-    assert (await content_of(disk)).epoch == 2
+    await mount.close()
+    assert (await probe_content(disk)).epoch == 2
 
 
 @pytest.mark.parametrize("block_bytes", [513, 520, 8192])
@@ -63,7 +63,7 @@ async def test_a_disk_with_odd_blocks_carries_no_volume_and_is_left_alone(block_
     disk = Memory(block_bytes)
     before = bytes(disk.content)
 
-    found = await content_of(disk)
+    found = await probe_content(disk)
     assert found.kind is DiskContent.FOREIGN
     assert f"{block_bytes}-byte blocks" in found.reason
     with pytest.raises(NotMountable, match=f"{block_bytes}-byte blocks"):
@@ -80,7 +80,7 @@ async def test_a_disk_that_is_too_small_is_not_formatted_even_by_force() -> None
 
 async def test_a_disk_without_room_for_superblocks_is_refused_and_not_failed() -> None:
     disk = Memory(512, HEAD_BLOCKS * BLOCK_BYTES)
-    assert "too small" in (await content_of(disk)).reason
+    assert "too small" in (await probe_content(disk)).reason
     with pytest.raises(NotMountable, match="too small"):
         await format_disk(disk, "mine", Epoch(1), force=True)
 
@@ -88,25 +88,25 @@ async def test_a_disk_without_room_for_superblocks_is_refused_and_not_failed() -
 async def test_what_a_stranger_wrote_is_overwritten_only_by_force() -> None:
     disk = Memory(512)
     disk.content[1080:1082] = b"\x53\xef"
-    assert (await content_of(disk)).kind is DiskContent.FOREIGN
+    assert (await probe_content(disk)).kind is DiskContent.FOREIGN
     before = bytes(disk.content)
 
     with pytest.raises(ForeignContent):
         await format_disk(disk, "mine", Epoch(1), force=False)
     assert disk.content == before
     await format_disk(disk, "mine", Epoch(1), force=True)
-    assert (await content_of(disk)).is_ours
+    assert (await probe_content(disk)).is_ours
 
 
 async def test_a_witness_of_before_needs_no_force_and_is_none_afterwards() -> None:
     disk = Memory(512)
     for version in (0, 1):
-        slot, at = sealed(version, b"a record"), slot_at(version)
+        slot, at = encode_slot(version, b"a record"), slot_offset(version)
         disk.content[at : at + len(slot)] = slot
 
     await format_disk(disk, "mine", Epoch(1), force=False)
 
-    assert (await content_of(disk)).is_ours
+    assert (await probe_content(disk)).is_ours
     with pytest.raises(ForeignContent, match="already holds the volume 'mine'"):
         await format_disk(disk, "other", Epoch(2), force=False)
 
@@ -122,5 +122,5 @@ async def test_asked_twice_it_formats_once() -> None:
 async def test_what_cannot_be_read_is_unknown_and_says_why() -> None:
     disk = Memory(512)
     disk.is_broken = True
-    found = await content_of(disk)
+    found = await probe_content(disk)
     assert (found.kind, found.reason) == (DiskContent.UNKNOWN, "it cannot be read")

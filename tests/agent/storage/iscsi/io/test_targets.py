@@ -8,14 +8,14 @@ from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanag
 import pytest
 
 from agent.storage.errors import Conflict, OutOfRange, PathLost
-from agent.storage.iscsi.io.connection import Portal, connected
+from agent.storage.iscsi.io.connection import Portal, connect
 from agent.storage.iscsi.io.targets import Account, IscsiLuns, Settings
 from agent.storage.iscsi.login import Identity
-from agent.storage.iscsi.session_states import Patience
+from agent.storage.iscsi.session_states import SessionTimeouts
 from lab.bench.tgtd import TARGET
 from protocol.disks import RegistrationKey
 from protocol.iscsi.chap import Credentials
-from protocol.iscsi.negotiation import Wishes
+from protocol.iscsi.negotiation import Preferences
 from tests.agent.storage.io.ground import (
     DISK_BYTES,
     KEY_A,
@@ -69,7 +69,7 @@ def begun(running: Running) -> Begun:
         if through is not None:
             ports[0] = await through.listen(ports[0])
         crc = ("CRC32C",)
-        wishes = Wishes(header_digest=crc, data_digest=crc) if digests else Wishes()
+        wishes = Preferences(header_digest=crc, data_digest=crc) if digests else Preferences()
         nodes_luns = []
         for node in range(nodes):
             account = Account(f"iqn.2026-01.test:node{node}", TARGET, chap)
@@ -184,7 +184,7 @@ async def test_a_preempted_node_writes_no_more_and_the_fencer_goes_on(
         await b.write(1, [b"b" * 512])
         assert await read(b, 0, 2) == b"a" * 512 + b"b" * 512
         assert lost == [(a.disk, KEY_A)]
-        assert a.registration.lost
+        assert a.registration.lost_reason
         a.use(KEY_A)
         assert set(await b.keys()) == {KEY_B}
         await b.preempt(KEY_A, abort=aborts)  # there is no such key any more: no error
@@ -209,7 +209,7 @@ async def test_a_key_that_was_let_go_gives_way_to_the_next(begun: Begun) -> None
         lun.admit(lun.registrations)
         await lun.write(0, [b"a" * 512])
 
-        lun.let_go()
+        lun.stop_using()
         with pytest.raises(PathLost):
             await lun.write(0, [b"z" * 512])
         lun.use(KEY_B)
@@ -318,8 +318,8 @@ async def test_a_second_login_under_the_same_name_ends_the_first(begun: Begun) -
         assert first is not None
         again = Identity(first.session.identity.initiator, TARGET, first.session.identity.isid)
         peer = first._transport.get_extra_info("peername")  # type: ignore[union-attr]
-        second = await connected(Portal(peer[0], peer[1]), again, Patience())
+        second = await connect(Portal(peer[0], peer[1]), again, SessionTimeouts())
 
-        await until(lambda: bool(first.session.ended), "the first session is over")
+        await until(lambda: bool(first.session.end_reason), "the first session is over")
 
-        await second.leave()
+        await second.logout()

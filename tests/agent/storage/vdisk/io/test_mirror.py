@@ -21,8 +21,8 @@ SECTORS = 4 * 4 + 2
 
 @pytest.fixture(autouse=True)
 def small_pieces(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(mirror, "PIECE_BYTES", PIECE)
-    monkeypatch.setattr(mirror, "AGAIN_S", 0.0)
+    monkeypatch.setattr(mirror, "CHUNK_BYTES", PIECE)
+    monkeypatch.setattr(mirror, "RETRY_INTERVAL_S", 0.0)
 
 
 @dataclass
@@ -170,7 +170,7 @@ async def a_move(
     if ends == "leave early":
         await turns(lots.randrange(40))
         copying.cancel()
-        await disk.leave()
+        await disk.abort_mirror()
     elif crash_at is not None:
         await turns(crash_at)
     else:
@@ -193,7 +193,7 @@ async def a_move(
             await disk.switch()
             assert old.is_closed
         else:
-            await disk.leave()
+            await disk.abort_mirror()
             assert new.is_closed
     counts = new if ends == "switch" and has_all and not new.is_closed else old
     await turns(100)
@@ -223,7 +223,7 @@ async def test_a_write_is_answered_once_both_places_have_it() -> None:
     new.hangs.set()
     await writing
     assert new.stable[:3] == b"one"
-    await disk.leave()
+    await disk.abort_mirror()
 
 
 async def test_a_place_that_is_left_holds_nobody_up_and_is_not_reached_any_more() -> None:
@@ -233,7 +233,7 @@ async def test_a_place_that_is_left_holds_nobody_up_and_is_not_reached_any_more(
     disk.mirror(new, lambda reason: None)
     writing = asyncio.create_task(disk.write(0, bytes_of("one"), fua=True))
     await turns(50)
-    await disk.leave()
+    await disk.abort_mirror()
     await writing
 
     assert new.is_closed
@@ -243,7 +243,7 @@ async def test_a_place_that_is_left_holds_nobody_up_and_is_not_reached_any_more(
 async def test_a_new_place_that_does_not_answer_is_told_of(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(mirror, "LATE_S", 0.01)
+    monkeypatch.setattr(mirror, "STALL_TIMEOUT_S", 0.01)
     lots, told, troubles = random.Random(1), asyncio.Event(), list[str]()
 
     def trouble(reason: str) -> None:
@@ -256,7 +256,7 @@ async def test_a_new_place_that_does_not_answer_is_told_of(
     writing = asyncio.create_task(disk.write(0, bytes_of("one"), fua=True))
     async with asyncio.timeout(5):
         await told.wait()
-    await disk.leave()
+    await disk.abort_mirror()
     await writing
 
     assert "has not responded for" in troubles[0]
@@ -292,7 +292,7 @@ async def test_writes_to_the_same_bytes_end_alike_in_both_places() -> None:
             *(disk.write(0, bytes_of(f"write {number}"), fua=True) for number in range(4))
         )
         assert old.stable == new.stable
-        await disk.leave()
+        await disk.abort_mirror()
 
 
 async def test_after_the_switch_the_old_place_gets_nothing() -> None:

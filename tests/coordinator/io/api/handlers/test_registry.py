@@ -4,8 +4,8 @@ import re
 from pathlib import Path
 from typing import Any
 
-from coordinator.io.api.event_stream import Feed
-from coordinator.io.api.handlers.registry import Operations, routes
+from coordinator.io.api.event_stream import EventStream
+from coordinator.io.api.handlers.registry import Handlers, routes
 from lab.simulation.store import InstantStore
 from protocol.names import Timing
 
@@ -16,7 +16,7 @@ PAGE = (ROOT / "docs/reference/api.md").read_text()
 class Nobody:
     """A place that nobody sits at: routes are only listed here."""
 
-    def picture(self) -> Any:
+    def snapshot(self) -> Any:
         raise AssertionError("nobody is asked")
 
     async def ask(self, request: Any) -> Any:
@@ -28,8 +28,8 @@ class Nobody:
 
 def table() -> list[tuple[str, str]]:
     nobody = Nobody()
-    feed = Feed(InstantStore(), nobody.picture)
-    return [(r.method, r.path) for r in routes(Operations(nobody, feed, Timing()))]
+    feed = EventStream(InstantStore(), nobody.snapshot)
+    return [(r.method, r.path) for r in routes(Handlers(nobody, feed, Timing()))]
 
 
 def test_every_path_has_its_place_on_the_page() -> None:

@@ -24,9 +24,9 @@ from protocol.messages import (
     OwnDisk,
     ReleaseDisk,
     UseDisks,
-    VolumeAt,
     VolumeChecked,
-    VolumeGone,
+    VolumeLocation,
+    VolumeRemoved,
     Welcome,
 )
 from protocol.names import ClusterId
@@ -55,7 +55,7 @@ def storing(name: str) -> ScriptedAgent:
             registrations=used["registered"],
             granted=used["granted"],
         )
-        at: VolumeAt | None = used["at"]
+        at: VolumeLocation | None = used["at"]
         volumes: tuple[VolumeStatus, ...] = ()
         if at is not None:
             direct = VolumeAccess.DIRECT
@@ -69,9 +69,9 @@ def storing(name: str) -> ScriptedAgent:
                 used["registered"] = 1
             case GrantDisk():
                 used["granted"] = message.registrations
-            case VolumeAt():
+            case VolumeLocation():
                 used["at"] = message
-            case VolumeGone():
+            case VolumeRemoved():
                 used["at"] = None
             case OwnDisk(disk=disk, epoch=epoch):
                 return [DiskOwned(*head, disk, epoch)]

@@ -3,7 +3,7 @@
 from typing import Any
 
 from coordinator.io.api.schemas import validation
-from coordinator.validation.report import page
+from coordinator.validation.report import render_report
 from protocol.messages import FromAgent, Measure
 from protocol.names import NodeName
 from tests.coordinator.io.api.handlers.test_cluster import check_shape
@@ -71,7 +71,7 @@ def test_a_page_escapes_what_nodes_have_told() -> None:
         "categories": [{"category": "Network", "result": "Warning"}],
     }
 
-    html = page(row)
+    html = render_report(row)
 
     assert "1970-01-01 00:00:01 UTC" in html
     assert not any(tag in html for tag in ("<script>", "<b>", "<i>", "</table></td>"))

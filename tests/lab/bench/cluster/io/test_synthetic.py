@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 
-from lab.bench.cluster.synthetic import Place, linked
+from lab.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 from protocol.io.link import Link, serve_links
 from protocol.messages import (
     Hello,
@@ -60,7 +60,7 @@ async def asked(link: Link) -> AsyncIterator[Message]:
 async def test_a_synthetic_agent_says_what_a_coordinator_needs_to_hear() -> None:
     said: list[Message] = []
     done = asyncio.Event()
-    place = Place(NODES[0], {NET: "127.0.0.1"})
+    place = SyntheticNode(NODES[0], {NET: "127.0.0.1"})
 
     async def listen(link: Link) -> None:
         said.extend([word async for word in asked(link)])
@@ -68,7 +68,7 @@ async def test_a_synthetic_agent_says_what_a_coordinator_needs_to_hear() -> None
 
     async with (
         await serve_links("127.0.0.1", 0, listen) as server,
-        linked((place,), {NET: (server.host, server.port)}, 1 << 30),
+        run_synthetic_agents((place,), {NET: (server.host, server.port)}, 1 << 30),
     ):
         await asyncio.wait_for(done.wait(), 5.0)
 

@@ -6,7 +6,7 @@ MIB = 1 << 20
 
 
 def test_every_way_carries_the_same_memory_and_has_its_figures() -> None:
-    found = codecs.codecs(2 * MIB, 1, lambda _line: None)
+    found = codecs.measure_codecs(2 * MIB, 1, lambda _line: None)
     assert list(found) == ["text", "random", "delta"]
     for results in found.values():
         assert results[0].name == "as they are"

@@ -1,0 +1,56 @@
+"""Starts queued migrations as slots become free."""
+
+from collections import Counter
+from dataclasses import dataclass, replace
+
+from coordinator.eventlog import entries
+from coordinator.migration import admission, queue
+from coordinator.migration.attempts import open_writes, refused_row
+from coordinator.requests import Declined
+from coordinator.store.queue_rows import queued_key
+from coordinator.store.rows import attempt_key
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.names import AttemptId, NodeName
+
+
+@dataclass(frozen=True, slots=True)
+class StartQueued(InternalPlan):
+    """Repeat admission for a queued attempt: open it, leave it queued, or record its refusal."""
+
+    attempt: AttemptId
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.queued.get(self.attempt)
+        if row is None:
+            return None
+        checked = admission.check_policy(row.policy) or admission.migration_target(
+            core_state, row.vm, row.target
+        )
+        new = queue.as_attempt(core_state, row, "")
+        if isinstance(checked, Declined):
+            if checked.code in queue.TEMPORARY_REFUSALS:
+                return None
+            ended = refused_row(core_state, new, checked)
+            log_entry = entries.migration_refused(row.vm, row.id, checked.message)
+            return WriteSet(
+                puts=((attempt_key(row.id), ended.data()),),
+                deletes=(queued_key(row.id),),
+                log_entries=(log_entry,),
+            )
+        return replace(open_writes(core_state, new, *checked), deletes=(queued_key(row.id),))
+
+
+class QueueScheduler:
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
+
+    def tick(self) -> None:
+        state = self._context.state
+        if not state.cache.queued:
+            return
+        reserved: Counter[NodeName] = Counter()
+        for row, checked in queue.evaluate(state, queue.in_order(state.cache), reserved):
+            if not isinstance(checked, Declined) or checked.code not in queue.TEMPORARY_REFUSALS:
+                self._context.writer.put(StartQueued(row.id))

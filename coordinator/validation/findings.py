@@ -1,0 +1,107 @@
+"""The result types of validation: verdicts, findings and the overall approval."""
+
+import enum
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from coordinator.store.validation_row import Approval
+
+
+class Verdict(enum.Enum):
+    """The result of a line, a test or a category, worst first."""
+
+    FAILED = "Failed"
+    WARNING = "Warning"
+    CANCELED = "Canceled"
+    SUCCESS = "Success"
+    NOT_APPLICABLE = "Not Applicable"
+    NOT_SELECTED = "Not Selected"
+
+
+BY_SEVERITY = tuple(Verdict)
+
+
+def worst(verdicts: Iterable[Verdict]) -> Verdict:
+    """Return the worst verdict, or success if there is none."""
+    return min(verdicts, key=BY_SEVERITY.index, default=Verdict.SUCCESS)
+
+
+class Category(enum.Enum):
+    """The test categories, in report order."""
+
+    INVENTORY = "Inventory"
+    NETWORK = "Network"
+    STORAGE = "Storage"
+    SYSTEM = "System Configuration"
+    CLUSTER = "Cluster Configuration"
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """One sentence of a finding, with its verdict."""
+
+    verdict: Verdict
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A table of a finding. Each row has one cell per column."""
+
+    title: str
+    columns: tuple[str, ...]
+    rows: tuple[tuple[str, ...], ...]
+
+
+@dataclass(slots=True)
+class Finding:
+    """The result of one test, in display order."""
+
+    lines: list[Line] = field(default_factory=list)
+    tables: list[Table] = field(default_factory=list)
+
+    @property
+    def verdict(self) -> Verdict:
+        return worst(line.verdict for line in self.lines)
+
+    def ok(self, text: str) -> None:
+        self.lines.append(Line(Verdict.SUCCESS, text))
+
+    def warn(self, text: str) -> None:
+        self.lines.append(Line(Verdict.WARNING, text))
+
+    def fail(self, text: str) -> None:
+        self.lines.append(Line(Verdict.FAILED, text))
+
+    def cancel(self, text: str) -> None:
+        self.lines.append(Line(Verdict.CANCELED, text))
+
+
+def inapplicable(reason: str) -> Finding:
+    return Finding([Line(Verdict.NOT_APPLICABLE, reason)])
+
+
+def canceled(reason: str) -> Finding:
+    return Finding([Line(Verdict.CANCELED, reason)])
+
+
+APPROVAL_MESSAGES = {
+    Approval.APPROVED: "All tests passed: these nodes are suitable for a cluster.",
+    Approval.CONDITIONALLY: "These nodes are suitable for a cluster; review the warnings first.",
+    Approval.SKIPPED: "No test failed, but some were not selected: run all tests before you rely "
+    "on the result.",
+    Approval.NOT_APPROVED: "These nodes are not suitable for a cluster: fix the failures and "
+    "validate again.",
+}
+
+
+def approval(verdicts: Iterable[Verdict]) -> Approval:
+    """Return the overall result from the verdicts of all tests, including those that did not
+    run.
+    """
+    found = set(verdicts)
+    if found & {Verdict.FAILED, Verdict.CANCELED}:
+        return Approval.NOT_APPROVED
+    if Verdict.NOT_SELECTED in found:
+        return Approval.SKIPPED
+    return Approval.CONDITIONALLY if Verdict.WARNING in found else Approval.APPROVED

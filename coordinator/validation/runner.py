@@ -1,0 +1,255 @@
+"""Runs a validation: sends tasks to the nodes, collects the answers, evaluates the tests and stores
+the result.
+
+Measurements are stored only at the end, so they are lost if the leader changes. The next leader
+finds a Running row from an older term and does not resume it.
+"""
+
+from dataclasses import dataclass, field
+
+from coordinator.connectivity.agents import Agent
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.requests import Accepted, CancelValidation, Declined, Request, ValidateNodes
+from coordinator.store import validation_row
+from coordinator.store.validation_row import validation_key
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, Plan, RequestPlan, WriteSet
+from coordinator.validation import gathering, results
+from coordinator.validation.catalogue import TESTS, Stage, UnknownTest, ValidationTest, select_tests
+from coordinator.validation.facts import Facts
+from coordinator.validation.findings import canceled
+from coordinator.validation.results import Data
+from coordinator.validation.steps import Answers, Step, Steps, cleanup_step, measurement_steps
+from protocol.messages import Measure, Measured
+from protocol.messages.validations import RunDiskTests, ValidationResult
+from protocol.names import ClusterId, Incarnation, NodeName
+
+RETAINED_VALIDATIONS = 20
+"""How many of the newest validations are retained."""
+
+
+@dataclass(frozen=True, slots=True)
+class StartValidation(RequestPlan):
+    """Check the request and write the validation's row, before any task is sent."""
+
+    request: RequestId
+    body: ValidateNodes
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if core_state.validating is not None:
+            number = core_state.validating["validation"]
+            message = f"Validation {number} is running: wait for it to end, or cancel it."
+            return Declined(409, "validation-runs", message)
+        nodes = gathering.select_nodes(core_state, self.body.nodes)
+        if isinstance(nodes, Declined):
+            return nodes
+        try:
+            if not select_tests(self.body.include, self.body.ignore):
+                message = "No tests are selected: include more or ignore fewer."
+                return Declined(422, "no-tests", message)
+        except UnknownTest as error:
+            return Declined(422, "unknown-test", str(error))
+        known = core_state.cache.validations
+        number = max(known, default=0) + 1
+        row = results.initial_row(
+            number, self.body.report, nodes, core_state.wall, int(core_state.term)
+        )
+        older = sorted(known)[: max(0, len(known) + 1 - RETAINED_VALIDATIONS)]
+        return WriteSet(
+            puts=((validation_key(number), row),), deletes=tuple(map(validation_key, older))
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Cancel(RequestPlan):
+    request: RequestId
+    validation: int
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        run = core_state.validating
+        if run is None or run["validation"] != self.validation:
+            message = f"Validation {self.validation} is not running."
+            return Declined(409, "not-running", message)
+        return WriteSet()
+
+
+@dataclass(frozen=True, slots=True)
+class SaveResults(InternalPlan):
+    """Store the results of a finished validation."""
+
+    validation: int
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.validating
+        if row is None or row["validation"] != self.validation:
+            return None
+        log_entry = entries.nodes_validated(tuple(row["nodes"]), row["report"], row["result"])
+        return WriteSet(puts=((validation_key(self.validation), row),), log_entries=(log_entry,))
+
+
+def validation_plan(request: RequestId, body: Request) -> Plan | None:
+    """Return the plan for a validation request, or None for any other request."""
+    match body:
+        case ValidateNodes():
+            return StartValidation(request, body)
+        case CancelValidation(validation):
+            return Cancel(request, validation)
+    return None
+
+
+@dataclass(slots=True)
+class ValidationRun:
+    """The state of the running validation. `pending` maps unanswered request ids to nodes."""
+
+    facts: Facts
+    selected: frozenset[str]
+    steps: Steps
+    step_at: float
+    step: Step | None = None
+    pending: dict[int, tuple[NodeName, Incarnation]] = field(default_factory=dict)
+    answers: dict[NodeName, ValidationResult] = field(default_factory=dict)
+    deadline: float = 0.0
+    results: dict[str, Data] = field(default_factory=dict)
+
+
+class ValidationRunner:
+    """Runs one validation at a time, because it needs exclusive use of the disks."""
+
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
+        self._run: ValidationRun | None = None
+        self._last_request_id = 0
+
+    # ---- Operator requests
+
+    def begin(self, plan: StartValidation) -> None:
+        """Start a validation whose row has been written."""
+        state = self._context.state
+        number = max(state.cache.validations)
+        row = state.cache.validations[number].data
+        selected = select_tests(plan.body.include, plan.body.ignore)
+        facts = gathering.gather(state, tuple(map(NodeName, row["nodes"])))
+        last = max(test.stage for test in TESTS if test.name in selected)
+        state.validating = {**row, "total": len(selected)}
+        self._run = ValidationRun(facts, selected, measurement_steps(facts, last), state.wall)
+        self._context.answer(plan.request, Accepted({"validation": number}))
+        self._advance(None)
+
+    def cancel(self, plan: Cancel) -> None:
+        run = self._run
+        self._context.answer(plan.request, Accepted({"validation": plan.validation}))
+        if run is not None:
+            run.steps.close()
+            if run.step is not None and run.step.stage is Stage.TRY:
+                self._send_tasks(run, cleanup_step(run.facts))  # the answers are not awaited
+            self._evaluate(run, None, is_canceled=True)
+            self._end(run, validation_row.CANCELED)
+
+    def on_leadership_lost(self) -> None:
+        """Drop the running validation, because this coordinator lost leadership."""
+        self._run, self._context.state.validating = None, None
+
+    # ---- Answers from nodes
+
+    def on_measured(self, agent: Agent, message: Measured) -> None:
+        run = self._run
+        expected = None if run is None else run.pending.get(message.request)
+        is_current_term = message.term == self._context.state.term
+        if run is None or not is_current_term or expected != (agent.node, agent.incarnation):
+            return  # for another validation or leader, or late
+        del run.pending[message.request]
+        run.answers[agent.node] = message.result
+        if not run.pending:
+            self._advance(run.answers)
+
+    def tick(self) -> None:
+        """Stop waiting for nodes that timed out, disconnected or restarted."""
+        run, state = self._run, self._context.state
+        if run is None or run.step is None:
+            return
+        for request, (node, incarnation) in list(run.pending.items()):
+            agent = state.agents.by_node(node)
+            if state.now >= run.deadline or agent is None or agent.incarnation != incarnation:
+                del run.pending[request]
+        if not run.pending:
+            self._advance(run.answers)
+
+    # ---- Steps
+
+    def _advance(self, answers: Answers | None) -> None:
+        """Start the next step, and evaluate the tests whose measurements are complete."""
+        run, state = self._run, self._context.state
+        assert run is not None, "only a running validation can advance"
+        assert state.validating is not None, "a running validation has a status"
+        run.facts.in_use = gathering.disks_in_use(state)
+        while True:
+            try:
+                step = next(run.steps) if answers is None else run.steps.send(answers)
+            except StopIteration:
+                self._evaluate(run, None)
+                self._end(run, validation_row.COMPLETED)
+                return
+            if run.step is not None and step.stage > run.step.stage:
+                self._evaluate(run, step.stage)
+            run.step, run.answers, answers = step, {}, {}
+            state.validating = {
+                **state.validating,
+                "doing": step.description,
+                "tests": list(run.results.values()),
+            }
+            self._send_tasks(run, step)
+            if run.pending:
+                return
+
+    def _send_tasks(self, run: ValidationRun, step: Step) -> None:
+        context, state = self._context, self._context.state
+        run.deadline = state.now + step.timeout_s
+        for node, task in sorted(step.tasks.items()):
+            agent = state.agents.by_node(node)
+            if agent is None or (isinstance(task, RunDiskTests) and not task.trials):
+                continue
+            self._last_request_id += 1
+            run.pending[self._last_request_id] = (node, agent.incarnation)
+            cluster = context.cluster if agent.welcomed else ClusterId("")
+            context.send(
+                agent, Measure(cluster, state.term, agent.incarnation, self._last_request_id, task)
+            )
+
+    def _evaluate(
+        self, run: ValidationRun, before: Stage | None, is_canceled: bool = False
+    ) -> None:
+        """Evaluate the remaining selected tests of the stages before `before`, or all of them for
+        None.
+        """
+        at = self._context.state.wall
+        for test in TESTS:
+            if test.name not in run.selected or test.name in run.results:
+                continue
+            if before is None or test.stage < before:
+                run.results[test.name] = self._result(run, test, at, is_canceled)
+        run.step_at = at
+
+    def _result(
+        self, run: ValidationRun, test: ValidationTest, at: float, is_canceled: bool
+    ) -> Data:
+        finding = (
+            canceled("An operator cancelled the validation.")
+            if is_canceled
+            else test.evaluate(run.facts)
+        )
+        return results.result_data(test, finding, run.step_at, at)
+
+    def _end(self, run: ValidationRun, state: str) -> None:
+        core_state = self._context.state
+        assert core_state.validating is not None, "a validation has a status until it is stored"
+        self._run = None
+        core_state.validating = results.final_row(
+            core_state.validating, state, run.results, core_state.wall
+        )
+        self._context.writer.put(SaveResults(core_state.validating["validation"]))
+
+    def on_saved(self) -> None:
+        """Allow the next validation, now that this one is stored."""
+        self._context.state.validating = None

@@ -1,0 +1,98 @@
+"""Explanations of why a VM is on its node and why it is not running."""
+
+from collections.abc import Sequence
+
+from coordinator.why.causes import Answer, Cause, Record, as_sentence
+from coordinator.why.event_ids import (
+    CREATED,
+    FAILED,
+    FAILS_OVER,
+    MIGRATED,
+    MOVING,
+    NOT_PLACED,
+    STARTING,
+    to_evidence,
+)
+
+PLACEMENT_EVENTS = (CREATED, STARTING, MIGRATED)
+"""Group events that name the group's new owner."""
+
+RELOCATION_EVENTS = (FAILED, FAILS_OVER, MOVING, NOT_PLACED)
+"""Events that explain a start on another node."""
+
+
+def explain_placement(vm: Record, attempts: Sequence[Record], log: Sequence[Record]) -> Answer:
+    """Explain how the VM came to its node. `log` has its group's events, oldest first."""
+    where, found = f"It is on {vm['node']}.", None
+    for event in reversed(log):
+        if event["id"] == MOVING and event["attempt"] is None and found is None:
+            message = "It was moved there while it was not running."
+            return Answer(
+                "place", where, (Cause("moved", message, evidence=(to_evidence(event),)),)
+            )
+        if event["id"] in PLACEMENT_EVENTS:
+            if event["node"] != vm["node"]:
+                break
+            found = event
+    if found is None:
+        return Answer("place", where, (), unrecorded=("No event records how it got there.",))
+    cause = (
+        _migration_cause(found, attempts) if found["id"] == MIGRATED else _start_cause(found, log)
+    )
+    return Answer("place", where, (cause,))
+
+
+def _migration_cause(event: Record, attempts: Sequence[Record]) -> Cause:
+    record = next((one for one in attempts if one["attempt"] == event["attempt"]), None)
+    why = "an operator requested it"
+    if record is not None and record["because"]:
+        why = record["because"]
+    message = f"Live migration {event['attempt']} moved it there; {why}."
+    return Cause("migrated", message, evidence=(to_evidence(event),))
+
+
+def _start_cause(event: Record, log: Sequence[Record]) -> Cause:
+    """Return the cause for a VM that was created on its node, or restarted there."""
+    if event["id"] == CREATED:
+        return Cause(
+            "created", "It was created there and has not moved.", evidence=(to_evidence(event),)
+        )
+    preceding = list[Record]()
+    for one in log:
+        if one["index"] >= event["index"]:
+            break
+        if one["id"] in PLACEMENT_EVENTS:
+            preceding.clear()
+        elif one["id"] in RELOCATION_EVENTS:
+            preceding.append(one)
+    code, message = "failover", "It failed on another node and was restarted there."
+    if any(one["id"] == MOVING for one in preceding):
+        code, message = "moved", "It was taken offline on another node and brought online there."
+    return Cause(code, message, evidence=tuple(map(to_evidence, (*preceding, event))))
+
+
+def explain_state(vm: Record, node: Record | None, log: Sequence[Record]) -> Answer | None:
+    """Explain why the VM is not running on `node`, its owner.
+
+    Return None if it appears to be running.
+    """
+    is_connected = node is None or node["connected"]
+    if vm["state"] == "Online" and is_connected and not vm["holds"]:
+        return None
+    newest = tuple(map(to_evidence, log[-1:]))
+    if vm["reason"]:
+        cause = Cause("waits", as_sentence(vm["reason"]))
+    elif vm["wish"] == "off":
+        cause = Cause("off", "It is set to be off.", evidence=newest)
+    elif not is_connected:
+        message = (
+            f"{vm['node']} is not responding. The VM may still be running there, so it cannot "
+            "start elsewhere yet."
+        )
+        cause = Cause("silent", message)
+    elif vm["holds"]:
+        held = ", ".join(vm["holds"]).lower()
+        cause = Cause("held", f"Its guest is paused for: {held}.")
+    else:
+        cause = Cause("under-way", "A state change is in progress.", evidence=newest)
+    return Answer("state", f"It is {vm['state']}, and its guest is not running.", (cause,))

@@ -1,0 +1,106 @@
+"""An attempt's rounds by phase, and the throughput and dirty rates derived from them."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from coordinator.migration.history import MIN_SAMPLE_BYTES, NO_HISTORY_PREFIXES, RATE_LIMITED_SHARE
+from coordinator.migration.predictions import CPU_BOUND_SHARE, TOLERANCE
+from coordinator.why.causes import Record
+from protocol.messages import RoundRecord
+from protocol.names import PAGE_BYTES, Step
+
+
+@dataclass(frozen=True, slots=True)
+class Rounds:
+    """Rounds by phase: `live` in pre-copy, `last` with the guest paused, `pulled` in post-copy."""
+
+    live: tuple[RoundRecord, ...]
+    last: RoundRecord | None = None
+    pulled: RoundRecord | None = None
+
+
+def split_rounds(record: Record) -> Rounds:
+    rounds = tuple(RoundRecord(**one) for one in record["rounds"])
+    if rounds and Step.PULL.value in record["steps"] and not rounds[-1].dirty_pages_at_end:
+        return Rounds(rounds[:-1], pulled=rounds[-1])
+    if not rounds or "last pages" not in record["blackout"]:
+        return Rounds(rounds)
+    return Rounds(rounds[:-1], last=rounds[-1])
+
+
+def wire_rate(rounds: Sequence[RoundRecord]) -> float:
+    """Return the throughput in bytes per second, or 0 if the rounds took no time."""
+    seconds = sum(one.seconds for one in rounds)
+    return sum(one.wire_bytes for one in rounds) / seconds if seconds > 0 else 0.0
+
+
+def dirty_rate(one: RoundRecord) -> float:
+    """Return the bytes dirtied per second during a round, counting each page once."""
+    return one.dirty_pages_at_end * PAGE_BYTES / one.seconds if one.seconds > 0 else 0.0
+
+
+def first_nonconverging_round(rounds: Sequence[RoundRecord]) -> RoundRecord | None:
+    """Return the first of the final consecutive rounds in which the guest dirtied at least 90% of
+    what was sent.
+    """
+    found = None
+    for one in reversed(rounds):
+        if one.dirty_pages_at_end < 0.9 * one.pages:
+            break
+        found = one
+    return found
+
+
+def predicted_rate(record: Record) -> float:
+    """Return the throughput expected from earlier migrations or a limit, or 0 if it was only
+    assumed.
+    """
+    predicted = record["predicted"]
+    if predicted is None or predicted["basis"].startswith(NO_HISTORY_PREFIXES):
+        return 0.0
+    return float(predicted["wire_bytes_per_s"])
+
+
+def lost_s(rounds: Sequence[RoundRecord], expected_bytes_per_s: float) -> float:
+    """Return the time that the rounds would have saved at the expected throughput."""
+    if not expected_bytes_per_s:
+        return 0.0
+    lost = ((one, one.seconds - one.wire_bytes / expected_bytes_per_s) for one in rounds)
+    return sum(
+        seconds
+        for one, seconds in lost
+        if _measures_throughput(one) and seconds > TOLERANCE * one.seconds
+    )
+
+
+def _measures_throughput(one: RoundRecord) -> bool:
+    """Return whether the round measures throughput, which it does not if most pages were
+    skipped.
+    """
+    skipped = one.zero_pages + one.kept_pages + one.delta_pages
+    return one.wire_bytes >= MIN_SAMPLE_BYTES and 2 * skipped < one.pages
+
+
+def other_traffic_share(rounds: Sequence[RoundRecord]) -> float | None:
+    """Return the fraction of the NIC's outgoing traffic that was not these rounds, or None if
+    unknown.
+    """
+    counted = [
+        one for one in rounds if one.nic_bytes and _measures_throughput(one) and not one.resumed
+    ]
+    if not counted:
+        return None
+    left = sum(one.nic_bytes or 0 for one in counted)
+    return max(0.0, 1 - sum(one.wire_bytes for one in counted) / left)
+
+
+def is_rate_limited(record: Record, rounds: Sequence[RoundRecord]) -> bool:
+    limit: int = record["travel"]["rate_bytes_per_s"]
+    return limit > 0 and wire_rate(rounds) >= RATE_LIMITED_SHARE * limit
+
+
+def is_cpu_bound(record: Record, rounds: Sequence[RoundRecord]) -> bool:
+    """Return whether the sender threads were CPU-bound."""
+    streams: int = record["travel"]["streams"]
+    seconds = sum(one.seconds for one in rounds) * streams
+    return sum(one.cpu_s for one in rounds) > CPU_BOUND_SHARE * seconds > 0

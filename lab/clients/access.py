@@ -1,0 +1,49 @@
+"""Finds a service VM's address and the network namespace from which clients can reach it."""
+
+from dataclasses import dataclass
+from ipaddress import ip_address, ip_network
+from typing import Any
+
+from cli.io.client import Client as Api
+from cli.paths import path
+from lab.errors import LabError
+from lab.home import LabRecord
+
+Data = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class VmAccess:
+    """How to reach a VM. `host` is the clients' network namespace; empty means the current one."""
+
+    address: str
+    host: str
+    is_proxied: bool
+
+
+async def find_access(record: LabRecord, url: str, vm: str) -> VmAccess:
+    """Return how to reach `vm`. Raises LabError if it serves no clients."""
+    api = Api(url, timeout_s=10.0)
+    row = await api.get(path("vms", vm))
+    address = str(row["address"])
+    if not address:
+        raise LabError(f"VM {vm!r} does not serve clients: create a VM with --workload service")
+    if row["proxied"]:
+        return VmAccess(address, "", True)
+    return VmAccess(address, _client_namespace(record, await api.get("/networks"), address), False)
+
+
+def _client_namespace(record: LabRecord, networks: list[Data], address: str) -> str:
+    """Return the namespace of a coordinator on the VM's network.
+
+    A node cannot reach its own VMs.
+    """
+    vm_networks = {
+        network["name"]
+        for network in networks
+        if ip_address(address) in ip_network(network["subnet"])
+    }
+    for one in record.coordinators:
+        if vm_networks & set(one.addresses):
+            return one.namespace
+    raise LabError(f"clients connect from a coordinator, but none is on the network of {address}")

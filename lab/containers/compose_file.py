@@ -1,0 +1,257 @@
+"""Generate a topology's compose file: one container per program, one Docker network per network.
+
+Each program gets the same arguments as in a lab of processes.
+"""
+
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from types import MappingProxyType
+from typing import Any
+
+import yaml
+
+from lab.containers import stores, wires
+from lab.containers.addressing import (
+    STATE,
+    auxiliary_subnets,
+    build_layout,
+    gateway,
+    unsupported_reason,
+)
+from lab.deploy import san as san_launching
+from lab.deploy.launch import Programs
+from lab.errors import LabError
+from lab.fabric.layout import Layout
+from lab.faults.clock_control import clock_path
+from lab.home import witness_path
+from lab.netns.naming import OPERATORS
+from lab.topology.san import SAN, witness_lun
+from lab.topology.topology import Topology
+
+PYTHON = "/opt/hvlab/bin/python"
+PROGRAMS = Programs(agent=("agent",), coordinator=("coordinator",), san=("san",))
+"""The image's entry point takes a module name and its arguments."""
+
+IMAGE = "${HVLAB_IMAGE:-hvlab}"
+API = "api"
+"""The DNS alias of all coordinators on the operator network."""
+
+SHAPER_MODULE = "lab.containers.wires"
+SHAPING_CAPABILITIES = ("NET_ADMIN", "SETGID", "SETUID", "KILL")
+"""Capabilities to shape interfaces, switch to an unprivileged user and signal its program."""
+
+ADAPTER_CAPABILITIES = ("SYS_ADMIN", "NET_ADMIN", "NET_RAW", "NET_BIND_SERVICE")
+"""Capabilities to give a VM a dedicated network adapter. Granted only to scenario labs."""
+
+LOGGER_MODULE = "lab.containers.logged"
+LAB_LABEL = "hvlab.lab"
+"""The label on the objects of a lab that has a folder on this machine. Its value is that folder."""
+
+WITNESS = "witness"
+WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
+
+Document = dict[str, Any]
+
+
+def document(topology: Topology, state: Path = STATE) -> Document:
+    """Return the compose document. Raises LabError if the topology cannot run in containers.
+
+    `state` is the parent of the programs' state folders.
+    """
+    if reason := unsupported_reason(topology):
+        raise LabError(f"{topology.name} cannot run in containers: {reason}")
+    layout = build_layout(topology)
+    san = {SAN: _san(topology, layout, state)} if topology.san is not None else {}
+    etcd = stores.services(topology)
+    coordinators = {
+        name: _coordinator(topology, layout, name, state) for name in layout.coordinators
+    }
+    dependencies = [*san, *coordinators]
+    nodes = {name: _node(topology, layout, name, state, dependencies) for name in layout.nodes}
+    services = {**san, **etcd, **coordinators, **nodes}
+    if folder := _witness_folder(topology, state):
+        services[WITNESS] = _witness(folder)
+        for node in nodes.values():
+            node["volumes"].append(WITNESS_VOLUME)
+            node["depends_on"][WITNESS] = {"condition": "service_completed_successfully"}
+    return {
+        "services": services,
+        "networks": _networks(topology),
+        "volumes": {name: {} for name in services},
+    }
+
+
+def document_at(topology: Topology, folder: Path, owner: str) -> Document:
+    """Return a compose document that keeps state and logs in the host's `folder`.
+
+    Fault injection and inspection then find the same files as in a lab of processes. `owner` is the
+    folder's UID:GID. The services have no start order and publish no ports.
+    """
+    escaped = str(folder).replace("$", "$$")  # compose interpolates a single $
+    spec = document(topology, Path(escaped))
+    label, omitted = {LAB_LABEL: escaped}, ("healthcheck", "depends_on", "ports")
+    spec["services"].pop(WITNESS, None)
+    for name, service in spec["services"].items():
+        service |= {"labels": label, "init": True}
+        if service["image"] == IMAGE:
+            service["user"] = owner
+            service["volumes"] = [{"type": "bind", "source": escaped, "target": escaped}]
+            service["command"] = [
+                LOGGER_MODULE,
+                f"{escaped}/logs/{name}.log",
+                "--",
+                *service["command"],
+            ]
+        if (node := topology.nodes.get(name)) is not None:
+            if node.clock is not None:
+                service["command"] += ["--clock", str(clock_path(Path(escaped), name))]
+            if node.switches:
+                service["cap_add"] = [*service.get("cap_add", ()), *ADAPTER_CAPABILITIES]
+        for item in omitted:
+            service.pop(item, None)
+    volumes = [member.name for member in stores.members(topology)]
+    spec["volumes"] = {name: {"labels": label} for name in volumes}
+    for network in spec["networks"].values():
+        network["labels"] = label
+    return spec
+
+
+def _witness_folder(topology: Topology, state: Path) -> Path | None:
+    """Return the witness folder, or None for a disk witness or no witness."""
+    witness = topology.quorum.witness
+    if witness is None or witness_lun(topology) is not None:
+        return None
+    return witness_path(state, witness.name)
+
+
+def _witness(folder: Path) -> Document:
+    """Return a one-shot service that creates the witness folder that all nodes share."""
+    return {
+        "image": IMAGE,
+        "entrypoint": ["install", "--directory", "--mode=0700", str(folder)],
+        "network_mode": "none",
+        "volumes": [WITNESS_VOLUME],
+    }
+
+
+def _san(topology: Topology, layout: Layout, state: Path) -> Document:
+    args = san_launching.san_options(
+        topology, state / SAN, san_launching.requested_portals(layout), ()
+    )
+    command = (*PROGRAMS.san, *args)
+    return _service(topology, SAN, command, layout.san, _port_health_check(layout.ports.iscsi))
+
+
+def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> Document:
+    addresses, port = layout.coordinators[name], layout.ports.api
+    api = f"{layout.api_addresses[name]}:{port}"
+    listen = tuple(f"{address}:{layout.ports.control}" for address in addresses.values())
+    health_check = (
+        f"import urllib.request as web; web.urlopen('http://{api}/api/v1/status', timeout=3)"
+    )
+    etcd = tuple(member.url for member in stores.members(topology))
+    args = PROGRAMS.coordinator_argv(topology, name, state / name, listen, api, etcd)
+    number = list(layout.coordinators).index(name)
+    spec = _service(
+        topology,
+        name,
+        (*stores.wait_prefix(etcd), *args),
+        addresses,
+        [PYTHON, "-c", health_check],
+        {OPERATORS: layout.api_addresses[name], **stores.address(topology, number)},
+    )
+    spec["networks"][OPERATORS]["aliases"] = [API]
+    setting = f"HVLAB_PORT_{number + 1}" if number else "HVLAB_PORT"
+    return {**spec, "ports": [f"127.0.0.1:${{{setting}:-{port + number}}}:{port}"]}
+
+
+def _node(
+    topology: Topology, layout: Layout, name: str, state: Path, dependencies: Sequence[str]
+) -> Document:
+    control = [
+        {net: f"{address}:{layout.ports.control}" for net, address in addresses.items()}
+        for addresses in layout.coordinators.values()
+    ]
+    portals = san_launching.requested_portals(layout)
+    storage = san_launching.initiator_options(topology, layout, name, portals, ())
+    args = PROGRAMS.agent_argv(topology, layout, name, state / "nodes" / name, control, storage)
+    health_check = _port_health_check(layout.ports.migration)
+    spec = _service(topology, name, args, layout.nodes[name], health_check)
+    spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
+    return {**spec, "depends_on": {one: {"condition": "service_healthy"} for one in dependencies}}
+
+
+def _service(
+    topology: Topology,
+    name: str,
+    command: Sequence[str],
+    addresses: Mapping[str, str],
+    health_check: Sequence[str],
+    outside: Mapping[str, str] = MappingProxyType({}),
+) -> Document:
+    """Return a program's service.
+
+    `outside` maps non-topology networks, never shaped, to addresses.
+    """
+    shaped = [item for at in addresses.items() for item in wires.shaping_args(topology, name, *at)]
+    root = {"user": "root", "cap_add": list(SHAPING_CAPABILITIES)} if shaped else {}
+    return {
+        "image": IMAGE,
+        "hostname": name,
+        "command": [SHAPER_MODULE, *shaped, "--", *command] if shaped else list(command),
+        "init": True,
+        "cap_drop": ["ALL"],
+        **root,
+        "security_opt": ["no-new-privileges:true"],
+        "networks": {
+            net: {"ipv4_address": address} for net, address in {**addresses, **outside}.items()
+        },
+        "volumes": [f"{name}:{STATE}"],
+        "healthcheck": {
+            "test": ["CMD", *health_check],
+            "interval": "3s",
+            "timeout": "5s",
+            "retries": 5,
+            "start_period": "60s",
+        },
+    }
+
+
+def _port_health_check(port: int) -> list[str]:
+    """Return a health check that finds a listener in /proc/net/tcp; connecting would log an
+    event.
+    """
+    return ["grep", "-q", f":{port:04X} 00000000:0000 0A", "/proc/net/tcp"]
+
+
+def _networks(topology: Topology) -> Document:
+    """Return the networks. All are internal except the operator network, which no node is on."""
+    spec: Document = {}
+    for name, network in topology.networks.items():
+        pool = {"subnet": str(network.subnet), "gateway": str(gateway(topology, name))}
+        spec[name] = {"internal": True, "ipam": {"config": [pool]}}
+        if network.mtu is not None:
+            spec[name]["driver_opts"] = {"com.docker.network.driver.mtu": str(network.mtu)}
+    subnet, _ = auxiliary_subnets(topology)
+    # Add-on services get the last addresses, so they cannot take a coordinator's static one.
+    *_, for_others = subnet.subnets(new_prefix=30)
+    pool = {"subnet": str(subnet), "gateway": str(subnet[1]), "ip_range": str(for_others)}
+    outside = {OPERATORS: {"ipam": {"config": [pool]}}}
+    return {**spec, **outside, **stores.network(topology)}
+
+
+class _NoAliasDumper(yaml.SafeDumper):
+    """A YAML dumper that repeats values instead of emitting anchors and aliases."""
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+
+def compose_text(topology: Topology, source: str) -> str:
+    """Return the compose file, headed by the command that regenerates it from `source`."""
+    return f"# Made by: hvlab topology compose {source}\n{dump_yaml(document(topology))}"
+
+
+def dump_yaml(spec: Document) -> str:
+    return yaml.dump(spec, Dumper=_NoAliasDumper, sort_keys=False, width=sys.maxsize)

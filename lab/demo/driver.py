@@ -1,0 +1,129 @@
+"""Drives and observes the demo's lab through its API."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from cli.errors import RequestRefused
+from cli.io.client import Client
+from cli.render.progress import MigrationProgress, has_ended
+from lab.demo.checks import Sample
+from lab.demo.report import Report
+from lab.deploy.form_cluster import node_state
+from lab.errors import LabError
+from lab.home import LabRecord
+from lab.polling import until
+
+Data = dict[str, Any]
+PollCallback = Callable[[Sequence[Data]], Awaitable[None]]
+
+POLL_INTERVAL_S = 0.05
+SAMPLE_EVERY_S = 0.25
+PAGE_EVENTS = 500
+
+
+async def ignore(rows: Sequence[Data]) -> None:
+    """Do nothing. The default `on_poll` callback."""
+
+
+@dataclass
+class DemoDriver:
+    """A running lab. Waits for a VM or node raise LabError after `timeout_s`."""
+
+    lab: LabRecord
+    api: Client
+    report: Report
+    timeout_s: float = 25.0
+    samples: list[Sample] = field(default_factory=list)
+
+    async def vm(self, name: str) -> Data:
+        row: Data = await self.api.get(f"/vms/{name}")
+        return row
+
+    async def node(self, name: str) -> Data:
+        rows: list[Data] = await self.api.get("/nodes")
+        return next(row for row in rows if row["name"] == name)
+
+    async def create(
+        self, name: str, memory: str, node: str, workload: str, fill: str = "random"
+    ) -> Data:
+        """Create a VM and wait until it is Online and its guest has made progress."""
+        self.report.note(f"{name}: {memory} on {node}, fill {fill}, workload {workload}")
+        body = {
+            "name": name,
+            "memory": memory,
+            "node": node,
+            "workload": workload,
+            "fill": fill,
+            "start": True,
+        }
+        await self.api.post("/vms", body)
+        return await self.wait_running(name)
+
+    async def wait_running(self, name: str, steps: int = 0, *, not_on: str = "") -> Data:
+        """Wait until the VM is Online on a node other than `not_on` and has done more than `steps`
+        steps.
+        """
+
+        async def probe() -> Data | None:
+            row = await self.vm(name)
+            if row["state"] == "Failed":
+                raise LabError(f"{name} is Failed: {row.get('reason') or 'see its events'}")
+            good = row["state"] == "Online" and row["steps"] > steps and row["node"] != not_on
+            return row if good else None
+
+        return await until(
+            f"{name} did not come online and make progress", probe, self.timeout_s, POLL_INTERVAL_S
+        )
+
+    async def wait_for_node(self, node: str, state: str) -> Data:
+        async def probe() -> Data | None:
+            return await self.node(node) if await node_state(self.api, node) == state else None
+
+        return await until(f"{node} did not become {state}", probe, self.timeout_s, POLL_INTERVAL_S)
+
+    async def migrate(self, vm: str, to: str, verify: str = "off") -> int:
+        started = await self.api.post(f"/vms/{vm}/migrate", {"to": to, "verify": verify})
+        return int(started["attempt"])
+
+    async def refusal(self, vm: str, to: str) -> Data | None:
+        """Request a migration and return the refusal, or None if it was accepted."""
+        try:
+            await self.migrate(vm, to)
+        except RequestRefused as exc:
+            answer = {"status": exc.status, "code": exc.code, "message": str(exc)}
+            return {**answer, "record": exc.body.get("record")}
+        return None
+
+    async def follow(self, *attempts: int, on_poll: PollCallback = ignore) -> list[Data]:
+        """Show these attempts' progress and return their final records.
+
+        `on_poll` sees every poll.
+        """
+        with MigrationProgress(self.report.console, silent=self.report.silent) as bars:
+            while True:
+                rows = [await self.api.get(f"/attempts/{attempt}") for attempt in attempts]
+                bars.update(rows)
+                await on_poll(rows)
+                if all(has_ended(row) for row in rows):
+                    return rows
+                await asyncio.sleep(POLL_INTERVAL_S)
+
+    async def sample(self, vm: str) -> None:
+        """Record the guest's step count, at most every SAMPLE_EVERY_S."""
+        now = time.monotonic()
+        if not self.samples or now >= self.samples[-1].at + SAMPLE_EVERY_S:
+            self.samples.append(Sample(now, (await self.vm(vm))["steps"]))
+
+    async def newest_event(self) -> int:
+        rows = await self.api.get("/log", limit=1)
+        return int(rows[-1]["index"]) if rows else 0
+
+    async def events(self, after: int) -> list[Data]:
+        found: list[Data] = []
+        while rows := await self.api.get("/log", after=after, limit=PAGE_EVENTS):
+            found += rows
+            after = rows[-1]["index"]
+        return found

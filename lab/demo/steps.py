@@ -1,0 +1,240 @@
+"""The demo's steps: a cluster migrates VMs, refuses a migration, and recovers from two failures.
+
+```text
+            node1    node2    node3    node4
+create      sql01
+migrate       ------> sql01
+two at once sql01 <----        app01 ----> app01   web01 on node4 is refused
+target      sql01 ----> X killed in mid-copy
+node        sql01    (back)                 X killed: app01 and web01 start elsewhere
+```
+"""
+
+import asyncio
+import os
+import time
+from collections.abc import Awaitable, Callable, Sequence
+
+import rich.console
+import typer
+
+from cli.errors import CliError
+from cli.io.client import Client
+from cli.io.runner import run
+from cli.render.progress import current_step
+from lab.commands.labs import cancel_on_signals, home, print_json
+from lab.demo import checks
+from lab.demo.checks import MID_COPY, Check
+from lab.demo.driver import Data, DemoDriver
+from lab.demo.report import Report, Result, exit_code, to_json
+from lab.deploy.form_cluster import bring_up, keep_logs
+from lab.deploy.supervisor import kill_node, restart_node, stop_lab
+from lab.errors import LabError
+from lab.home import Home, LabRecord
+from lab.process.interrupts import uninterrupted
+from lab.process.procfs import is_running
+from lab.topology.topology import Topology, builtin
+from protocol.names import Step as MigrationStep
+
+STEPS_TIMEOUT_S = 80.0
+"""The demo's budget is 90 s; the rest is reserved for shutdown."""
+
+MID_COPY_S = 0.05
+"""This long after copying is first observed, the first pages are certainly in flight."""
+
+SETTLE_S = 1.0
+
+Step = Callable[["Demo"], Awaitable[tuple[Check, Data]]]
+
+
+class Demo:
+    """One run of the demo. Each step leaves the cluster in the state that the next one needs."""
+
+    def __init__(self, driver: DemoDriver, topology: Topology, results: list[Result]) -> None:
+        self.driver, self.topology, self.results = driver, topology, results
+        self.refusal: tuple[Check, Data] | None = None
+
+    async def create(self) -> tuple[Check, Data]:
+        driver = self.driver
+        load = "hotspot:rate=64MB/s,set=128MiB"
+        vm = await driver.create("sql01", "1GiB", "node1", load, fill="files")
+        later = await driver.wait_running("sql01", vm["steps"])
+        return checks.check_created(vm, later), {"vm": later}
+
+    async def migrate(self) -> tuple[Check, Data]:
+        driver = self.driver
+        last_event = await driver.newest_event()
+        before = await driver.vm("sql01")
+        (record,) = await driver.follow(await driver.migrate("sql01", "node2", "full"))
+        driver.report.record(record)
+        after = await driver.vm("sql01")
+        if record["outcome"] == "completed":
+            after = await driver.wait_running("sql01", before["steps"], not_on="node1")
+        later = await driver.wait_running("sql01", after["steps"])
+        vms = [before, after, later]
+        events = await driver.events(last_event)
+        steps = [vm["steps"] for vm in vms]
+        return checks.check_migrated(record, vms, events), {"record": record, "steps": steps}
+
+    async def migrate_concurrently(self) -> tuple[Check, Data]:
+        driver = self.driver
+        _, web = await asyncio.gather(
+            driver.create("app01", "512MiB", "node3", "hotspot:rate=32MB/s,set=64MiB"),
+            driver.create("web01", "128MiB", "node4", "hotspot:rate=8MB/s,set=16MiB"),
+        )
+        attempts = [await driver.migrate("sql01", "node1"), await driver.migrate("app01", "node4")]
+        answer = await driver.refusal("web01", "node2")
+        records = await driver.follow(*attempts)
+        check = checks.check_refused(answer, "web01", web, await driver.vm("web01"))
+        self.refusal = check, {"refusal": answer}
+        return checks.check_concurrent(records), {"records": records}
+
+    async def report_refusal(self) -> tuple[Check, Data]:
+        assert self.refusal is not None, "the previous step requests the third migration"
+        return self.refusal
+
+    async def kill_target(self) -> tuple[Check, Data]:
+        driver = self.driver
+        last_event = await driver.newest_event()
+        killed_in = ""
+        driver.samples.clear()
+        await driver.sample("sql01")
+
+        async def on_poll(rows: Sequence[Data]) -> None:
+            nonlocal killed_in
+            if not killed_in and current_step(rows[0]) in MID_COPY:
+                await asyncio.sleep(MID_COPY_S)
+                await kill_node(driver.lab, "node2")
+                killed_in = current_step(rows[0])
+                driver.report.note(f"node2 was killed while {MigrationStep(killed_in).description}")
+            await driver.sample("sql01")
+
+        attempt = await driver.migrate("sql01", "node2")
+        (record,) = await driver.follow(attempt, on_poll=on_poll)
+        steps = max(sample.steps for sample in driver.samples)
+        vm = await driver.wait_running("sql01", steps)
+        driver.samples.append(checks.Sample(time.monotonic(), vm["steps"]))
+        events = await driver.events(last_event)
+        check = checks.check_target_killed(record, killed_in, driver.samples, vm, events)
+        facts = {"record": record, "killed_in": killed_in}
+        return check, {**facts, "longest_stall_s": checks.longest_stall_s(driver.samples)}
+
+    async def rejoin(self) -> tuple[Check, Data]:
+        """Restart node2 and wait out its earlier lease grants; until then it grants no new ones."""
+        driver = self.driver
+        driver.lab = await restart_node(driver.lab, "node2")
+        grants_resume_at = time.monotonic() + self.topology.clocks.grant_expiry_s + SETTLE_S
+        node = await driver.wait_for_node("node2", "Up")
+        await asyncio.sleep(max(0.0, grants_resume_at - time.monotonic()))
+        status = await driver.api.get("/status")
+        return checks.check_rejoined(node, status["quorum"]["has_quorum"]), {"node": node["name"]}
+
+    async def kill_node(self) -> tuple[Check, Data]:
+        driver = self.driver
+        last_event = await driver.newest_event()
+        lost = [await driver.vm(name) for name in ("app01", "web01")]
+        lost = [vm for vm in lost if vm["node"] == "node4"]
+        bystander = await driver.vm("sql01")
+        began = time.monotonic()
+        await kill_node(driver.lab, "node4")
+        driver.report.note("node4 was killed; its VMs restart once its lease has certainly expired")
+        now = [await driver.wait_running(vm["name"], not_on="node4") for vm in lost]
+        failover_s = time.monotonic() - began
+        victim = await driver.wait_for_node("node4", "Down")
+        await asyncio.sleep(SETTLE_S)
+        later = [await driver.wait_running(vm["name"], vm["steps"]) for vm in now]
+        bystander_rows = [bystander, await driver.wait_running("sql01", bystander["steps"])]
+        events = await driver.events(last_event)
+        check = checks.check_failed_over(victim, lost, now, later, events, bystander_rows)
+        return check, {"failover_s": failover_s, "vms": later}
+
+
+STEPS: tuple[tuple[str, str, Step], ...] = (
+    ("create", "Create a VM with real data and a guest that writes to memory", Demo.create),
+    ("migrate", "Live-migrate it from node1 to node2", Demo.migrate),
+    (
+        "two-at-once",
+        "Run two migrations at once, on separate pairs of nodes",
+        Demo.migrate_concurrently,
+    ),
+    ("refused", "Request a third migration that involves a busy node", Demo.report_refusal),
+    ("target-killed", "Kill the target of a migration during the copy", Demo.kill_target),
+    ("rejoined", "Restart the killed node", Demo.rejoin),
+    ("node-killed", "Kill a node that runs two VMs", Demo.kill_node),
+)
+
+
+async def run_steps(demo: Demo) -> None:
+    """Run the steps in order, stopping at the first that does not pass."""
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + STEPS_TIMEOUT_S
+    for number, (name, title, step) in enumerate(STEPS, start=1):
+        demo.driver.report.title(number, title)
+        began = time.monotonic()
+        facts: Data = {}
+        try:
+            async with asyncio.timeout_at(deadline):
+                check, facts = await step(demo)
+        except TimeoutError:
+            check = Check(False, f"the demo took more than {STEPS_TIMEOUT_S:g} s")
+        except (CliError, LabError) as exc:
+            check = Check(False, str(exc))
+        demo.results.append(Result(name, check, time.monotonic() - began, facts))
+        demo.driver.report.verdict(demo.results[-1])
+        if not check.ok:
+            return
+
+
+async def run_on_lab(
+    topology: Topology, lab_home: Home, report: Report, *, keep: bool
+) -> tuple[int, Data]:
+    """Start the lab, run the steps, and stop the lab even on error, unless `keep` applies."""
+    began = time.monotonic()
+    lab = await bring_up(topology, lab_home, "loopback", report.note)
+    results: list[Result] = []
+    finished = False
+    try:
+        api = Client(lab.api)
+        await run_steps(Demo(DemoDriver(lab, api, report), topology, results))
+        finished = True
+    finally:
+        if not (keep and finished):
+            with uninterrupted():
+                if exit_code(results, len(STEPS)):
+                    keep_logs(lab, lab_home)
+                await shut_down(lab, report, results)
+    seconds = time.monotonic() - began
+    code = exit_code(results, len(STEPS) + (0 if keep else 1))
+    if keep:
+        report.note(
+            f"{lab.name} is still running at {lab.api}; stop it with hvlab down --name {lab.name}"
+        )
+    report.end(code, seconds, str(lab_home.failed_logs(lab.name)) if code and not keep else "")
+    return code, to_json(lab.name, results, code, seconds)
+
+
+async def shut_down(lab: LabRecord, report: Report, results: list[Result]) -> None:
+    """Stop the lab and check that nothing remains."""
+    began = time.monotonic()
+    report.title(len(STEPS) + 1, "Stop the lab")
+    lab = Home.containing(lab).lab(lab.name)  # reload, to include restarted processes
+    processes = lab.processes
+    await stop_lab(lab)
+    left = [process.pid for process in processes if is_running(process)]
+    result = Result(
+        "ended", checks.check_shut_down(left, lab.state_dir.exists()), time.monotonic() - began
+    )
+    results.append(result)
+    report.verdict(result)
+
+
+def run_demo(*, keep: bool, as_json: bool) -> int:
+    """Run the demo in a dedicated lab and return the exit code."""
+    report = Report(rich.console.Console(), silent=as_json)
+    topology = builtin("demo").with_name(f"demo-{os.getpid()}")
+    code, data = run(cancel_on_signals(run_on_lab(topology, home(), report, keep=keep)))
+    if as_json:
+        print_json(data)
+    elif code:
+        typer.echo("Run hvlab demo --json to see the measurements.", err=True)
+    return int(code)

@@ -1,0 +1,186 @@
+"""The scalar types of a topology: names, sizes, rates, durations and fractions."""
+
+import re
+from typing import Annotated
+
+from pydantic import AfterValidator, BeforeValidator, PlainSerializer, WithJsonSchema
+
+from lab.faults.clock_control import CLOCK_RATES
+from lab.topology.marked_yaml import did_you_mean
+from protocol import names
+from protocol.processors import PROCESSORS
+from protocol.units import RATE_UNITS, exact_bit_rate, exact_seconds, parse_size
+
+DELAY_S_MAX = 10.0
+RATE_BYTES_PER_S_MAX = 10**12
+SWITCH_CHARS_MAX = 64
+
+
+def check_name(name: str) -> str:
+    """Return `name` if it is valid for a lab, node, network or VM. Otherwise raise ValueError."""
+    if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name):
+        raise ValueError(
+            f"invalid name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
+        )
+    return name
+
+
+def _size(value: object) -> int:
+    if isinstance(value, bool) or not isinstance(value, int | str):
+        raise ValueError(
+            f"invalid size {value!r}: expected a value such as 1GiB, 512MiB or 4096 (bytes)"
+        )
+    return parse_size(str(value))
+
+
+def _memory(size_bytes: int) -> int:
+    if size_bytes <= 0 or size_bytes % names.PAGE_BYTES:
+        raise ValueError(
+            f"invalid memory size of {size_bytes} bytes: expected a positive multiple of "
+            f"{names.PAGE_BYTES}, such as 1GiB"
+        )
+    return size_bytes
+
+
+def _seconds(value: object) -> float:
+    match = re.fullmatch(r"(\d{1,6}(?:\.\d{1,6})?) ?(ms|s)", str(value))
+    if match is None:
+        raise ValueError(f"invalid duration {value!r}: expected a value such as 1000ms or 1s")
+    seconds = float(match[1]) * (0.001 if match[2] == "ms" else 1.0)
+    if not 0.02 <= seconds <= 60:
+        raise ValueError(f"{value} is out of range: choose 20ms to 60s")
+    return seconds
+
+
+def parse_delay(value: object) -> float:
+    match = re.fullmatch(r"(\d{1,9}(?:\.\d{1,9})?) ?(us|ms|s)", str(value))
+    if match is None:
+        raise ValueError(f"invalid duration {value!r}: expected a value such as 2ms, 500us or 0.1s")
+    delay_s = round(float(match[1]) * {"us": 1e-6, "ms": 1e-3, "s": 1.0}[match[2]], 9)
+    if delay_s > DELAY_S_MAX:
+        raise ValueError(f"{value} is out of range: choose 0ms to {DELAY_S_MAX:g}s")
+    return delay_s
+
+
+def parse_link_rate(value: object) -> int:
+    match = re.fullmatch(r"(\d{1,15}(?:\.\d{1,9})?) ?([kMGKi]*(?:bit|B)/s)", str(value))
+    if match is None or match[2] not in RATE_UNITS:
+        raise ValueError(
+            f"invalid rate {value!r}: expected a value such as 1Gbit/s, 100Mbit/s or 118MB/s"
+        )
+    rate = round(float(match[1]) * RATE_UNITS[match[2]])
+    if not 1 <= rate <= RATE_BYTES_PER_S_MAX:
+        raise ValueError(
+            f"{value} is out of range: choose 8bit/s to {RATE_BYTES_PER_S_MAX // 10**9}GB/s, or "
+            "omit it"
+        )
+    return rate
+
+
+def resolve_percentage(value: object, whole_bytes_per_s: int | None) -> object:
+    """Convert a percentage such as `10%` of `whole_bytes_per_s` into rate text.
+
+    Other values are returned unchanged. A percentage of no rate is None.
+    """
+    match = re.fullmatch(r"(\d{1,3}(?:\.\d{1,9})?) ?%", str(value))
+    if match is None:
+        return value
+    return whole_bytes_per_s and exact_bit_rate(round(float(match[1]) / 100 * whole_bytes_per_s))
+
+
+def parse_fraction(value: object) -> float:
+    match = re.fullmatch(r"(\d{1,3}(?:\.\d{1,12})?) ?(%?)", str(value))
+    if match is not None:
+        fraction = round(float(match[1]) / (100 if match[2] else 1), 12)
+    elif isinstance(value, int | float) and not isinstance(value, bool):
+        fraction = float(value)  # such as 1e-06, or a negative number
+    else:
+        raise ValueError(f"invalid fraction {value!r}: expected a value such as 1% or 0.01")
+    if not 0 <= fraction < 1:
+        raise ValueError(
+            f"{value} is out of range: choose 0% to less than 100%, such as 1% or 0.01"
+        )
+    return fraction
+
+
+def _clock(value: object) -> float:
+    least, most = CLOCK_RATES
+    is_number = isinstance(value, int | float) and not isinstance(value, bool)
+    if not is_number or not least <= float(str(value)) <= most:
+        raise ValueError(f"invalid clock rate {value!r}: expected {least} to {most}")
+    return float(str(value))
+
+
+def _switch(name: object) -> str:
+    text = str(name)
+    if not 1 <= len(text) <= SWITCH_CHARS_MAX or not text.isprintable() or text != text.strip():
+        raise ValueError(
+            f"invalid virtual switch name {name!r}: use 1 to {SWITCH_CHARS_MAX} printable "
+            "characters, with no space at either end"
+        )
+    return text
+
+
+def _processor(name: object) -> str:
+    text = str(name)
+    if text not in PROCESSORS:
+        raise ValueError(f"unknown processor {name!r}: {did_you_mean(text, PROCESSORS)}")
+    return text
+
+
+_SIZE_SCHEMA = {
+    "anyOf": [
+        {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)? ?(B|[kKMGT]B|[KMGT]iB)?$"},
+        {"type": "integer", "minimum": 1},
+    ],
+    "examples": ["1GiB", "512MiB", 4294967296],
+}
+_TIME_SCHEMA = {"type": "string", "pattern": r"^[0-9.]+ ?(ms|s)$", "examples": ["1000ms"]}
+_DELAY_SCHEMA = {"type": "string", "pattern": r"^[0-9.]+ ?(us|ms|s)$", "examples": ["2ms", "500us"]}
+_RATE_SCHEMA = {
+    "type": "string",
+    "pattern": r"^[0-9.]+ ?([kMG]?bit|[kMG]?B|[KMG]iB)/s$",
+    "examples": ["1Gbit/s", "118MB/s"],
+}
+_PART_OF_RATE_SCHEMA = {
+    "anyOf": [_RATE_SCHEMA, {"type": "string", "pattern": r"^[0-9.]+ ?%$"}],
+    "examples": ["100Mbit/s", "10%"],
+}
+_SHARE_SCHEMA = {
+    "anyOf": [
+        {"type": "string", "pattern": r"^[0-9.]+ ?%$"},
+        {"type": "number", "minimum": 0, "exclusiveMaximum": 1},
+    ],
+    "examples": ["1%", 0.01],
+}
+_PROCESSOR_SCHEMA = {"enum": list(PROCESSORS)}
+_SWITCH_SCHEMA = {"type": "string", "minLength": 1, "maxLength": SWITCH_CHARS_MAX}
+
+Name = Annotated[str, AfterValidator(check_name)]
+Memory = Annotated[
+    int, BeforeValidator(_size), AfterValidator(_memory), WithJsonSchema(_SIZE_SCHEMA)
+]
+Seconds = Annotated[float, BeforeValidator(_seconds), WithJsonSchema(_TIME_SCHEMA)]
+Delay = Annotated[
+    float,
+    BeforeValidator(parse_delay),
+    PlainSerializer(exact_seconds, when_used="json"),
+    WithJsonSchema(_DELAY_SCHEMA),
+]
+Rate = Annotated[
+    int,
+    BeforeValidator(parse_link_rate),
+    PlainSerializer(exact_bit_rate, when_used="json"),
+    WithJsonSchema(_RATE_SCHEMA),
+]
+RateOrPercentage = Annotated[Rate, WithJsonSchema(_PART_OF_RATE_SCHEMA)]
+"""A rate, or a percentage that the enclosing network converts into a rate."""
+
+LossFraction = Annotated[float, BeforeValidator(parse_fraction), WithJsonSchema(_SHARE_SCHEMA)]
+ClockRate = Annotated[
+    float,
+    BeforeValidator(_clock),
+    WithJsonSchema({"type": "number", "minimum": CLOCK_RATES[0], "maximum": CLOCK_RATES[1]}),
+]
+SwitchName = Annotated[str, BeforeValidator(_switch), WithJsonSchema(_SWITCH_SCHEMA)]
+ProcessorName = Annotated[str, BeforeValidator(_processor), WithJsonSchema(_PROCESSOR_SCHEMA)]

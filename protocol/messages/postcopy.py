@@ -1,0 +1,96 @@
+"""Post-copy messages: the discard bitmap before switchover, and page requests after it.
+
+A bitmap starts at page `first`, which is a multiple of 8. The most significant bit of each byte is
+its first page. The bitmap of a large VM is split over several messages.
+"""
+
+from dataclasses import dataclass
+from typing import ClassVar
+
+from protocol.names import AttemptId, ClusterId, Epoch, Incarnation, VmName
+
+
+@dataclass(frozen=True, slots=True)
+class MissingPages:
+    """Pages that will not be sent before switchover. Sent on the control stream (S7)."""
+
+    attempt: AttemptId
+    first: int
+    bitmap: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class DiscardRequest:
+    """All pages dirty so far have been listed: discard them. Sent on the control stream (S7)."""
+
+    wire_tag: ClassVar[str] = "MissingNamed"
+
+    attempt: AttemptId
+
+
+@dataclass(frozen=True, slots=True)
+class DiscardReply:
+    """The target has discarded the listed pages; `pages` is their number.
+
+    If `reason` is set, it cannot run with missing pages and discarded none, so they must be sent
+    before switchover.
+    """
+
+    wire_tag: ClassVar[str] = "MissingTaken"
+
+    attempt: AttemptId
+    pages: int
+    reason: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class PostcopyHello:
+    """The first frame on the page request connection, with the credentials of `StreamHello`."""
+
+    wire_tag: ClassVar[str] = "PullGreeting"
+
+    cluster: ClusterId
+    attempt: AttemptId
+    vm: VmName
+    epoch: Epoch
+    source_incarnation: Incarnation
+    target_incarnation: Incarnation
+    token: str
+
+
+@dataclass(frozen=True, slots=True)
+class OutstandingPages:
+    """The pages that the target still lacks while fetching (S14).
+
+    Sent once per connection, after the commit. `is_last` marks the final part.
+    """
+
+    wire_tag: ClassVar[str] = "PagesLacking"
+
+    attempt: AttemptId
+    first: int
+    bitmap: bytes
+    is_last: bool
+
+
+@dataclass(frozen=True, slots=True)
+class PageRequest:
+    """The guest has faulted on these pages (S14). Send them before all others."""
+
+    wire_tag: ClassVar[str] = "PagesWanted"
+
+    attempt: AttemptId
+    pages: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PagesComplete:
+    """The target has all pages, which ends post-copy (S14).
+
+    The guest faulted on `awaited_pages` of them, with the given median and 99th percentile wait.
+    """
+
+    attempt: AttemptId
+    awaited_pages: int = 0
+    median_wait_s: float = 0.0
+    p99_wait_s: float = 0.0

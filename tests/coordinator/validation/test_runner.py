@@ -1,0 +1,218 @@
+"""A validation through the one door: whom it asks, for whom it waits, and what it leaves."""
+
+from typing import Any
+
+import pytest
+
+from coordinator.requests import Accepted, CancelValidation, Declined, FormCluster, ValidateNodes
+from coordinator.validation.catalogue import TESTS, Stage, select_tests
+from coordinator.validation.runner import RETAINED_VALIDATIONS
+from protocol.messages import Measure, ToAgent
+from protocol.messages.validations import CollectInventory, DiskTestOp, RunDiskTests
+from protocol.names import NodeName
+from tests.coordinator.agent import Scripted
+from tests.coordinator.driver import World, another, formed
+from tests.coordinator.ground import TIMING, A, B, C
+from tests.coordinator.validation.answering import Disks, measured
+
+
+def measuring(world: World, silent: str = "", asked: type = CollectInventory) -> Disks:
+    """All nodes answer, but for those in `silent` when that is `asked`."""
+    disks = Disks()
+
+    def answer(agent: Scripted, message: ToAgent) -> None:
+        if not isinstance(message, Measure):
+            return
+        if agent.name not in silent or not isinstance(message.task, asked):
+            agent.say(measured(message, agent.name, disks))
+
+    for agent in world.agents.values():
+        agent.storage = answer
+    return disks
+
+
+def waiting(names: str = "abc") -> World:
+    """Nodes that no cluster has been formed of."""
+    world = World(names)
+    world.all_hear_all()
+    world.begin()
+    world.connect()
+    return world
+
+
+def newest(world: World) -> dict[str, Any]:
+    return world.core.snapshot().validations[-1]
+
+
+def result(row: dict[str, Any], name: str) -> str:
+    return str(next(test["result"] for test in row["tests"] if test["name"] == name))
+
+
+def validate(world: World, *nodes: NodeName, **fields: Any) -> dict[str, Any]:
+    said = world.ask(ValidateNodes(nodes, **fields))
+    assert isinstance(said, Accepted), said
+    return newest(world)
+
+
+def test_nodes_are_validated_before_there_is_a_cluster() -> None:
+    world = waiting()
+    disks = measuring(world)
+
+    row = validate(world, A, B)
+
+    assert (row["state"], row["nodes"]) == ("Completed", ["a", "b"])
+    assert row["result"] == "ClusterApproved", [
+        line for test in row["tests"] for line in test["lines"] if line["result"] != "Success"
+    ]
+    assert result(row, "Validate Disk Failover") == "Success"
+    assert result(row, "Validate Quorum Configuration") == "Not Applicable"
+    assert not disks.holders
+    assert not any(disks.keys.values()), "no key is left"
+    assert isinstance(world.ask(FormCluster("test", (A, B, C), TIMING)), Accepted | None)
+
+
+def test_a_member_brings_all_others_along() -> None:
+    world = formed()
+    measuring(world)
+
+    row = validate(world, A)
+
+    assert row["nodes"] == ["a", "b", "c"]
+    assert result(row, "Validate Quorum Configuration") == "Success"
+    assert 9003 in world.events()
+
+
+def test_a_node_that_is_gone_fails_the_validation_and_holds_nothing_up() -> None:
+    world = formed()
+    measuring(world)
+    world.disconnect("c")
+
+    row = validate(world)
+
+    assert (row["state"], row["result"]) == ("Completed", "ClusterNotApproved")
+    lines = [line["text"] for test in row["tests"] for line in test["lines"]]
+    assert "Node c was not tested: it is not connected to the coordinator." in lines
+
+
+@pytest.mark.parametrize("asked", [CollectInventory, RunDiskTests])
+def test_a_silent_node_is_waited_for_only_so_long(asked: type) -> None:
+    world = formed()
+    disks = measuring(world, "b", asked)
+
+    assert validate(world)["state"] == "Running"
+    world.after(60.0)
+
+    row = newest(world)
+    assert (row["state"], row["result"]) == ("Completed", "ClusterNotApproved")
+    assert not disks.holders
+
+
+def test_only_what_is_selected_is_measured_and_judged() -> None:
+    world = formed()
+    measuring(world)
+
+    row = validate(world, include=("network",), ignore=("Validate Network Communication",))
+
+    assert row["result"] == "ClusterSkippedTestsCompleted"
+    assert result(row, "Validate IP Configuration") == "Success"
+    assert result(row, "Validate Network Communication") == "Not Selected"
+    assert not [one for one in world.sent(Measure) if isinstance(one.message.task, RunDiskTests)]  # type: ignore[union-attr]
+
+
+def test_an_inventory_asks_each_node_once() -> None:
+    world = formed()
+    measuring(world)
+
+    validate(world, include=("Inventory",))
+
+    assert len(world.sent(Measure)) == 3
+
+
+@pytest.mark.parametrize(
+    ("fields", "code", "words"),
+    [
+        ({"nodes": (NodeName("z"),)}, "unknown-node", "no node 'z'"),
+        ({"include": ("Netwrok",)}, "unknown-test", "did you mean 'Network'?"),
+        ({"include": ("Storage",), "ignore": ("storage",)}, "no-tests", "No tests are selected"),
+    ],
+)
+def test_a_wrong_word_is_refused_before_anybody_is_asked(
+    fields: dict[str, Any], code: str, words: str
+) -> None:
+    world = formed()
+    measuring(world)
+
+    refusal = world.ask(ValidateNodes(**fields))
+
+    assert isinstance(refusal, Declined)
+    assert (refusal.code, words in refusal.message) == (code, True), refusal
+    assert not world.sent(Measure)
+
+
+def test_a_second_one_waits_for_the_first() -> None:
+    world = formed()
+    measuring(world, "b")
+    validate(world)
+
+    refusal = world.ask(ValidateNodes())
+
+    assert isinstance(refusal, Declined)
+    assert refusal.message == "Validation 1 is running: wait for it to end, or cancel it."
+
+
+def test_a_cancelled_one_leaves_the_disks_and_says_what_did_not_run() -> None:
+    world = formed()
+    disks = measuring(world, "b", RunDiskTests)
+    assert validate(world)["state"] == "Running"
+
+    assert world.ask(CancelValidation(1)) == Accepted({"validation": 1})
+
+    row = newest(world)
+    assert (row["state"], row["result"]) == ("Canceled", "ClusterNotApproved")
+    assert result(row, "Validate Disk Failover") == "Canceled"
+    assert result(row, "Validate IP Configuration") == "Success"
+    assert (A, DiskTestOp.LEAVE) in disks.deeds
+    assert not disks.holders
+
+
+def test_one_that_does_not_run_cannot_be_cancelled() -> None:
+    refusal = formed().ask(CancelValidation(7))
+
+    assert isinstance(refusal, Declined)
+    assert refusal.code == "not-running"
+
+
+def test_the_next_leader_says_that_nobody_goes_on_with_it() -> None:
+    world = formed()
+    measuring(world, "b")
+    validate(world)
+
+    heir = another(world)
+    heir.begin()
+    heir.connect()
+    heir.after(1.0)
+
+    row = newest(heir)
+    assert (row["state"], row["sentence"]) == (
+        "Canceled",
+        "The coordinator that ran this validation lost leadership: run it again.",
+    )
+
+
+def test_the_newest_are_kept() -> None:
+    world = waiting("a")
+    measuring(world)
+
+    for _ in range(RETAINED_VALIDATIONS + 2):
+        validate(world, include=("Inventory",))
+
+    kept = [row["validation"] for row in world.core.snapshot().validations]
+    assert kept == list(range(3, RETAINED_VALIDATIONS + 3))
+
+
+def test_a_category_is_all_its_tests() -> None:
+    every = frozenset(test.name for test in TESTS)
+
+    assert select_tests((), ()) == every
+    assert select_tests(("System Configuration",), ()) < every
+    assert {test.stage for test in TESTS} == set(Stage)

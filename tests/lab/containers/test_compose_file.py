@@ -1,0 +1,190 @@
+from pathlib import Path
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from lab.__main__ import program
+from lab.containers.compose_file import (
+    IMAGE,
+    LAB_LABEL,
+    LOGGER_MODULE,
+    compose_text,
+    document,
+    document_at,
+)
+from lab.containers.stores import NETWORK
+from lab.containers.wires import parse_shape, shaping_args
+from lab.deploy.san import lun_ids
+from lab.errors import LabError
+from lab.fabric.layout import DEFAULT_PORTS
+from lab.netns.shaping import shape
+from lab.topology.topology import builtin, builtin_names, load_topology, parse_topology
+
+ROOT = Path(__file__).parent.parent.parent.parent
+SHIPPED = sorted(path.name for path in (ROOT / "compose").glob("topology*.yaml"))
+SMALL = """
+name: small
+networks: {lan: {subnet: 10.0.1.0/24}, wan: {subnet: 10.0.2.0/24, loss: 1%}}
+nodes: {one: , two: {networks: [lan]}}
+"""
+
+
+@pytest.mark.parametrize("name", SHIPPED)
+def test_a_shipped_compose_file_is_what_its_topology_comes_to(name: str) -> None:
+    source, file = f"compose/{name}", f"compose/{name.replace('topology', 'compose')}"
+
+    made = compose_text(load_topology(ROOT / source), source)
+
+    again = f"run: hvlab topology compose {source} > {file}"
+    assert (ROOT / file).read_text() == made, again
+
+
+@pytest.mark.parametrize("name", builtin_names())
+def test_every_topology_that_comes_with_hvlab_becomes_a_compose_file(name: str) -> None:
+    topology = builtin(name)
+
+    made = document(topology)
+
+    san = {"san"} if topology.san is not None else set[str]()
+    programs = {*topology.nodes, "coordinator"} | san
+    assert made["services"].keys() - {"witness"} == programs
+    given = [
+        one["ipv4_address"]
+        for program in programs
+        for one in made["services"][program]["networks"].values()
+    ]
+    pools = [pool for network in made["networks"].values() for pool in network["ipam"]["config"]]
+    bridges = [pool["gateway"] for pool in pools if "gateway" in pool]
+    assert len({*given, *bridges}) == len(given) + len(bridges)
+
+
+def test_only_the_coordinator_has_a_way_outside_and_only_on_this_machine() -> None:
+    made = document(parse_topology(SMALL))
+
+    outside = {name for name, network in made["networks"].items() if not network.get("internal")}
+    reached = {name for name, one in made["services"].items() if outside & one["networks"].keys()}
+    assert reached == {"coordinator"}
+    assert made["services"]["coordinator"]["ports"] == ["127.0.0.1:${HVLAB_PORT:-8480}:8480"]
+    assert not any("ports" in one for name, one in made["services"].items() if name not in reached)
+
+
+def test_several_coordinators_share_an_etcd_that_nobody_else_reaches() -> None:
+    made = document(parse_topology(f"{SMALL}store: etcd\ncoordinators: 2\n"))
+    services = made["services"]
+
+    assert made["networks"][NETWORK]["internal"]
+    members = {name for name, one in services.items() if NETWORK in one["networks"]}
+    assert members == {"e1", "e2", "e3", "c1", "c2"}
+    assert [services[name]["ports"] for name in ("c1", "c2")] == [
+        ["127.0.0.1:${HVLAB_PORT:-8480}:8480"],
+        ["127.0.0.1:${HVLAB_PORT_2:-8481}:8480"],
+    ]
+    waits, first, *_, end = services["c1"]["command"][: services["c1"]["command"].index("--") + 1]
+    assert (waits, end) == ("lab.containers.stores", "--")
+    assert first in services["e1"]["command"]
+    given = [one["ipv4_address"] for s in services.values() for one in s["networks"].values()]
+    assert len(set(given)) == len(given)
+
+
+def test_a_lab_that_is_played_with_has_all_its_state_in_one_folder_of_this_machine() -> None:
+    folder = Path("/home/me/$labs/play")
+    made = document_at(parse_topology(f"{SMALL}store: etcd\n"), folder, "7:8")
+    programs = {name: one for name, one in made["services"].items() if one["image"] == IMAGE}
+
+    assert programs.keys() == {"coordinator", "one", "two"}
+    for name, one in programs.items():
+        assert one["user"] == "7:8"
+        (mount,) = one["volumes"]
+        assert mount["source"] == mount["target"] == "/home/me/$$labs/play"
+        begins, log, end, *_ = one["command"]
+        assert (begins, log, end) == (LOGGER_MODULE, f"{mount['source']}/logs/{name}.log", "--")
+        assert "/var/lib" not in " ".join(one["command"])
+    parts = (made["services"], made["networks"], made["volumes"])
+    assert {one["labels"][LAB_LABEL] for part in parts for one in part.values()} == {
+        mount["source"]
+    }
+    assert not any("ports" in one for one in made["services"].values())
+
+
+def test_a_node_that_is_played_with_has_the_clock_that_its_lab_keeps_for_it() -> None:
+    topology = parse_topology(SMALL.replace("one: ,", "one: {clock: 0.99},"))
+    made = document_at(topology, Path("/labs/play"), "7:8")["services"]
+
+    assert made["one"]["command"][-2:] == ["--clock", "/labs/play/clocks/one"]
+    assert "--clock" not in made["two"]["command"]
+
+
+def test_only_a_lab_that_is_played_with_gives_vms_adapters_of_their_own() -> None:
+    topology = parse_topology(SMALL.replace("one: ,", "one: {switches: [external]},"))
+    played = document_at(topology, Path("/labs/play"), "0:0")["services"]
+
+    assert [name for name, one in played.items() if "SYS_ADMIN" in one.get("cap_add", ())] == [
+        "one"
+    ]
+    assert not any("cap_add" in one for one in document(topology)["services"].values())
+
+
+def test_a_node_is_only_on_its_own_networks() -> None:
+    made = document(parse_topology(SMALL))["services"]
+
+    assert made["one"]["networks"].keys() == {"lan", "wan"}
+    assert made["two"]["networks"].keys() == {"lan"}
+    assert "wan=" not in " ".join(made["two"]["command"])
+
+
+def test_only_who_has_a_wire_with_a_rate_may_touch_interfaces() -> None:
+    slow = SMALL.replace("one: ", "one: {networks: {lan: , wan: {rate: 100Mbit/s}}}")
+    made = document(parse_topology(slow))["services"]
+
+    assert [name for name, one in made.items() if "cap_add" in one] == ["one"]
+    begins, wire, end, *program = made["one"]["command"]
+    assert (begins, end, program[0]) == ("lab.containers.wires", "--", "agent")
+    assert parse_shape(wire) == ("10.0.2.1", shape(12_500_000, {}, 1500, DEFAULT_PORTS))
+
+
+def test_a_container_reads_the_classes_of_its_wire_as_the_topology_has_them() -> None:
+    topology = builtin("one-wire")
+    (word,) = shaping_args(topology, "node2", "lan", "10.0.1.2")
+
+    lan = topology.networks["lan"]
+    assert lan.rate is not None
+    assert parse_shape(word) == ("10.0.1.2", shape(lan.rate, lan.classes, 1500, DEFAULT_PORTS))
+
+
+def test_a_witness_that_is_a_folder_is_there_before_the_nodes_that_share_it() -> None:
+    made = document(parse_topology(f"{SMALL}quorum: {{witness: {{share: quorum1}}}}\n"))["services"]
+
+    assert made["witness"]["entrypoint"][-1] == "/var/lib/hvlab/witness/quorum1"
+    for node in ("one", "two"):
+        assert "witness:/var/lib/hvlab/witness" in made[node]["volumes"]
+        assert "witness" in made[node]["depends_on"]
+
+
+@pytest.mark.parametrize(
+    ("more", "why"),
+    [
+        ("san: {luns: [{name: a, size: 1GiB}], chap: {name: me, secret: 123456789012}}", "chap"),
+    ],
+)
+def test_what_containers_cannot_be_is_refused_in_a_sentence(more: str, why: str) -> None:
+    with pytest.raises(LabError, match=why):
+        document(parse_topology(f"{SMALL}{more}\n"))
+
+
+def test_the_san_gives_the_ids_that_forming_expects() -> None:
+    ids = lun_ids(load_topology(ROOT / "compose/topology.yaml"))
+
+    assert ids.keys() == {"data1", "data2", "quorum1"}
+    assert len(set(ids.values())) == 3
+
+
+def test_the_command_prints_yaml_and_says_what_it_leaves_out(tmp_path: Path) -> None:
+    file = tmp_path / "small.yaml"
+    file.write_text(SMALL)
+
+    shown = CliRunner().invoke(program(), ["topology", "compose", str(file)])
+
+    assert shown.exit_code == 0
+    assert yaml.safe_load(shown.stdout) == document(parse_topology(SMALL))
+    assert shown.stderr == "delay and loss are not applied to: wan\n"
