@@ -1,1 +1,6 @@
-"""Shared storage: clustered disks, who may write to them, who owns them, the volumes on them."""
+"""Shared storage as the coordinator manages it.
+
+`disks` handles clustered disks: ownership, persistent reservation keys and fencing. `volumes`
+handles the Cluster Shared Volumes (CSV) on them, and `vm` the files of VMs. Start with
+`disks.reconciler`.
+"""

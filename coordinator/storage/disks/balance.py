@@ -1,4 +1,7 @@
-"""Which disk moves so that all nodes own as many: 2012 R2 does it by itself, 2008 R2 never."""
+"""Balance disk ownership across nodes.
+
+The 2012 R2 personality does this automatically; 2008 R2 does not.
+"""
 
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.plans import MoveDisk
@@ -8,13 +11,14 @@ from protocol.disks import DiskRole
 from protocol.names import NodeName, NodeState, Personality
 
 PAUSE_S = 30.0
-"""Between two moves: each lets the guests of a volume wait for a moment."""
+"""Minimum time between moves, because each briefly stalls the I/O of the volume's guests."""
 
 
 def next_move(state: CoreState) -> MoveDisk | None:
-    """From who owns the most to who owns the fewest, while they are at least two apart.
+    """Return a move from the node with the most disks to the one with the fewest, if they differ by
+    2 or more.
 
-    Only while nothing else is under way: every disk Online, nobody to be fenced, no migration.
+    Returns None unless every disk is Online, no fence is pending and no migration is open.
     """
     cluster = state.cache.cluster
     rows = [row for row in queries.ordered(state) if row.role is not DiskRole.VM]

@@ -1,8 +1,9 @@
-"""An operator's oath in place of a fence: the one way by which anything moves without it.
+"""Operator override of a pending fence: the only way to fail over storage without fencing.
 
-Keys of lives that left are removed by a member with a path to the disk. If there is none, or the
-target does not do it, all that is on the disk waits, for nobody can say what the dead nodes still
-write. Somebody who has looked can: then these lives are registrants no more, and it is told aloud.
+Normally a member with a path to the disk removes the keys of departed incarnations. If there is no
+such member, or the target does not remove them, everything on the disk waits, because the departed
+nodes may still be writing. An operator who has verified that they are powered off can drop them
+from the registrants. The override is recorded in the event log.
 """
 
 from dataclasses import dataclass, replace
@@ -20,7 +21,10 @@ from protocol.names import Incarnation
 
 @dataclass(frozen=True, slots=True)
 class Exempt(RequestPlan):
-    """Take those off the registrants that no view has any more, unfenced. Who lives is fenced."""
+    """Drop registrants outside the committed view without fencing them.
+
+    Members must still be fenced.
+    """
 
     request: RequestId
     disk: str
@@ -35,9 +39,9 @@ class Exempt(RequestPlan):
             return _nothing_to_force(core_state, row)
         if not self.oath:
             message = (
-                f"The keys of {', '.join(dead)} have not been removed from {row.name}. Swear that"
-                " their nodes are off, and stay so until they join again (oath); otherwise what"
-                " they still write destroys what others write."
+                f"The keys of {', '.join(dead)} have not been removed from {row.name}. If their "
+                "nodes can still write, forcing corrupts data. Make sure that they are powered "
+                "off and stay off until they rejoin, then pass --confirm."
             )
             return Declined(409, "oath-missing", message)
         kept = tuple(r for r in row.registrants if r.incarnation not in dead)
@@ -52,7 +56,7 @@ class Exempt(RequestPlan):
 
 
 def _dead(state: CoreState, row: DiskRow) -> tuple[Incarnation, ...]:
-    """Those who are to be fenced and are in no held view."""
+    """Return the incarnations that await fencing and are not in the committed view."""
     inside = fencing.members(state)
     lives = [incarnation.incarnation for incarnation in fencing.departed(state, row)]
     return tuple(sorted(incarnation for incarnation in lives if incarnation not in inside))
@@ -61,9 +65,9 @@ def _dead(state: CoreState, row: DiskRow) -> tuple[Incarnation, ...]:
 def _nothing_to_force(state: CoreState, row: DiskRow) -> Declined:
     if lives := [incarnation.incarnation for incarnation in fencing.departed(state, row)]:
         message = (
-            f"{', '.join(lives)}, whose keys are to be removed from {row.name}, is in the"
-            " membership and lives: stop its node first, nobody can swear that it is off."
+            f"The keys of {', '.join(lives)} must be removed from {row.name}, but the fence of a "
+            "running cluster member cannot be overridden: stop its node first."
         )
         return Declined(409, "node-lives", message)
-    message = f"Nobody who left can still write to {row.name}: there is nothing to force."
+    message = f"No departed node can still write to {row.name}: there is nothing to force."
     return Declined(409, "nothing-to-force", message)

@@ -1,4 +1,4 @@
-"""Whose keys have to go from a disk before it, or anything on it, is given to somebody else."""
+"""Disk fencing: which keys must be removed before a disk, or a VM on it, gets a new owner."""
 
 from dataclasses import dataclass, replace
 
@@ -13,21 +13,24 @@ from protocol.disks import GENERATION_LAST, DiskId, FenceTarget
 from protocol.names import Incarnation
 
 STRANGERS_MAX = 64
-"""So many lives that left, and were never granted the disk, have their keys removed as well."""
+"""How many recently departed incarnations are also fenced, as they may have registered without a
+grant.
+"""
 
 
 def members(state: CoreState) -> frozenset[Incarnation]:
-    """The lives of the held view; none while no view holds."""
+    """Return the incarnations in the committed view; empty if there is no such view."""
     return frozenset(
         m.incarnation for m in (state.committed_view.members if state.committed_view else ())
     )
 
 
 def departed(state: CoreState, row: DiskRow) -> list[FenceTarget]:
-    """Registrants whose keys must go: lives that the held view has not, and those that are marked.
+    """Return the registrants to fence: those outside the committed view and those marked for
+    fencing.
 
-    Nothing that is on the disk moves while there is one. Without a held view nobody is fenced, for
-    then nobody is known to be out.
+    Nothing on the disk changes owner until the list is empty. Without a committed view no node is
+    known to have left, so none is fenced.
     """
     if state.committed_view is None:
         return []
@@ -41,12 +44,16 @@ def departed(state: CoreState, row: DiskRow) -> list[FenceTarget]:
 
 
 def may_move(state: CoreState, row: DiskRow) -> bool:
-    """The disk and what is on it may be given to somebody: every registrant is a member."""
+    """Return whether the disk and its VMs may change owner: a view is committed and no fence is
+    pending.
+    """
     return state.committed_view is not None and not departed(state, row)
 
 
 def order_for(state: CoreState, row: DiskRow) -> tuple[FenceTarget, ...]:
-    """What a fencer is told: who has to go, and lives that left and may have registered."""
+    """Return the targets of a fence request: the pending fences plus recently departed
+    incarnations.
+    """
     wanted = departed(state, row)
     if not wanted:
         return ()
@@ -64,10 +71,11 @@ def order_for(state: CoreState, row: DiskRow) -> tuple[FenceTarget, ...]:
 def fencer(
     state: CoreState, row: DiskRow, lives: tuple[FenceTarget, ...], turn: int = 0
 ) -> Agent | None:
-    """A member with a path and a key of its own on the disk: its owner whenever it can.
+    """Choose the member that performs the fence. It needs a path to the disk and a valid key.
 
-    The owner also ends what it did for these lives as redirected ones. If it does not answer, the
-    others have their `turn`: files that VMs open under a newer epoch are closed to older ones.
+    The owner is preferred, because it also ends the redirected I/O that it performs for the
+    targets. If it does not respond, the caller increments `turn` to try the others. That is safe
+    because a file opened under a newer epoch rejects older ones.
     """
     out = {incarnation.incarnation: incarnation.generation for incarnation in lives}
     able = []
@@ -76,7 +84,8 @@ def fencer(
         if status is None or not status.paths_up or not status.key or status.is_lost:
             continue
         owns = row.is_served and agent.incarnation == row.owner_incarnation
-        # One that gave a key up may have the next, and be the only one that can remove the first.
+        # A node that gave up a key may already hold its next one, and may be the only node able to
+        # remove the first.
         if status.key[-1] <= out.get(agent.incarnation, 0):
             continue
         if owns or state.may_own(agent.node, agent.incarnation):
@@ -87,10 +96,10 @@ def fencer(
 
 @dataclass(frozen=True, slots=True)
 class Admit(InternalPlan):
-    """A member has registered: write it before it is granted the disk.
+    """Record a member's registration before it is granted the disk.
 
-    The write is guarded by the term and by the view, so that nobody who was put out, and no leader
-    who was deposed, can make a registration count that was made behind a fence.
+    The transaction is guarded by the term and the view, so neither a removed node nor a deposed
+    leader can validate a registration made after a fence.
     """
 
     disk: DiskId
@@ -121,7 +130,7 @@ class Admit(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class TakeFenced(InternalPlan):
-    """A member has seen that no key of `lives` is left: they are registrants no more."""
+    """Record a completed fence: a member has verified that the keys of `targets` are gone."""
 
     disk: DiskId
     lives: tuple[FenceTarget, ...]
@@ -139,7 +148,8 @@ class TakeFenced(InternalPlan):
         ]
         if not gone:
             return None
-        # Who lives on may have its next key already: it stays one who has to be fenced if it goes.
+        # A live incarnation may already hold its next key, so it stays a registrant and is fenced
+        # if it leaves.
         alive = {wanted.incarnation for wanted in out if wanted.generation < GENERATION_LAST}
         kept = tuple(
             replace(r, fenced_to=0) if r.incarnation in gone else r
@@ -155,7 +165,7 @@ class TakeFenced(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class Banish(InternalPlan):
-    """A member says that its key was refused: its keys have to go, whoever took the one."""
+    """Mark all keys of a member for fencing after it reports that the target rejected its key."""
 
     disk: DiskId
     incarnation: Incarnation
@@ -170,7 +180,7 @@ class Banish(InternalPlan):
 
 
 def marked_row(row: DiskRow, incarnation: Incarnation, generation: int) -> DiskRow:
-    """`row` with the keys of `life` up to `generation` to be fenced."""
+    """Return `row` with the keys of `incarnation` up to `generation` marked for fencing."""
     registrants = tuple(
         replace(r, fenced_to=max(r.fenced_to, generation)) if r.incarnation == incarnation else r
         for r in row.registrants

@@ -1,4 +1,6 @@
-"""What each node is told of shared storage: disks to register with, grants, where volumes are."""
+"""Keep each node's storage configuration in sync: disks to register with, grants and volume
+locations.
+"""
 
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
@@ -22,12 +24,14 @@ from protocol.messages import GrantDisk, ToAgent, UseDisks, VolumeLocation, Volu
 from protocol.names import Member, NetworkName
 
 ASK_AGAIN_S = 2.0
-"""How long a node may take to show that it has heard."""
+"""How long to wait for a message to take effect before resending it."""
 
 
 @dataclass(slots=True)
 class Pace:
-    """Lets the same words pass once in a while, and others at once."""
+    """Rate limiter for resends: a changed message passes at once, an identical one every
+    `RESEND_INTERVAL_S`.
+    """
 
     said: dict[Hashable, tuple[object, float]] = field(default_factory=dict)
 
@@ -42,20 +46,25 @@ class Pace:
         return about in self.said
 
     def keep(self, links: set[LinkId]) -> None:
-        """What was said on links that are gone was perhaps never heard."""
+        """Forget messages sent on closed links; they may never have arrived."""
         for about in [a for a in self.said if isinstance(a, tuple) and a[0] not in links]:
             del self.said[about]
 
 
 class Telling:
-    """Compares what a node shows with what it ought to; repeats itself until both are one."""
+    """Compares each node's storage report with the desired state and resends messages until they
+    match.
+    """
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
         self._pace = Pace()
 
     def tell(self, agent: Agent, networks: tuple[NetworkName, ...]) -> None:
-        """A member whose report has come is told what it lacks."""
+        """Send a member the messages that it needs.
+
+        Does nothing before its first storage report.
+        """
         if agent.storage is None:
             return
         rows = [r for r in queries.ordered(self._context.state) if r.role is not DiskRole.WITNESS]
@@ -74,7 +83,7 @@ class Telling:
             self._context.send(agent, message)
 
     def _once(self, agent: Agent, about: Hashable, message: ToAgent) -> None:
-        """What needs no repetition: the words go out when they are others than the last ones."""
+        """Send `message` only if it differs from the last one with this key."""
         known, _ = self._pace.said.get((agent.link, about), (None, 0.0))
         if known != message:
             self._say(agent, about, message)
@@ -90,7 +99,7 @@ class Telling:
             self._once(agent, "use", message)
 
     def _grant(self, agent: Agent, row: DiskRow) -> None:
-        """The registration is written first; the row that says so is what allows the grant."""
+        """Record the node's registration, and grant the disk only once that write has committed."""
         status, state = queries.status_of(agent, row.id), self._context.state
         if status is None or not status.key or status.is_lost:
             return
@@ -116,7 +125,8 @@ class Telling:
         head = self._context.cluster, state.term, agent.incarnation
         root, mode = volumes_root(state.cache.cluster), mode if owner else VolumeMode.OFFLINE
         if group_disks.is_private(row):
-            # No folder, and no way through the owner: who has files open there waits.
+            # A VM's dedicated disk has no folder and no redirected access: I/O on other nodes
+            # waits.
             root, mode = "", VolumeMode.DIRECT
             owner = owner if owner is not None and owner.incarnation == agent.incarnation else None
         message = VolumeLocation(*head, row.id, row.volume, root, row.epoch, owner, mode, networks)
@@ -128,7 +138,7 @@ class Telling:
             self._once(agent, about, message)
 
     def _tidy(self, agent: Agent, rows: list[DiskRow]) -> None:
-        """Folders of volumes that are none any more."""
+        """Have the node remove the folders of volumes that no longer exist."""
         here = {row.id for row in rows if queries.has_files(row)}
         for access in agent.storage.volumes if agent.storage is not None else ():
             if access.disk not in here:
@@ -139,7 +149,7 @@ class Telling:
 
 
 def owner_of(state: CoreState, row: DiskRow) -> Member | None:
-    """The owner as a member, with all its addresses; None while nobody has the disk."""
+    """Return the disk's owner as a member with all its addresses, or None if it has no owner."""
     if not row.is_served or state.committed_view is None:
         return None
     for member in state.committed_view.members:
@@ -149,10 +159,10 @@ def owner_of(state: CoreState, row: DiskRow) -> Member | None:
 
 
 def networks_for_csv(state: CoreState) -> tuple[NetworkName, ...]:
-    """What carries CSV now, and then the others in the order in which it would move to them."""
+    """Return the network that carries CSV traffic, followed by the others in failover order."""
     return csv_order(current_networks(state), health_by_network(state))
 
 
 def without_key(status: DiskStatus, disk: DiskId) -> DiskStatus:
-    """What is known of a disk whose key was taken or given up, until the node reports again."""
+    """Return `status` without its key if it describes `disk`; used until the node reports again."""
     return replace(status, key=NO_KEY, granted=0) if status.disk == disk else status

@@ -1,7 +1,8 @@
-"""Who owns a disk: the transactions that give it, take it, and end what was begun.
+"""Transactions that assign, confirm and revoke disk ownership.
 
-One owner, under an epoch that grows with each. It is taken from a life by its own word, or because
-the held view has it no more; it is given only while every registrant is a member.
+A disk has at most one owner, and its epoch increases with each assignment. An incarnation loses the
+disk when it releases it or leaves the committed view. A disk is assigned only while no fence is
+pending.
 """
 
 from dataclasses import dataclass, replace
@@ -25,7 +26,9 @@ from protocol.names import Epoch, Incarnation, NodeName
 
 
 def given(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | None:
-    """`row` in the hands of the best node, under the next epoch; None if nobody may have it."""
+    """Return `row` assigned to the best node under the next epoch, or None if no node may own
+    it.
+    """
     if not fencing.may_move(state, row):
         return None
     found = [node for _, _, node in queries.candidates(state, row, avoid)]
@@ -50,7 +53,7 @@ def given(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow
 
 @dataclass(frozen=True, slots=True)
 class Own(InternalPlan):
-    """Give a disk that nobody owns to the best node that is not in `avoid`."""
+    """Assign an unowned disk to the best node that is not in `avoid`."""
 
     disk: DiskId
     avoid: frozenset[NodeName] = frozenset()
@@ -70,7 +73,7 @@ class Own(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class TakeOwned(InternalPlan):
-    """The owner says that it serves the disk, or with a reason that it cannot."""
+    """Record that the owner brought the disk online or, if `reason` is set, that it failed to."""
 
     disk: DiskId
     incarnation: Incarnation
@@ -86,7 +89,7 @@ class TakeOwned(InternalPlan):
         then = moved(row, "not-owned" if self.reason else "owned")
         if then is None or row.owner is None:
             return None
-        # A disk is given away without a reason: one that stands here is why it is no volume.
+        # Assignment clears the reason, so one that is already set explains why formatting failed.
         then = replace(then, reason=self.reason or row.reason)
         if self.reason:
             log_entry = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
@@ -97,8 +100,9 @@ class TakeOwned(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class TakeFormatted(InternalPlan):
-    """The empty volume is there, and is to be mounted next. With a reason it is not, and the disk
-    is in Available Storage again.
+    """Record that the disk was formatted and can be mounted.
+
+    If `reason` is set, formatting failed and the disk returns to Available Storage.
     """
 
     disk: DiskId
@@ -118,7 +122,7 @@ class TakeFormatted(InternalPlan):
             return WriteSet(puts=((disk_key(row.id), done.data()),))
         if row.state is not DiskState.PENDING:
             return None
-        # Nothing of it was touched: it is what it was, for whoever asks again (with force).
+        # The content is untouched, so the operator can retry (with force).
         log_entry = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
         kept = replace(as_available(row), reason=self.reason)
         return WriteSet(puts=((disk_key(row.id), kept.data()),), log_entries=(log_entry,))
@@ -126,7 +130,10 @@ class TakeFormatted(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class TakeReleased(InternalPlan):
-    """The owner has let go. Unless it did so cleanly its keys have to go before the next one."""
+    """Record that the owner released the disk.
+
+    After an unclean release it is fenced before reassignment.
+    """
 
     disk: DiskId
     incarnation: Incarnation
@@ -161,7 +168,10 @@ class TakeReleased(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class LoseOwner(InternalPlan):
-    """The owner's life is in no held view any more. Who comes next waits for the fence."""
+    """Revoke ownership from an incarnation that left the committed view.
+
+    Reassignment waits for the fence.
+    """
 
     disk: DiskId
     incarnation: Incarnation
@@ -177,7 +187,7 @@ class LoseOwner(InternalPlan):
         free = moved(row, "lost")
         if free is None or row.owner is None:
             return None
-        reason = f"node {row.owner}, its owner, was removed from the cluster"
+        reason = f"its owner, node {row.owner}, was removed from the cluster"
         log_entry = entries.disk_owner_lost(row.name, row.volume, row.owner, row.epoch)
         free = replace(free, reason=reason)
         return WriteSet(
@@ -186,8 +196,10 @@ class LoseOwner(InternalPlan):
 
 
 def removed(row: DiskRow, cleared: bool) -> WriteSet:
-    """The row goes. Unless its owner cleared the keys, who has one is remembered: they have to be
-    fenced if the disk ever comes again.
+    """Return the writes that replace the disk's row with a tombstone.
+
+    Unless the owner `cleared` the keys, the tombstone keeps the registrants, so that they are
+    fenced if the disk is added again.
     """
     gone = DiskTombstone(row.id, row.epoch, () if cleared else row.registrants)
     return WriteSet(

@@ -1,4 +1,4 @@
-"""What operators ask of clustered disks: add, remove, another owner, maintenance."""
+"""Operator requests for clustered disks: add, remove, move and maintenance mode."""
 
 import re
 from dataclasses import dataclass, replace
@@ -25,7 +25,7 @@ NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one firs
 
 @dataclass(frozen=True, slots=True)
 class AddDisk(RequestPlan):
-    """Add-ClusterDisk: a disk that all nodes see becomes a resource in Available Storage."""
+    """Add-ClusterDisk: add a disk that all nodes see to Available Storage."""
 
     request: RequestId
     disk: DiskId
@@ -35,18 +35,20 @@ class AddDisk(RequestPlan):
         if cache.cluster is None:
             return NO_CLUSTER
         if self.disk in cache.disks:
-            message = f"{cache.disks[self.disk].name} is that disk: it is in the cluster already."
+            message = f"The disk is already in the cluster as {cache.disks[self.disk].name}."
             return Declined(409, "disk-exists", message)
         if refusal := queries.why_elsewhere(core_state, self.disk):
             return refusal
         if quorum_disk.is_witness(core_state, self.disk):
-            message = f"Disk {self.disk} is the witness of the quorum: it is nothing else."
+            message = (
+                f"Disk {self.disk} is the quorum witness and cannot be used for anything else."
+            )
             return Declined(409, "disk-is-witness", message)
         found = queries.available(core_state).get(self.disk)
         if found is None:
             return _not_available(core_state, self.disk)
         if not DISK_ID.fullmatch(self.disk) or len(cache.disks) >= DISKS_MAX:
-            message = f"A cluster has at most {DISKS_MAX} disks, each with a proper id."
+            message = f"A cluster can have at most {DISKS_MAX} disks, and each needs a valid id."
             return Declined(409, "too-many-disks", message)
         row = queries.new_row(core_state, found)
         gone = (disk_tombstone_key(self.disk),) if self.disk in cache.gone_disks else ()
@@ -68,15 +70,18 @@ def _not_available(state: CoreState, disk: DiskId) -> Declined:
         message = f"No node sees a disk {disk!r}: name one that `disk list --available` shows."
         return Declined(404, "unknown-disk", message)
     message = (
-        f"Disk {disk} is not seen by {', '.join(missing)}: a clustered disk must be seen by all"
-        " nodes."
+        f"Disk {disk} is not visible to {', '.join(missing)}: a clustered disk must be visible to "
+        "all nodes."
     )
     return Declined(409, "disk-not-shared", message)
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveDisk(RequestPlan):
-    """Remove-ClusterResource of a disk: only from Available Storage. Its owner clears the keys."""
+    """Remove-ClusterResource for a disk in Available Storage.
+
+    Its owner, if any, clears the keys first.
+    """
 
     request: RequestId
     disk: str
@@ -93,7 +98,9 @@ class RemoveDisk(RequestPlan):
         if leaving is None or row.owner is None:
             return busy(row)
         leaving = replace(leaving, leaving=True)
-        log_entry = entries.disk_moving(row.name, row.volume, row.owner, "it leaves the cluster")
+        log_entry = entries.disk_moving(
+            row.name, row.volume, row.owner, "it is being removed from the cluster"
+        )
         return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -102,7 +109,7 @@ class RemoveDisk(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class MoveDisk(RequestPlan):
-    """Another owner, planned: the one there is lets go first. Without `node` the best one."""
+    """Move a disk to `node`, or to the best node. The current owner releases it first."""
 
     request: RequestId | None
     disk: str
@@ -115,8 +122,8 @@ class MoveDisk(RequestPlan):
             return row if self.request is not None else None
         if self.request is not None and queries.is_csv(row) and not self.volumes_only:
             message = (
-                f"{row.name} is the shared volume {row.volume} (5948): move it with"
-                f" `csv move {row.volume}`."
+                f"{row.name} is the shared volume {row.volume} (5948): move it with `csv move "
+                f"{row.volume}`."
             )
             return Declined(409, "use-csv", message)
         if group_disks.is_private(row):
@@ -127,7 +134,11 @@ class MoveDisk(RequestPlan):
         leaving = moved(row, "move")
         if leaving is None or row.owner is None:
             return busy(row) if self.request is not None else None
-        why = f"it moves to node {target}" if self.request else f"node {row.owner} gives it away"
+        why = (
+            f"it is moving to node {target}"
+            if self.request
+            else f"node {row.owner} is handing it over"
+        )
         log_entry = entries.disk_moving(row.name, row.volume, row.owner, why)
         leaving = replace(leaving, move_to=target)
         return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
@@ -137,17 +148,17 @@ class MoveDisk(RequestPlan):
         if self.node is None:
             if able:
                 return able[0]
-            message = f"No other node could own {row.name}: none has a path to it and is Up."
+            message = f"No other node can own {row.name}: none is Up and has a path to it."
             return Declined(409, "no-other-owner", message)
         if self.node not in state.cache.nodes:
             return preconditions.unknown_node(state, self.node)
         if self.node == row.owner and row.is_served:
-            message = f"Node {self.node} owns {row.name} already: choose another node."
+            message = f"Node {self.node} already owns {row.name}: choose another node."
             return Declined(409, "same-node", message)
         if self.node not in able:
             message = (
-                f"Node {self.node} could not own {row.name} now: it must be Up, and have a path to"
-                " the disk and a registration there."
+                f"Node {self.node} cannot own {row.name} now: it must be Up, have a path to the "
+                "disk and be registered with it."
             )
             return Declined(409, "cannot-own", message)
         return self.node
@@ -160,7 +171,9 @@ class MoveDisk(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Release(InternalPlan):
-    """A disk that leaves the cluster has an owner again, after the first one died: it clears it."""
+    """Resume the removal of a disk whose owner died: the new owner releases it and clears the
+    keys.
+    """
 
     disk: DiskId
 
@@ -174,7 +187,10 @@ class Release(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class SetMaintenance(RequestPlan):
-    """Maintenance mode. VMs with files there are turned off, and started by hand afterwards."""
+    """Turn maintenance mode on or off.
+
+    VMs with files on the disk are turned off and must be restarted manually.
+    """
 
     request: RequestId
     disk: str
@@ -188,7 +204,7 @@ class SetMaintenance(RequestPlan):
         if row.role is DiskRole.WITNESS:
             return not_available_storage(row)
         if row.maintenance == self.on:
-            message = f"Maintenance mode of {row.name} is {'on' if self.on else 'off'} already."
+            message = f"Maintenance mode is already {'on' if self.on else 'off'} for {row.name}."
             return Declined(409, "as-it-was", message)
         puts = [(disk_key(row.id), replace(row, maintenance=self.on).data())]
         for name in queries.users_of(core_state, row.volume) if self.on else ():
@@ -218,8 +234,8 @@ def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:
     if vm is None:
         return busy(row)
     message = (
-        f"{row.name} belongs to group {vm.name} and is where that is: move the group"
-        f" (`group move {vm.name}`), or live migrate the VM."
+        f"{row.name} belongs to group {vm.name} and moves with it: move the group (`group move "
+        f"{vm.name}`), or live migrate the VM."
     )
     return Declined(409, "use-group", message)
 
@@ -232,9 +248,11 @@ def not_available_storage(row: DiskRow) -> Declined:
         if row.role is DiskRole.VM
         else "first choose another witness, or a mode without one (`quorum set`)"
         if row.role is DiskRole.WITNESS
-        else "first take away what uses it"
+        else "first remove whatever uses it"
     )
-    message = f"{row.name} is not in Available Storage (5965), it is {row.role.value}: {back}."
+    message = (
+        f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: {back}."
+    )
     return Declined(409, "not-available-storage", message)
 
 

@@ -1,4 +1,4 @@
-"""What is known of disks: by which names they go, who sees them, and who could own one."""
+"""Read-only queries about disks: lookup, visibility, owner candidates and volume modes."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -18,14 +18,14 @@ from protocol.names import Epoch, Incarnation, NodeName, NodeState, VmName, Volu
 from protocol.suggestions import unknown_name_message
 
 EPOCH_MAX = 2**40
-"""An epoch on a disk above this one was never given out by anybody."""
+"""Upper bound for epochs read from a disk. Higher values were never issued and are ignored."""
 
 
-# ---- names
+# ---- lookup
 
 
 def by_name(state: CoreState, word: str) -> DiskRow | None:
-    """A clustered disk by its name in any case of letters, its id, or its volume."""
+    """Find a clustered disk by its name (case-insensitive), id or volume name."""
     for row in ordered(state):
         if word in (row.id, row.volume) or word.lower() == row.name.lower():
             return row
@@ -37,13 +37,14 @@ def volume_row(state: CoreState, volume: VolumeName) -> DiskRow | None:
 
 
 def ordered(state: CoreState) -> list[DiskRow]:
-    """All clustered disks by their numbers."""
+    """Return all clustered disks, sorted by number."""
     return sorted(state.cache.disks.values(), key=lambda row: row.number)
 
 
 def new_row(state: CoreState, found: DiskStatus, role: DiskRole = DiskRole.AVAILABLE) -> DiskRow:
-    """Of a disk that was not clustered: with the lowest number that is free, above all epochs that
-    it may have had, and with who may still have keys there.
+    """Return the row for a newly clustered disk, with the lowest unused number.
+
+    If the disk was clustered before, it inherits the epoch and registrants of its tombstone.
     """
     taken = {row.number for row in state.cache.disks.values()}
     number = next(n for n in range(1, len(taken) + 2) if n not in taken)
@@ -66,11 +67,11 @@ def unknown_volume(state: CoreState, word: str) -> Declined:
     return Declined(404, "unknown-volume", message)
 
 
-# ---- who sees what
+# ---- visibility
 
 
 def members(state: CoreState) -> list[Agent]:
-    """The agents that are connected in a life that the held view has."""
+    """Return the connected agents whose incarnation is in the committed view."""
     return [
         a for a in state.agents if a.welcomed and state.in_committed_view(a.node, a.incarnation)
     ]
@@ -89,13 +90,13 @@ def access_of(agent: Agent | None, disk: DiskId) -> VolumeStatus | None:
 
 
 def seen_by(state: CoreState, disk: DiskId) -> dict[NodeName, DiskStatus]:
-    """What each member says of the disk, if it sees it."""
+    """Return the disk's status as reported by each member that sees it."""
     found = ((agent.node, status_of(agent, disk)) for agent in members(state))
     return {node: status for node, status in found if status is not None}
 
 
 def available(state: CoreState) -> dict[DiskId, DiskStatus]:
-    """Disks that all members see and that are in no cluster yet."""
+    """Return the disks that all members see and that belong to no cluster."""
     here = members(state)
     if not here or any(agent.storage is None for agent in here):
         return {}
@@ -108,31 +109,33 @@ def available(state: CoreState) -> dict[DiskId, DiskStatus]:
 
 
 def why_elsewhere(state: CoreState, disk: DiskId) -> Declined | None:
-    """Why a disk of another cluster is left alone, whatever a node sees of it."""
+    """Return a refusal if the disk belongs to another cluster, regardless of what nodes report."""
     if (cluster := state.neighbours.disks.get(disk)) is None:
         return None
-    message = f"Disk {disk} belongs to the cluster {cluster}: take it out of that one first."
+    message = f"Disk {disk} belongs to cluster {cluster}: remove it from that cluster first."
     return Declined(409, "disk-in-use", message)
 
 
 def epoch_seen(state: CoreState, row: DiskRow) -> Epoch:
-    """The highest epoch that the row, a removed disk's row or any superblock names."""
+    """Return the highest epoch in the disk's row, its tombstone or any reported superblock."""
     gone = state.cache.gone_disks.get(row.id)
     told = [status.epoch for status in seen_by(state, row.id).values()]
     known = [row.epoch, Epoch(0) if gone is None else gone.epoch]
     return Epoch(max(*known, *(epoch for epoch in told if epoch <= EPOCH_MAX), 0))
 
 
-# ---- who owns, and who could
+# ---- ownership
 
 
 def served_by(state: CoreState, incarnation: Incarnation) -> list[DiskRow]:
-    """The disks whose owner this life is."""
+    """Return the disks that `incarnation` owns."""
     return [r for r in ordered(state) if r.is_served and r.owner_incarnation == incarnation]
 
 
 def reaches(agent: Agent, row: DiskRow) -> bool:
-    """It has a path, its key stands on the target, and it was granted the disk and knows it."""
+    """Return whether the agent has a path, a registered key and an acknowledged grant for the
+    disk.
+    """
     status, registrant = status_of(agent, row.id), row.registrant(agent.incarnation)
     return (
         status is not None
@@ -146,7 +149,7 @@ def reaches(agent: Agent, row: DiskRow) -> bool:
 
 
 def awaits_grants(state: CoreState, row: DiskRow) -> bool:
-    """Some member has a path and could be granted the disk yet."""
+    """Return whether some member has a path to the disk but has not been granted it yet."""
     for agent in members(state):
         status = status_of(agent, row.id)
         could = status is not None and status.paths_up > 0 and not status.is_lost
@@ -158,9 +161,11 @@ def awaits_grants(state: CoreState, row: DiskRow) -> bool:
 def candidates(
     state: CoreState, row: DiskRow, avoid: Iterable[NodeName] = ()
 ) -> list[tuple[int, int, NodeName]]:
-    """Who could own the disk, the best first: nodes that are Up before those that are paused, then
-    who owns the fewest disks, then by id. An owner lives by the held view: it takes the reservation
-    from whoever is in no view that it knows.
+    """Return the possible owners, best first: Up before Paused, then fewest disks owned, then
+    lowest node id.
+
+    A candidate must have acknowledged the committed view, because an owner preempts the reservation
+    of any node outside the view that it knows.
     """
     shunned, found = set(avoid), []
     for agent in members(state):
@@ -178,8 +183,9 @@ def candidates(
 
 
 def must_leave(state: CoreState, row: DiskRow) -> bool:
-    """Its owner is paused, drained or stopped, and another node could have it. A VM's own disk
-    leaves with the VM.
+    """Return whether the owner is paused, drained or stopped and another node can take the disk.
+
+    A VM's dedicated disk is excluded: it moves with the VM.
     """
     if row.role is DiskRole.VM:
         return False
@@ -191,7 +197,7 @@ def must_leave(state: CoreState, row: DiskRow) -> bool:
 
 
 def holds_back(state: CoreState, incarnation: Incarnation) -> bool:
-    """A node that is on its way out still owns a disk that another one could have."""
+    """Return whether a departing node must wait because it still has a disk to hand over."""
     return any(
         row.state is DiskState.RELEASING or must_leave(state, row)
         for row in served_by(state, incarnation)
@@ -202,13 +208,16 @@ def holds_back(state: CoreState, incarnation: Incarnation) -> bool:
 
 
 def users_of(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
-    """The VMs that have files on the volume."""
+    """Return the VMs that have files on the volume."""
     vms = state.cache.vms.values()
     return tuple(sorted(vm.name for vm in vms if volume and volume in vm.spec.volumes))
 
 
 def mode_of(state: CoreState, row: DiskRow) -> VolumeMode:
-    """How all nodes are to use the volume. Maintenance begins once no guest runs from it."""
+    """Return the mode in which nodes must use the volume.
+
+    Maintenance starts once none of its VMs is running.
+    """
     if not row.is_served:
         return VolumeMode.OFFLINE
     if row.maintenance:
@@ -223,5 +232,5 @@ def is_csv(row: DiskRow) -> bool:
 
 
 def has_files(row: DiskRow) -> bool:
-    """A volume of ours is mounted from it: a shared one, or a VM's own."""
+    """Return whether the disk holds a mounted hvlab volume, either shared or dedicated to a VM."""
     return row.role in (DiskRole.CSV, DiskRole.VM) and bool(row.volume)

@@ -1,7 +1,8 @@
-"""Disks of the SAN that are witnesses: found by name, taken out of use, and given back.
+"""SAN disks as quorum witnesses: lookup, validation, and moving them out of and into Available
+Storage.
 
-A witness is no resource with an owner. Nodes register with it only when they are to hold it, and
-who does holds it by its own reservation. So its row says what it is for, and nothing else moves it.
+A witness disk has no owner. A node registers with it only to acquire it, and holds it through its
+own reservation. The row only records the role, and the disk reconciler does not assign or fence it.
 """
 
 from dataclasses import dataclass, replace
@@ -24,7 +25,7 @@ from protocol.disks import (
 from protocol.names import NO_VOLUME, Epoch, Witness, WitnessKind
 
 NAMELESS = "Witness"
-"""What a witness is called that nobody has given a name."""
+"""Name of a witness for which the operator gave none."""
 
 
 def is_folder(path: str) -> bool:
@@ -32,7 +33,7 @@ def is_folder(path: str) -> bool:
 
 
 def found(state: CoreState, witness: Witness) -> Witness | Declined:
-    """`witness` with the id of its disk for a path, if it names one by name or id."""
+    """Return `witness` with a disk name or id resolved to that disk's witness path."""
     path = witness.path
     if witness.kind is not WitnessKind.DISK or not path.strip() or is_folder(path):
         return witness
@@ -40,25 +41,28 @@ def found(state: CoreState, witness: Witness) -> Witness | Declined:
     row = queries.by_name(state, word)
     if row is None and witness_disk(path) is None and word not in queries.available(state):
         message = (
-            f"There is no disk {path!r} that could be a witness: name one that `disk list` shows,"
-            " or the full path of a folder."
+            f"There is no disk {path!r} to use as a witness: name one that `disk list` shows, or "
+            "give the full path of a folder."
         )
         return Declined(404, "unknown-disk", message)
     disk = word if row is None else row.id
     now = None if state.cache.view is None else state.cache.view.view.votes.witness
     if now is not None and now.path == witness_path(disk):
-        return now  # it is that one already, whatever it is called here
+        return now  # already the witness, possibly under another name
     name = row.name if row is not None and witness.name == NAMELESS else witness.name
     return replace(witness, name=name, path=witness_path(disk))
 
 
 def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
-    """Why this disk cannot be the witness. What no node has reported yet is not held against it."""
+    """Return a refusal if the disk cannot be the witness.
+
+    Nodes that have not reported yet are ignored.
+    """
     disk = witness_disk(witness.path)
     if disk is None:
         return None
     if witness.kind is not WitnessKind.DISK:
-        message = f"{witness.path} is a disk: a file share witness wants the path of a folder."
+        message = f"{witness.path} is a disk: a file share witness needs the path of a folder."
         return Declined(422, "bad-witness", message)
     if refusal := queries.why_elsewhere(state, disk):
         return refusal
@@ -71,8 +75,8 @@ def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
     reported = [a for a in queries.members(state) if a.storage is not None]
     if missing := sorted(a.node for a in reported if a.node not in seen):
         message = (
-            f"Disk {name} is not seen by {', '.join(missing)}: a witness must be reached by all"
-            " nodes (5957)."
+            f"Disk {name} is not visible to {', '.join(missing)}: a witness must be reachable "
+            "from all nodes (5957)."
         )
         return Declined(409, "disk-not-shared", message)
     return next((no for s in seen.values() if (no := _why_content_unfit(name, s))), None)
@@ -81,12 +85,15 @@ def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
 def _why_used(row: DiskRow) -> Declined | None:
     if row.role is not DiskRole.AVAILABLE:
         message = (
-            f"{row.name} is not in Available Storage (5965), it is {row.role.value}: a witness must"
-            " lie on a disk of its own (5928)."
+            f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: a "
+            "witness needs a dedicated disk (5928)."
         )
         return Declined(409, "not-available-storage", message)
     if row.maintenance or row.leaving or row.state in (DiskState.PENDING, DiskState.RELEASING):
-        message = f"{row.name} is {row.state.value}, or in maintenance mode: wait until it is not."
+        message = (
+            f"{row.name} is busy ({row.state.value}) or in maintenance mode: try again when it is "
+            "available."
+        )
         return Declined(409, "disk-busy", message)
     return None
 
@@ -94,21 +101,21 @@ def _why_used(row: DiskRow) -> Declined | None:
 def _why_content_unfit(name: str, status: DiskStatus) -> Declined | None:
     if status.size_bytes < WITNESS_BYTES_MIN:
         message = (
-            f"Disk {name} has {status.size_bytes} bytes, and a witness needs {WITNESS_BYTES_MIN}:"
-            " take a larger LUN."
+            f"Disk {name} has {status.size_bytes} bytes, but a witness needs {WITNESS_BYTES_MIN}: "
+            "use a larger LUN."
         )
         return Declined(409, "disk-too-small", message)
     if status.content in (DiskContent.OURS, DiskContent.FOREIGN, DiskContent.DAMAGED):
         message = (
-            f"Disk {name} holds {status.content.value}, which a witness would destroy: choose a"
-            " disk that is blank."
+            f"Disk {name} holds {status.content.value}, which a witness would destroy: choose a "
+            "blank disk."
         )
         return Declined(409, "disk-not-blank", message)
     return None
 
 
 def named(state: CoreState) -> set[DiskId]:
-    """The disks that some configuration still in force has for its witness."""
+    """Return the witness disks of the committed view and of the latest view."""
     views = [state.committed_view] if state.committed_view is not None else []
     if state.cache.view is not None:
         views.append(state.cache.view.view)
@@ -124,7 +131,7 @@ def is_witness(state: CoreState, disk: DiskId) -> bool:
 def puts_for(
     state: CoreState, witness: Witness | None
 ) -> tuple[tuple[str, dict[str, object]], ...]:
-    """The row of a disk that becomes the witness. Its owner is told that it is in use no more."""
+    """Return the write that gives a clustered disk the witness role and removes its owner."""
     disk = None if witness is None else witness_disk(witness.path)
     row = None if disk is None else state.cache.disks.get(disk)
     if row is None or row.role is DiskRole.WITNESS:
@@ -147,8 +154,10 @@ def _as_witness(row: DiskRow) -> DiskRow:
 
 
 def is_released(state: CoreState) -> bool:
-    """Whether no member has to do with a witness of before any more. Who releases one writes to it,
-    and for that takes the disk from whoever has it.
+    """Return whether every member has released any former witness.
+
+    Releasing a witness writes to it, which preempts whichever node holds the disk, so it must not
+    be reused earlier.
     """
     held, members = state.committed_view, queries.members(state)
     if held is None or len(members) < len(held.members):
@@ -158,7 +167,7 @@ def is_released(state: CoreState) -> bool:
 
 
 def unsettled(state: CoreState) -> list[DiskId]:
-    """The disks whose row says something else than the votes do."""
+    """Return the disks whose stored role disagrees with the vote configuration."""
     wanted, rows = named(state), state.cache.disks
     wrong = [
         row.id
@@ -170,8 +179,10 @@ def unsettled(state: CoreState) -> list[DiskId]:
 
 @dataclass(frozen=True, slots=True)
 class Settle(InternalPlan):
-    """The witness's disk has a row from when a node sees it; when the votes name it no more, a view
-    without it holds and its holder has released it, it goes to Available Storage.
+    """Bring a disk's role in line with the vote configuration.
+
+    A witness disk gets a row as soon as a node sees it. It returns to Available Storage once a view
+    without it is committed and its holder has released it.
     """
 
     disk: DiskId

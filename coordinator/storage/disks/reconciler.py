@@ -1,4 +1,6 @@
-"""Keeps each disk on its way to what its row wants: fenced, owned, mounted, and known to all."""
+"""The disk reconciler: fences, assigns and mounts each disk, and handles the agents' storage
+reports.
+"""
 
 from dataclasses import replace
 
@@ -41,22 +43,25 @@ from protocol.messages import (
 from protocol.names import NO_VOLUME, Epoch, NodeName, VolumeName
 
 SHUNNED_S = 15.0
-"""A node that could not own a disk is not asked again before, while there are others."""
+"""How long a node that failed to bring a disk online is excluded from owning it."""
 
 FENCER_S = 6.0
-"""So long a member may take to fence a disk; then the next one is asked as well."""
+"""How long to wait for a fence before also asking the next member."""
 
 SETTLING_S = 3.0
-"""So long the first owner of a new disk is not chosen while nodes are still to be granted it."""
+"""How long to delay choosing a new disk's first owner while some nodes still await their grant."""
 
 STRANDED_S = 5.0
-"""So long a VM waits for its own disk on a node that cannot bring it online."""
+"""How long a VM waits for its dedicated disk on a node that cannot bring it online."""
 
 ROW_PREFIXES = ("disk/", "node/", "deleted/")
 
 
 class DiskWatch:
-    """What it remembers is only how often it has said what; all that counts is in the rows."""
+    """Drives each disk towards the state in its row.
+
+    Only timers and resend state are kept in memory.
+    """
 
     def __init__(self, context: CoreContext, tending: VmReconciler) -> None:
         self._context = context
@@ -66,7 +71,7 @@ class DiskWatch:
         self.begin_anew()
 
     def begin_anew(self) -> None:
-        """It leads no more: by the time that it leads again all of this is old."""
+        """Discard all in-memory state on loss of leadership; it would be stale in a later term."""
         self._telling = Telling(self._context)
         self._removals = Removals(self._context)
         self._moves = MoveWatch(self._context)
@@ -79,10 +84,10 @@ class DiskWatch:
         self._checks.give_up()
         self._events.begin_anew()
 
-    # ---- looking
+    # ---- reconciliation
 
     def tick(self) -> None:
-        """Comes with every ping of the leader."""
+        """Run the periodic work. Called at each leader ping."""
         links = {agent.link for agent in self._context.state.agents}
         self._telling.forget_links(links)
         self._removals.forget_links(links)
@@ -116,11 +121,11 @@ class DiskWatch:
             self._telling.tell(agent, networks)
 
     def written(self, plan: Plan, write_set: WriteSet) -> None:
-        """A row that disks depend on is another one now."""
+        """React to a committed transaction that may affect disks."""
         rows = self._context.state.cache.disks.values()
         keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
-        # Maintenance begins when the last VM has stopped, and a VM's own disk goes where the VM is;
-        # else VMs are none of a disk's business.
+        # VM rows matter only in two cases: maintenance starts when the last VM has stopped, and a
+        # dedicated disk follows its VM.
         heeds_vms = any(r.maintenance or group_disks.is_private(r) for r in rows)
         kinds = (*ROW_PREFIXES, "vm/") if heeds_vms else ROW_PREFIXES
         if rows and any(key == VIEW or key.startswith(kinds) for key in keys):
@@ -133,18 +138,18 @@ class DiskWatch:
             self._wake(NO_VOLUME if row is None else row.volume)
 
     def _wake(self, volume: VolumeName) -> None:
-        """VMs that wait for the volume may have a place now."""
+        """Reconcile the VMs that may have been waiting for the volume."""
         state = self._context.state
         for vm in queries.users_of(state, volume):
             row = state.cache.vms[vm]
             if row.on and (not row.live or group_disks.rows_of(state, row.spec)):
                 self._tending.reconcile(row)
 
-    # ---- one disk
+    # ---- per-disk reconciliation
 
     def _tend(self, row: DiskRow) -> None:
         if row.role is DiskRole.WITNESS:
-            return  # it has no owner; who holds it is a matter of votes
+            return  # no owner; the quorum code decides who holds it
         state, writer = self._context.state, self._context.writer
         if group_disks.is_private(row):
             self._look_for_stranded(row)
@@ -168,7 +173,7 @@ class DiskWatch:
             case DiskState.PENDING:
                 self._order_owner(agent, row)
             case DiskState.RELEASING if row.leaving and lives:
-                pass  # what is cleared afterwards aborts nothing
+                pass  # fence first: clearing the keys would not abort outstanding I/O
             case DiskState.RELEASING:
                 head = self._context.cluster, state.term, agent.incarnation
                 self._say(agent, row, ReleaseDisk(*head, row.id, row.epoch, row.leaving))
@@ -181,7 +186,7 @@ class DiskWatch:
             case DiskState.ONLINE if group_disks.is_spare(state, row):
                 writer.put(group_disks.GiveBack(row.id))
             case DiskState.ONLINE if not self._pace.has_said((agent.link, "own", row.id)):
-                # On a new link: a leader that was deposed since may have had it released.
+                # Resend on a new link: a deposed leader may have had the disk released.
                 self._order_owner(agent, row)
 
     def _fence(self, row: DiskRow, lives: tuple[FenceTarget, ...]) -> None:
@@ -206,7 +211,7 @@ class DiskWatch:
             self._context.writer.put(Own(row.id, avoid))
 
     def _look_for_stranded(self, row: DiskRow) -> None:
-        """A VM whose node cannot have its disk fails there, and so it can go where that can be."""
+        """Fail a VM whose node cannot bring its dedicated disk online, so that it can fail over."""
         now = self._context.state.now
         shunned = {n for n, until in self._shunned.get(row.id, {}).items() if until > now}
         vm = group_disks.stranded(self._context.state, row, shunned)
@@ -231,7 +236,7 @@ class DiskWatch:
         if self._pace.may_say((agent.link, "own", row.id), message, self._context.state.now):
             self._context.send(agent, message)
 
-    # ---- what agents say
+    # ---- agent reports
 
     def told(self, agent: Agent, said: StorageReport) -> None:
         writer = self._context.writer
@@ -286,7 +291,9 @@ class DiskWatch:
         self._context.writer.put(plan, urgent=True)
 
     def _lost(self, agent: Agent, disk: DiskId, reason: str) -> None:
-        """Its own word is enough: the target has refused it. It is fenced, and owns it no more."""
+        """Handle an agent's report that the target rejected its key: fence it, revoke the disk and
+        fail its VMs there.
+        """
         row = self._context.state.cache.disks.get(disk)
         self._drop_key(agent, disk)
         if row is None:
@@ -309,7 +316,7 @@ class DiskWatch:
 
 
 def _somebody_uses(state: CoreState) -> bool:
-    """A node still shows a volume or a key, though no disk is clustered."""
+    """Return whether any node still reports a volume or a key."""
     return any(
         agent.storage is not None
         and (agent.storage.volumes or any(status.key for status in agent.storage.disks))

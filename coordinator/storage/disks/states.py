@@ -1,4 +1,4 @@
-"""The states of a disk's resource: one table of what moves it from each to the next."""
+"""The state machine of a disk resource."""
 
 from dataclasses import replace
 
@@ -20,17 +20,17 @@ MOVES = {
     (DiskState.ONLINE, "lost"): DiskState.OFFLINE,
     (DiskState.RELEASING, "lost"): DiskState.OFFLINE,
 }
-"""What moves a disk from one state to another; whatever is not here changes nothing."""
+"""Maps (state, event) to the next state. Other combinations are ignored."""
 
 
 def moved(row: DiskRow, event: str) -> DiskRow | None:
-    """`row` in the state that follows; None if the event does not belong to its state."""
+    """Return `row` in its next state, or None if `event` is not valid in its current state."""
     state = MOVES.get((row.state, event))
     return None if state is None else replace(row, state=state)
 
 
 def as_available(row: DiskRow) -> DiskRow:
-    """`row` without a volume: a disk of Available Storage."""
+    """Return `row` as a disk in Available Storage, without a volume."""
     return replace(
         row,
         role=DiskRole.AVAILABLE,
@@ -43,7 +43,7 @@ def as_available(row: DiskRow) -> DiskRow:
 
 
 def owned_at(row: DiskRow | None, incarnation: Incarnation, epoch: Epoch) -> bool:
-    """`life` is the owner under this very epoch."""
+    """Return whether `incarnation` owns the disk at exactly `epoch`."""
     return (
         row is not None
         and row.is_served

@@ -1,8 +1,8 @@
-"""Files of VMs that were deleted: the owner of their volume is told until it says they are gone.
+"""Remove the files of deleted VMs, resending the request until the volume's owner confirms.
 
-What has still to go is kept with the VM's name, so another leader and another owner carry on.
-Orders and answers name the VM's last epoch, so that a late one does nothing to a newer VM of that
-name.
+Pending removals are stored under the VM's name, so they survive a change of leader or owner.
+Requests and replies carry the VM's last epoch, so a delayed one cannot affect a newer VM of the
+same name.
 """
 
 from dataclasses import dataclass, replace
@@ -24,37 +24,44 @@ from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
 
 ORDERS_MAX = 32
-"""So many VMs at once: the next ones follow when these are done."""
+"""Maximum number of VMs per disk whose files are being removed at once."""
 
 
 def disks_of(state: CoreState, spec: VmSpec) -> tuple[DiskId, ...]:
-    """Where a VM has files, by disks: their volumes may be renamed meanwhile."""
+    """Return the disks that hold the VM's files.
+
+    Disk ids are used because volumes can be renamed.
+    """
     rows = [queries.volume_row(state, volume) for volume in spec.volumes]
     return tuple(row.id for row in rows if row is not None and queries.has_files(row))
 
 
 def left_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
-    """The deleted VMs that have files on the disk, by name."""
+    """Return the deleted VMs that still have files on the disk, sorted by name."""
     found = (gone for gone in state.cache.deleted.values() if disk in gone.files)
     return sorted(found, key=lambda gone: gone.name)
 
 
 def check_gone(state: CoreState, earlier: DeletedRow) -> Declined | None:
-    """Why the name cannot be used again yet. A disk that is no volume any more keeps its files."""
+    """Return a refusal if a deleted VM's name cannot be reused yet.
+
+    Disks that are no longer volumes are ignored.
+    """
     rows = [state.cache.disks.get(disk) for disk in earlier.files]
     volumes = [row.volume for row in rows if row is not None and queries.has_files(row)]
     if not volumes:
         return None
     message = (
-        f"Files of an earlier VM {earlier.name!r} are still being removed from"
-        f" {', '.join(volumes)}: wait until they are gone, or choose another name."
+        f"Files of an earlier VM {earlier.name!r} are still being removed from "
+        f"{', '.join(volumes)}: wait until they are gone, or choose another name."
     )
     return Declined(409, "files-remain", message)
 
 
 def check_none_left(state: CoreState, row: DiskRow) -> Declined | None:
-    """Why the volume cannot be given back yet. On a disk that nobody sees nothing can be removed;
-    then the files stay there.
+    """Return a refusal if files of deleted VMs are still being removed from the volume.
+
+    If no node sees the disk, they cannot be removed and are left on it.
     """
     left = [gone.name for gone in left_on(state, row.id)]
     if not left or not queries.seen_by(state, row.id):
@@ -68,7 +75,7 @@ def check_none_left(state: CoreState, row: DiskRow) -> Declined | None:
 
 @dataclass(frozen=True, slots=True)
 class TakeFilesRemoved(InternalPlan):
-    """The owner has removed what the VM had on its disk, or found nothing of it there."""
+    """Record that the owner removed the VM's files from the disk, or found none."""
 
     disk: DiskId
     vm: VmName
@@ -88,7 +95,7 @@ class TakeFilesRemoved(InternalPlan):
 
 
 class Removals:
-    """Remembers only what it has said, and when."""
+    """Sends the removal requests. Only resend state is kept in memory."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -98,7 +105,7 @@ class Removals:
         self._pace.keep(links)
 
     def tell(self, owner: Agent, row: DiskRow) -> None:
-        """`owner` serves the volume: it is told of every VM that has files left there."""
+        """Ask the volume's owner to remove the files of deleted VMs."""
         state = self._context.state
         if row.state is not DiskState.ONLINE or not queries.has_files(row) or row.maintenance:
             return
@@ -109,7 +116,7 @@ class Removals:
                 self._context.send(owner, order)
 
     def told(self, agent: Agent, said: FilesRemoved) -> None:
-        """With a reason it was not done: it is asked again."""
+        """Record a successful removal. A failed one, which has a reason, is retried."""
         if not said.reason:
             done = said.disk, said.vm, said.vm_epoch, agent.incarnation, said.epoch
             self._context.writer.put(TakeFilesRemoved(*done))

@@ -1,4 +1,6 @@
-"""Whether a VM may have its files where it is asked for, and which nodes reach them."""
+"""Validate the location, paths and sizes of a VM's files, and find the nodes that can access
+them.
+"""
 
 import re
 
@@ -10,28 +12,29 @@ from protocol.names import NodeName, VmName, VmSpec
 
 SECTOR_BYTES = 512
 DISK_BYTES_MAX = 2040 * 1024**3
-"""Of a VHD, as the format has it."""
+"""Size limit of the VHD format."""
 
 PATH = re.compile(r"[A-Za-z0-9_.-]{1,64}(/[A-Za-z0-9_.-]{1,64}){0,7}")
 PATH_CHARS_MAX = 255
 
 
 def check_place(body: CreateVm) -> Declined | None:
-    """Why its files cannot be in all the places that the words of the request name at once."""
+    """Return a refusal if the request combines storage locations that exclude each other."""
     on_volume = bool(body.spec.home)
     if body.local and (body.spec.disks or on_volume):
         message = (
-            "A VM with a volume or a virtual disk is on shared storage: leave these out, or local."
+            "A VM with a volume or a virtual disk is on shared storage: omit either those or "
+            "--local."
         )
         return Declined(422, "local-with-volume", message)
     if body.disk and (body.local or on_volume):
-        message = "A VM's files are on a disk of its own or on a volume: name one of the two."
+        message = "A VM's files go either on a dedicated disk or on a volume: name only one."
         return Declined(422, "disk-and-volume", message)
     return None
 
 
 def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> Declined | None:
-    """Why a VM cannot be created with these files."""
+    """Return a refusal if a VM cannot be created with these files."""
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
         if row is None or not queries.is_csv(row):
@@ -47,20 +50,22 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
 
 
 def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
-    """Why its virtual disks cannot have these paths and sizes, on whatever volume."""
+    """Return a refusal if a virtual disk has an invalid path or size, or another VM uses the
+    path.
+    """
     for disk in spec.disks:
         parts = disk.path.split("/")
         proper = PATH.fullmatch(disk.path) and len(disk.path) <= PATH_CHARS_MAX
         if not proper or any(part in (".", "..") for part in parts):
             message = (
-                f"{disk.path[:80]!r} is no path on a volume (5950): write it without a slash in"
-                " front, such as sql01/disk1.vhd, in letters, digits, hyphens, underscores, dots."
+                f"Invalid path {disk.path[:80]!r} (5950): use a relative path such as "
+                "sql01/disk1.vhd, made of letters, digits, hyphens, underscores and dots."
             )
             return Declined(422, "bad-path", message)
         if disk.size_bytes % SECTOR_BYTES or not 0 < disk.size_bytes <= DISK_BYTES_MAX:
             message = (
-                f"A virtual disk cannot have {disk.size_bytes} bytes: it is a multiple of"
-                f" {SECTOR_BYTES}, up to {DISK_BYTES_MAX}."
+                f"Invalid virtual disk size {disk.size_bytes} bytes: expected a positive multiple "
+                f"of {SECTOR_BYTES}, up to {DISK_BYTES_MAX}."
             )
             return Declined(422, "bad-disk-size", message)
         if owner := _taken(state, vm, disk.volume, disk.path):
@@ -70,7 +75,10 @@ def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
 
 
 def _too_large(state: CoreState, spec: VmSpec) -> Declined | None:
-    """What could never be there. Whether it fits now is known only when its files are made."""
+    """Return a refusal if the disks exceed a volume's total size.
+
+    Free space is checked when the files are created.
+    """
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
         owner = (
@@ -80,8 +88,8 @@ def _too_large(state: CoreState, spec: VmSpec) -> Declined | None:
         wanted = sum(disk.size_bytes for disk in spec.disks if disk.volume == volume)
         if seen is not None and 0 < seen.size_bytes < wanted:
             message = (
-                f"The VM wants {wanted} bytes of {volume}, which has {seen.size_bytes} in all:"
-                " make its disks smaller, or name a larger volume."
+                f"The VM needs {wanted} bytes on {volume}, whose total size is {seen.size_bytes}: "
+                "make its disks smaller, or name a larger volume."
             )
             return Declined(409, "volume-too-small", message)
     return None
@@ -102,18 +110,18 @@ def _check_start(state: CoreState, spec: VmSpec) -> Declined | None:
 
 
 def without_volumes(state: CoreState, spec: VmSpec) -> set[NodeName]:
-    """The nodes that do not reach all the volumes that the VM has files on."""
+    """Return the nodes that cannot access all of the VM's volumes."""
     if not spec.volumes:
         return set()
     return {node for node in state.cache.nodes if not requirements.is_reached(state, node, spec)}
 
 
 def check_reached(state: CoreState, node: NodeName, spec: VmSpec) -> Declined | None:
-    """Why the VM cannot go to `node`, as far as its files are concerned."""
+    """Return a refusal if `node` cannot access the VM's files."""
     if not spec.volumes or requirements.is_reached(state, node, spec):
         return None
     message = (
-        f"Node {node} does not reach {', '.join(spec.volumes)} (5142), where the VM has files:"
-        " choose a node that does, or look at its paths to the storage."
+        f"Node {node} cannot access {', '.join(spec.volumes)} (5142), where the VM has files: "
+        "choose another node, or check its storage paths."
     )
     return Declined(409, "volume-not-reached", message)

@@ -1,7 +1,7 @@
-"""Ordinary clustered disks: each belongs to one VM's group, and is where that VM is.
+"""Dedicated (non-CSV) clustered disks, each of which belongs to one VM's group and follows that VM.
 
-Nobody but the VM's node mounts it. It comes before the VM when the VM starts somewhere, and moves
-at S10 of a live migration, while the guest stands still.
+Only the VM's node mounts the disk. It comes online before the VM starts. In a live migration it
+moves during switchover (S10), while the guest is paused.
 """
 
 from collections.abc import Container
@@ -24,7 +24,7 @@ def is_private(row: DiskRow) -> bool:
 
 
 def rows_of(state: CoreState, spec: VmSpec) -> list[DiskRow]:
-    """The disks of the VM's group."""
+    """Return the dedicated disks of the VM's group."""
     found = (queries.volume_row(state, volume) for volume in spec.volumes)
     return [row for row in found if row is not None and is_private(row)]
 
@@ -36,16 +36,17 @@ def vm_of(state: CoreState, row: DiskRow) -> VmRow | None:
 
 
 def open_attempt(state: CoreState, vm: VmRow) -> AttemptRow | None:
-    """The live migration that nobody has decided yet."""
+    """Return the VM's undecided live migration attempt, if any."""
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     return attempt if attempt is not None and attempt.decision is Decision.OPEN else None
 
 
 def place(state: CoreState, row: DiskRow, found: list[NodeName]) -> NodeName | None:
-    """Which of the nodes that could own the disk is to: the VM's. None while nobody is.
+    """Choose the disk's owner among the candidates, normally the VM's node. Return None if it must
+    wait.
 
-    A disk that was handed over stays with the target until the attempt is decided. If it is
-    aborted the VM's node is the source still, and so the disk goes back.
+    A disk that was handed over stays with the migration target until the attempt is decided. After
+    an abort the VM is still on the source, so the disk moves back.
     """
     vm = vm_of(state, row)
     if vm is None:
@@ -56,12 +57,14 @@ def place(state: CoreState, row: DiskRow, found: list[NodeName]) -> NodeName | N
     if vm.live:
         return vm.owner if vm.owner in found else None
     if vm.on and not vm.failed:
-        return None  # where it will run is decided first
+        return None  # wait for the VM's placement
     return _resting(row, vm.owner, found)
 
 
 def _resting(row: DiskRow, first: NodeName | None, found: list[NodeName]) -> NodeName | None:
-    """Of a disk that nobody runs from: rather where it is than anywhere else."""
+    """Choose the owner of a disk whose VM is not running: `first`, else the current owner, else any
+    candidate.
+    """
     for node in (first, row.owner, *found):
         if node in found:
             return node
@@ -74,7 +77,7 @@ def _handed_over(row: DiskRow, attempt: AttemptRow) -> bool:
 
 
 def follows(state: CoreState, row: DiskRow) -> NodeName | None:
-    """Where a disk that is online ought to go now; None if it is where it belongs."""
+    """Return the node that an online disk should move to, or None if it should stay."""
     if row.state is not DiskState.ONLINE or not fencing.may_move(state, row):
         return None
     found = [node for _, _, node in queries.candidates(state, row)]
@@ -83,7 +86,7 @@ def follows(state: CoreState, row: DiskRow) -> NodeName | None:
 
 
 def stranded(state: CoreState, row: DiskRow, shunned: Container[NodeName]) -> VmRow | None:
-    """The VM that was given to a node which cannot bring its disk online."""
+    """Return the disk's VM if it is assigned to a node that cannot bring the disk online."""
     vm = vm_of(state, row)
     if vm is None or not (vm.live and vm.on) or open_attempt(state, vm) is not None:
         return None
@@ -97,7 +100,7 @@ def stranded(state: CoreState, row: DiskRow, shunned: Container[NodeName]) -> Vm
 
 
 def is_spare(state: CoreState, row: DiskRow) -> bool:
-    """Its VM was deleted, and so were the VM's files."""
+    """Return whether the disk's VM was deleted and its files have been removed."""
     return (
         is_private(row)
         and row.state is DiskState.ONLINE
@@ -107,7 +110,7 @@ def is_spare(state: CoreState, row: DiskRow) -> bool:
 
 
 def is_ready(state: CoreState, vm: VmRow) -> bool:
-    """All disks of its group are online where it is to run, and mounted there."""
+    """Return whether all disks of the VM's group are online and mounted on its node."""
     for row in rows_of(state, vm.spec):
         access = queries.access_of(
             state.agents.by_incarnation(vm.owner, vm.owner_incarnation), row.id
@@ -121,7 +124,7 @@ def is_ready(state: CoreState, vm: VmRow) -> bool:
 
 
 def are_with(state: CoreState, vm: VmRow, attempt: AttemptRow) -> bool:
-    """The target has all disks of the group: the VM may be given to it."""
+    """Return whether the migration target owns all of the group's disks, as a commit requires."""
     return all(
         row.state is DiskState.ONLINE and row.owner_incarnation == attempt.target_incarnation
         for row in rows_of(state, vm.spec)
@@ -129,7 +132,9 @@ def are_with(state: CoreState, vm: VmRow, attempt: AttemptRow) -> bool:
 
 
 def way_back(state: CoreState, attempt: AttemptRow) -> str:
-    """What the record of an aborted attempt says of disks that the source has not any more."""
+    """Return a suffix for an abort reason that names the disks that must return to the source, if
+    any.
+    """
     vm = state.cache.vms.get(attempt.vm)
     away = [
         row.name
@@ -139,12 +144,12 @@ def way_back(state: CoreState, attempt: AttemptRow) -> str:
     if not away:
         return ""
     names = ", ".join(away)
-    return f"; {names} goes back to node {attempt.source}, and the guest stands still until then"
+    return f"; the guest stays paused until node {attempt.source} owns {names} again"
 
 
 @dataclass(frozen=True, slots=True)
 class Follow(InternalPlan):
-    """The disk goes where its VM is: who has it lets go first."""
+    """Start moving a disk to its VM's node. The current owner releases it first."""
 
     disk: DiskId
 
@@ -160,7 +165,9 @@ class Follow(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class HandOver(InternalPlan):
-    """S10: the guest stands still on the source, and the disks of its group go to the target."""
+    """Start moving the group's disks to the migration target while the guest is paused (switchover,
+    S10).
+    """
 
     attempt: AttemptId
 
@@ -184,7 +191,7 @@ class HandOver(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class GiveBack(InternalPlan):
-    """To Available Storage, once nothing of the VM is left on it. What else is there stays."""
+    """Return a disk to Available Storage once its VM's files are gone. Other content is kept."""
 
     disk: DiskId
 
@@ -215,4 +222,4 @@ def _leaving(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]
 
 def _note(row: DiskRow, node: NodeName) -> LogEntry:
     assert row.owner is not None, row.id
-    return entries.disk_moving(row.name, row.volume, row.owner, f"it goes to node {node}")
+    return entries.disk_moving(row.name, row.volume, row.owner, f"it is moving to node {node}")

@@ -1,4 +1,6 @@
-"""Files that moves of storage have left on volumes: their owners are told until these are gone."""
+"""Remove files orphaned by storage migrations, resending the request until the volume's owner
+confirms.
+"""
 
 from dataclasses import dataclass, replace
 from typing import Any
@@ -19,22 +21,24 @@ from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
 
 REST_S = 10.0
-"""Once they are gone: so long nothing of the VM comes to lie there, for an order to remove files
-may still be under way.
+"""How long after the removal the VM may not put files on that volume, as a removal request may
+still be in flight.
 """
 
 
 def puts(
     state: CoreState, vm: VmName, epoch: Epoch, volumes: tuple[VolumeName, ...]
 ) -> list[tuple[str, dict[str, Any]]]:
-    """What the VM has there under epochs up to this one is to go."""
+    """Return the writes that mark the VM's files on `volumes`, up to `epoch`, as orphaned."""
     rows = [queries.volume_row(state, volume) for volume in volumes]
     left = [OrphanedFilesRow(row.id, vm, epoch) for row in rows if row is not None]
     return [(orphaned_files_key(row.disk, row.vm), row.data()) for row in left]
 
 
 def check_none(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
-    """Why nothing of a VM of this name can be put there yet."""
+    """Return a refusal if orphaned files of a VM with this name are pending on one of its
+    volumes.
+    """
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
         if row is not None and f"{row.id}/{vm}" in state.cache.orphaned_files:
@@ -48,7 +52,7 @@ def check_none(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
 
 @dataclass(frozen=True, slots=True)
 class TakeGone(InternalPlan):
-    """The owner has removed them, or found nothing of them."""
+    """Record that the owner removed the orphaned files, or found none."""
 
     left: OrphanedFilesRow
     owner: Incarnation
@@ -72,7 +76,9 @@ class TakeGone(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class ForgetLeft(InternalPlan):
-    """Nothing is left of it, or nobody could remove it any more."""
+    """Delete the record of orphaned files after the grace period, or when the disk has left the
+    cluster.
+    """
 
     left: OrphanedFilesRow
 
@@ -83,7 +89,7 @@ class ForgetLeft(InternalPlan):
 
 
 class Leavings:
-    """Remembers only what it has said, and when."""
+    """Sends the removal requests. Only resend state is kept in memory."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -102,7 +108,9 @@ class Leavings:
                 self._ask(left)
 
     def _ask(self, left: OrphanedFilesRow) -> None:
-        """Not before the VM's node has left them."""
+        """Ask the owner to remove the files, but not before the VM's storage migration has
+        closed.
+        """
         state, row = self._context.state, self._context.state.cache.disks[left.disk]
         vm = state.cache.vms.get(left.vm)
         if (vm is not None and vm.is_moving_storage) or row.maintenance or not queries.is_csv(row):
@@ -116,7 +124,7 @@ class Leavings:
             self._context.send(owner, order)
 
     def told(self, agent: Agent, said: FilesRemoved) -> None:
-        """With a reason it was not done: it is asked again."""
+        """Record a successful removal. A failed one, which has a reason, is retried."""
         left = self._context.state.cache.orphaned_files.get(f"{said.disk}/{said.vm}")
         if left is not None and left.epoch == said.vm_epoch and not said.reason:
             self._context.writer.put(TakeGone(left, agent.incarnation, said.epoch))

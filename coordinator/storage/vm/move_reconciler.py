@@ -1,4 +1,6 @@
-"""Keeps each move of storage on its way: its node is told, its consent is taken to the store."""
+"""Drive storage migrations: send requests and decisions to the VM's node, and record its
+reports.
+"""
 
 from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
@@ -25,7 +27,10 @@ from protocol.names import Decision
 
 
 class MoveWatch:
-    """What it remembers is only what it has said, and how far copies are."""
+    """Reconciles open storage migrations.
+
+    Only resend state and copy progress are kept in memory.
+    """
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -33,7 +38,7 @@ class MoveWatch:
         self._leavings = Leavings(context)
 
     def tick(self, links: set[LinkId]) -> None:
-        """Comes with every ping of the leader."""
+        """Run the periodic work. Called at each leader ping."""
         self._pace.keep(links)
         self._leavings.forget_links(links)
         for vm in list(self._context.state.cache.vms.values()):
@@ -94,8 +99,9 @@ class MoveWatch:
                 writer.put(CloseMove(vm.name, said.move, agent.incarnation))
 
     def _undone(self, agent: Agent, vm: VmRow, said: MoveReport) -> None:
-        """The store, put back from a copy, knows nothing of it: the files are where the row says,
-        which is where they were.
+        """Abort a move that the store does not know, as after a database restore.
+
+        The files stay where the VM's row has them.
         """
         if isinstance(said, StorageMoveEnded):
             return
@@ -109,10 +115,10 @@ class MoveWatch:
 
 
 def _why_not(state: CoreState, vm: VmRow, move: StorageMove) -> str:
-    """Why it cannot come to a good end; empty while it may."""
+    """Return why the move must be aborted, or an empty string if it can continue."""
     if not belongs(vm, move):
-        return f"the VM does not run on node {vm.owner} under epoch {move.epoch} any more"
+        return f"the VM no longer runs on node {vm.owner} at epoch {move.epoch}"
     row = queries.volume_row(state, move.volume)
     if row is None or not queries.is_csv(row):
-        return f"{move.volume} is no shared volume any more"
+        return f"{move.volume} is no longer a shared volume"
     return f"{move.volume} is in maintenance mode" if row.maintenance else ""

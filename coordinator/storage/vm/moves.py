@@ -1,7 +1,6 @@
-"""Storage migration: the transactions that begin, decide and close a move of a VM's files.
+"""Storage migration: the transactions that open, decide and close a move of a VM's files.
 
-A move is a part of the VM's row, so whatever else happens to the VM happens before or after its
-decision, never beside it.
+The move is stored in the VM's row, so its decision is serialised with every other change to the VM.
 """
 
 from dataclasses import dataclass, replace
@@ -23,26 +22,26 @@ from protocol.names import Decision, Incarnation, Outcome, VmName, VmSpec, Volum
 from protocol.units import exact_size
 
 ROUND_BYTES = 64 * 1024
-"""What a file may need beside its content: its footer, its place in the tables."""
+"""Space allowed per file for its footer and table entries."""
 
 Puts = list[tuple[str, dict[str, Any]]]
 
 
 def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
-    """All files under the same paths on `volume`."""
+    """Return `spec` with all files on `volume`, under the same paths."""
     there = tuple(replace(disk, volume=volume) for disk in spec.disks)
     return replace(spec, disks=there, home=volume if spec.home else spec.home)
 
 
 def movers_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
-    """The VMs whose files are on their way to the volume."""
+    """Return the VMs whose files are being moved to the volume."""
     found = (vm for vm in state.cache.vms.values() if vm.move is not None and vm.is_moving_storage)
     return tuple(sorted(vm.name for vm in found if vm.move and vm.move.volume == volume))
 
 
 @dataclass(frozen=True, slots=True)
 class OpenMove(RequestPlan):
-    """The checks, and the move in the VM's row."""
+    """Validate a storage migration request and record the move in the VM's row."""
 
     request: RequestId
     vm: VmName
@@ -59,10 +58,10 @@ class OpenMove(RequestPlan):
             return queries.unknown_volume(core_state, self.volume)
         sources = requirements.rows_for(core_state, vm.spec)
         if not sources or not all(source and queries.is_csv(source) for source in sources):
-            message = f"VM {vm.name} has no files on shared volumes that could be moved."
+            message = f"VM {vm.name} has no files on shared volumes to move."
             return Declined(409, "no-files", message)
         if row.volume in vm.spec.volumes:
-            message = f"VM {vm.name} has its files on {row.volume} already: name another volume."
+            message = f"VM {vm.name} already has its files on {row.volume}: name another volume."
             return Declined(409, "same-volume", message)
         spec = moved_spec(vm.spec, row.volume)
         if refusal := _check_target(core_state, vm, row, spec):
@@ -86,7 +85,7 @@ class OpenMove(RequestPlan):
 
 def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declined | None:
     if why := requirements.why_waits(state, spec):
-        message = f"VM {vm.name} cannot have its files on {row.volume} now: {why}."
+        message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {why}."
         return Declined(409, "volume-offline", message)
     refusal = (
         files.check_reached(state, vm.owner, spec)
@@ -100,8 +99,8 @@ def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> De
     access = queries.access_of(owner, row.id)
     if access is not None and access.size_bytes and access.free_bytes < wanted:
         message = (
-            f"{row.volume} has {exact_size(access.free_bytes)} free and VM {vm.name} needs"
-            f" {exact_size(wanted)}: choose another volume or make room."
+            f"{row.volume} has {exact_size(access.free_bytes)} free, but VM {vm.name} needs "
+            f"{exact_size(wanted)}: choose another volume or free up space."
         )
         return Declined(409, "no-space", message)
     return None
@@ -109,7 +108,7 @@ def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> De
 
 @dataclass(frozen=True, slots=True)
 class SwitchMove(InternalPlan):
-    """open -> committed, and the VM's files are where the move has brought them, or neither."""
+    """Commit an open move and atomically point the VM at the copied files."""
 
     vm: VmName
     number: int
@@ -140,7 +139,10 @@ class SwitchMove(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class AbortMove(RequestPlan):
-    """open -> aborted: the files stay where they are. Without a number the one that is open."""
+    """Abort an open move; the VM keeps its original files.
+
+    Without `number`, abort whichever move is open.
+    """
 
     vm: VmName
     number: int | None
@@ -171,7 +173,7 @@ class AbortMove(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class CloseMove(InternalPlan):
-    """The node lives by the decision."""
+    """Close a move once the node has applied the decision."""
 
     vm: VmName
     number: int
@@ -196,18 +198,18 @@ def open_move(vm: VmRow | None, number: int | None) -> StorageMove | None:
 
 
 def belongs(vm: VmRow, move: StorageMove) -> bool:
-    """The VM is still with the life, and under the epoch, that move its files."""
+    """Return whether the VM still runs under the incarnation and epoch that started the move."""
     return vm.live and (vm.owner_incarnation, vm.epoch) == (move.incarnation, move.epoch)
 
 
 def cut_short(state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
-    """`vm` is taken from its owner: a move that is open stays undone, and none goes on."""
+    """Close the move of a VM that is losing its owner, aborting it first if it is still open."""
     move = vm.move
     if move is None or move.is_closed:
         return vm, [], []
     row, puts, log_entries = vm, Puts(), list[LogEntry]()
     if move.is_open:
-        reason = f"the VM does not run on node {vm.owner} any more"
+        reason = f"the VM no longer runs on node {vm.owner}"
         row, puts, log_entries = _aborted(state, vm, move, reason, cancelled=False)
     assert row.move is not None, vm.name
     return replace(row, move=replace(row.move, ended_at=state.wall)), puts, log_entries

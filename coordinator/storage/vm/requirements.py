@@ -1,4 +1,4 @@
-"""What a VM needs of shared storage before a node may be told to run it."""
+"""Storage preconditions for starting, placing and migrating a VM."""
 
 from coordinator.networks import switches
 from coordinator.preconditions import check_no_storage_move, check_vm_idle, source_unreachable
@@ -15,11 +15,11 @@ USABLE = (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
 
 
 def only_node(state: CoreState, vm: VmRow) -> NodeName | None:
-    """The one node that a VM stays on which is not highly available; None: it may be anywhere.
+    """Return the node that a VM is pinned to, or None if it is highly available.
 
-    Where there are shared volumes, what is not on shared storage belongs to its node alone. In a
-    cluster without any all VMs are as good as each other: they have no files at all. One whose
-    memory was saved on a node goes on there.
+    In a cluster with shared volumes, a VM that is not on shared storage is pinned to its node. In a
+    cluster without them VMs have no files and can run anywhere. A VM with saved memory is pinned to
+    the node that holds it.
     """
     if vm.spec.saved is not None and vm.spec.saved.node in state.cache.nodes:
         return vm.spec.saved.node
@@ -29,31 +29,31 @@ def only_node(state: CoreState, vm: VmRow) -> NodeName | None:
 
 
 def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
-    """Why no other node can be asked to take the VM."""
+    """Return a refusal if the VM is pinned to its node."""
     if only_node(state, vm) is None:
         return None
     if vm.spec.saved is not None:
         message = f"The memory of VM {vm.name} is saved on node {vm.owner}: start it there first."
         return Declined(409, "not-highly-available", message)
     message = (
-        f"VM {vm.name} is not on shared storage, so it is not highly available and stays on node"
-        f" {vm.owner}: create it on a shared volume to have it moved."
+        f"VM {vm.name} is not on shared storage, so it is not highly available and stays on node "
+        f"{vm.owner}: create it on a shared volume to make it movable."
     )
     return Declined(409, "not-highly-available", message)
 
 
 def rows_for(state: CoreState, spec: VmSpec) -> list[DiskRow | None]:
-    """The disk of each volume that the VM has files on; None for a volume that is not there."""
+    """Return the disk of each of the VM's volumes, with None for a volume that does not exist."""
     return [queries.volume_row(state, volume) for volume in spec.volumes]
 
 
 def keys_for(state: CoreState, spec: VmSpec) -> tuple[str, ...]:
-    """The rows that a decision about the VM rests on."""
+    """Return the keys of the VM's disks, for a transaction's read set."""
     return tuple(disk_key(row.id) for row in rows_for(state, spec) if row is not None)
 
 
 def why_waits(state: CoreState, spec: VmSpec) -> str:
-    """Why no node at all may start it now; empty if one may."""
+    """Return why storage prevents the VM from starting on any node, or an empty string."""
     for volume, row in zip(spec.volumes, rows_for(state, spec), strict=True):
         if row is None:
             return f"there is no shared volume {volume}, where it has files"
@@ -61,7 +61,7 @@ def why_waits(state: CoreState, spec: VmSpec) -> str:
             return f"{volume}, where it has files, is in maintenance mode"
         if out := fencing.departed(state, row):
             names = ", ".join(incarnation.incarnation for incarnation in out)
-            return f"{names} may still write to {volume}, and no node has removed that yet"
+            return f"{names} may still write to {volume}, because fencing has not completed"
         if not row.is_served and not group_disks.is_private(row):
             why = f": {row.reason}" if row.reason else ""
             return f"{volume}, where it has files, has no owner{why}"
@@ -69,13 +69,16 @@ def why_waits(state: CoreState, spec: VmSpec) -> str:
 
 
 def may_start(state: CoreState, spec: VmSpec) -> bool:
-    """Nobody who is out can write where its files are, and each shared volume has an owner."""
+    """Return whether all of the VM's volumes are fenced and out of maintenance, and each shared one
+    has an owner.
+    """
     return not spec.volumes or not why_waits(state, spec)
 
 
 def is_reached(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
-    """`node` says that it reaches every volume of the VM, at the owner of this very epoch; a disk
-    of the VM's own group it could own.
+    """Return whether `node` reports write access to each of the VM's volumes at the current epoch.
+
+    For a dedicated disk it is enough that the node could own it.
     """
     agent = state.agents.by_node(node)
     for row in rows_for(state, spec):
@@ -94,14 +97,14 @@ def is_reached(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
 
 
 def may_run(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
-    """It may be started on `node` now, as far as storage and its virtual switch are concerned."""
+    """Return whether storage and the virtual switch allow the VM to start on `node` now."""
     if not switches.has_switch(state, node, spec):
         return False
     return not spec.volumes or (may_start(state, spec) and is_reached(state, node, spec))
 
 
 def check_source(state: CoreState, vm: VmRow) -> Declined | None:
-    """Why `vm` cannot leave its node now."""
+    """Return a refusal if `vm` cannot migrate from its node now."""
     if not (vm.on and vm.live) or vm.failed:
         message = f"VM {vm.name} is off: start it before you migrate it."
         return Declined(409, "vm-off", message)
@@ -111,9 +114,11 @@ def check_source(state: CoreState, vm: VmRow) -> Declined | None:
     if owner is None or not state.may_own(vm.owner, owner.incarnation):
         return source_unreachable(vm)
     if not group_disks.is_ready(state, vm):
-        message = f"The disk of VM {vm.name} is not online on node {vm.owner} yet: wait for that."
+        message = (
+            f"The disk of VM {vm.name} is not online on node {vm.owner} yet: try again when it is."
+        )
         return Declined(409, "disk-pending", message)
     if not owner.is_online(vm.name, vm.epoch):
-        message = f"VM {vm.name} is not online yet: wait until it is before you migrate it."
+        message = f"VM {vm.name} is not online yet: wait for it to start before you migrate it."
         return Declined(409, "vm-pending", message)
     return None

@@ -1,0 +1,1 @@
+"""Cluster Shared Volumes: operator requests, settings, checks and events. Start with `plans`."""

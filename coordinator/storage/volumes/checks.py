@@ -1,4 +1,6 @@
-"""Checks of volumes that operators wait for: asked of the owner, answered when it has looked."""
+"""On-demand volume checks: the coordinator forwards the request to the owner and relays the
+result.
+"""
 
 from dataclasses import dataclass
 
@@ -29,7 +31,10 @@ class _Asked:
 
 @dataclass(frozen=True, slots=True)
 class AskCheck(RequestPlan):
-    """Writes nothing; that the store takes it shows that this coordinator leads still."""
+    """Validate a volume check request.
+
+    The empty transaction confirms that this coordinator still leads.
+    """
 
     request: RequestId
     volume: str
@@ -39,7 +44,7 @@ class AskCheck(RequestPlan):
         if row is None or not queries.is_csv(row):
             return queries.unknown_volume(core_state, self.volume)
         if _checker(core_state, row) is None:
-            message = f"Nobody serves {row.volume}, who could check it: wait until it is Online."
+            message = f"{row.volume} has no owner that can check it: wait until it is Online."
             return Declined(409, "volume-offline", message)
         return WriteSet()
 
@@ -51,7 +56,10 @@ def _checker(state: CoreState, row: DiskRow) -> Agent | None:
 
 
 class Checks:
-    """Nothing is written: who asked is answered, or told to ask again."""
+    """Checks in progress.
+
+    They are not stored: after a timeout or loss of leadership the caller must retry.
+    """
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -59,12 +67,12 @@ class Checks:
         self._last = 0
 
     def begin(self, request: RequestId, volume: str) -> None:
-        """The check was let through: its owner is asked."""
+        """Send a validated check request to the volume's owner."""
         state = self._context.state
         row = queries.by_name(state, volume)
         agent = None if row is None else _checker(state, row)
         if row is None or agent is None:
-            self._context.answer(request, Unknown(f"Nobody serves {volume} any more: ask again."))
+            self._context.answer(request, Unknown(f"{volume} no longer has an owner: try again."))
             return
         self._last += 1
         until = state.now + CHECK_MAX_S
@@ -98,12 +106,12 @@ class Checks:
         for check, asked in list(self._asked.items()):
             if now >= asked.until:
                 del self._asked[check]
-                message = f"The owner of {asked.volume} has not answered: ask again."
+                message = f"The owner of {asked.volume} did not respond: try again."
                 self._context.answer(asked.request, Unknown(message))
 
     def give_up(self) -> None:
         for asked in self._asked.values():
             self._context.answer(
-                asked.request, Unknown("The coordinator stopped leading: ask again.")
+                asked.request, Unknown("The coordinator lost leadership: try again.")
             )
         self._asked.clear()

@@ -1,4 +1,4 @@
-"""Turns what nodes report of disks and volumes into events, each told once."""
+"""Turn the nodes' disk and volume reports into deduplicated event log entries."""
 
 from collections.abc import Iterator
 
@@ -16,11 +16,14 @@ from protocol.names import Incarnation, VolumeName
 
 NOTES_MAX = 50
 MISSING_AFTER_S = 3.0
-"""A disk that is only just clustered, or a path that blinks, is not missing yet."""
+"""Debounce time before a disk is logged as missing; covers newly added disks and flapping paths."""
 
 
 class VolumeEvents:
-    """Remembers what was told of each node and disk; what is as it ought to be is as if told."""
+    """Tracks what was logged for each node and disk.
+
+    The healthy state is assumed at first and is not logged.
+    """
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
@@ -32,13 +35,13 @@ class VolumeEvents:
         self._told: set[tuple[Incarnation, str, str]] = set()
 
     def lost(self, row: DiskRow, agent: Agent, reason: str) -> None:
-        """1038, at once."""
+        """Log event 1038 (reservation lost) immediately, once per incarnation and disk."""
         if self._is_new(agent.incarnation, "lost", row.id):
             log_entry = entries.reservation_lost(row.name, agent.node, reason)
             self._context.writer.put(LogEvents((log_entry,)))
 
     def refused(self, agent: Agent, said: RequestRefused) -> None:
-        """9076, once for each stay of a VM on a node."""
+        """Log event 9076 (request refused), once per incarnation, VM and epoch."""
         if self._is_new(agent.incarnation, f"refused {said.epoch}", said.vm):
             log_entry = entries.request_refused(said.vm, agent.node, said.epoch, said.operation)
             self._context.writer.put(LogEvents((log_entry,)))
@@ -75,7 +78,9 @@ class VolumeEvents:
         yield told(root, agent.node, report.trouble_text)
 
     def _of_disk(self, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
-        """1034 once a disk has been missing for a while, 1035 for content that is broken."""
+        """Yield event 1034 for a disk missing for `MISSING_AFTER_S`, or 1035 for damaged
+        content.
+        """
         key, now = (agent.incarnation, row.id), self._context.state.now
         status = queries.status_of(agent, row.id)
         if status is not None:
@@ -90,7 +95,10 @@ class VolumeEvents:
             yield entries.disk_missing(row.name, agent.node)
 
     def _of_volume(self, state: CoreState, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
-        """5120, 5121, 5142 and that it is direct again; not for what an operator has set."""
+        """Yield an event when the access mode changes: 5120, 5121, 5142 or direct access restored.
+
+        Nothing is logged while an operator has set redirected access or maintenance mode.
+        """
         status = queries.access_of(agent, row.id)
         if status is None:
             return

@@ -1,4 +1,4 @@
-"""Which shared volume a new VM is proposed, if nobody has named one."""
+"""Choose a shared volume for a new VM whose request names none."""
 
 from dataclasses import replace
 
@@ -10,8 +10,10 @@ from protocol.names import VmSpec
 
 
 def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
-    """`spec` with its files on the volume that has the most room; as it is where one is named, or
-    the cluster has none.
+    """Return `spec` with its files on the volume that has the most free space.
+
+    `spec` is returned unchanged if it names a volume, or if it has no virtual disks and the cluster
+    has no volumes.
     """
     if spec.volumes:
         return spec
@@ -24,8 +26,8 @@ def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     if free < max(needed, 1):
         names = ", ".join(row.volume for row in rows)
         message = (
-            f"None of {names} is online with {needed} bytes free for the VM's files: wait, make"
-            " room, name a volume, or keep the VM off shared storage (local)."
+            f"None of {names} is online with {needed} bytes free for the VM's files: wait, free "
+            "up space, name a volume, or create the VM on local storage (--local)."
         )
         return Declined(409, "no-volume", message)
     there = tuple(replace(disk, volume=volume) for disk in spec.disks)
@@ -33,7 +35,9 @@ def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
 
 
 def free_bytes(state: CoreState, row: DiskRow) -> int:
-    """As its owner has it; nothing where a VM could not be made now."""
+    """Return the free space that the owner reports, or 0 if no VM can be created on the volume
+    now.
+    """
     if row.state is not DiskState.ONLINE or row.maintenance:
         return 0
     access = queries.access_of(
@@ -48,7 +52,7 @@ def _without(spec: VmSpec) -> VmSpec | Declined:
     if not spec.disks:
         return spec
     message = (
-        "A virtual disk is a file on a shared volume, and the cluster has none: add one first"
-        " (`csv add`)."
+        "A virtual disk is a file on a shared volume, and the cluster has none: add one first "
+        "(`csv add`)."
     )
     return Declined(422, "disk-without-volume", message)

@@ -1,4 +1,4 @@
-"""What operators ask of shared volumes: from Available Storage and back, names, redirection."""
+"""Operator requests for shared volumes: add, remove, rename and redirect."""
 
 from dataclasses import dataclass, replace
 
@@ -18,15 +18,15 @@ from protocol.disks import DiskContent, DiskRole
 from protocol.names import VolumeName
 
 SIZE_MIN_BYTES = 16 * 1024 * 1024
-"""Of a LUN that is to carry a volume: journal, tables and one file have to fit."""
+"""Smallest LUN that can hold a volume: the journal, the tables and one file must fit."""
 
 
 @dataclass(frozen=True, slots=True)
 class AddVolume(RequestPlan):
-    """Add-ClusterSharedVolume: a disk of Available Storage becomes a volume on all nodes.
+    """Add-ClusterSharedVolume: turn a disk in Available Storage into a volume on all nodes.
 
-    A blank disk is formatted; one that holds a volume of ours keeps it; over anything else only
-    with `force`.
+    A blank disk or former witness is formatted, and an existing hvlab volume is kept. Other content
+    is refused unless `force` is set, which always formats.
     """
 
     request: RequestId
@@ -71,40 +71,40 @@ class AddVolume(RequestPlan):
 
 
 def content_of(state: CoreState, row: DiskRow) -> DiskContent:
-    """What the disk's owner found on it."""
+    """Return the kind of content that the disk's owner found on it."""
     status = None if row.owner is None else queries.seen_by(state, row.id).get(row.owner)
     return DiskContent.UNKNOWN if status is None else status.content
 
 
 def new_label(state: CoreState, row: DiskRow) -> str:
-    """Of a volume that is to be made on the disk: no other has it, nor had."""
+    """Return a label for a new volume on the disk, unique across clusters, disks and epochs."""
     cluster = state.cache.cluster
     return f"{'' if cluster is None else cluster.id}.{row.number}.{row.epoch}"
 
 
 def unfit(state: CoreState, row: DiskRow, force: bool) -> Declined | None:
-    """Why the disk cannot carry a volume of ours."""
+    """Return a refusal if the disk cannot hold an hvlab volume."""
     if row.size_bytes < SIZE_MIN_BYTES:
         message = (
-            f"{row.name} has {row.size_bytes} bytes, and a volume needs {SIZE_MIN_BYTES}: take a"
-            " larger LUN (5964)."
+            f"{row.name} has {row.size_bytes} bytes, but a volume needs {SIZE_MIN_BYTES}: use a "
+            "larger LUN (5964)."
         )
         return Declined(409, "disk-too-small", message)
     content = content_of(state, row)
     if content is DiskContent.UNKNOWN:
-        message = f"Nobody has read {row.name} yet: wait a moment and ask again."
+        message = f"No node has read {row.name} yet: try again in a moment."
         return Declined(409, "disk-unread", message)
     if content in (DiskContent.FOREIGN, DiskContent.DAMAGED) and not force:
         message = (
-            f"{row.name} holds {content.value} (5964): what is there would be lost. Say --force"
-            " to `csv add` to format it all the same."
+            f"{row.name} holds {content.value} (5964), and formatting would destroy it. Pass "
+            "--force to `csv add` to format it anyway."
         )
         return Declined(409, "disk-not-blank", message)
     return None
 
 
 def free_name(state: CoreState) -> VolumeName:
-    """The next number behind all that there are."""
+    """Return `VolumeN` with the lowest unused N."""
     taken = {row.volume.lower() for row in state.cache.disks.values()}
     number = next(n for n in range(1, len(taken) + 2) if f"volume{n}" not in taken)
     return VolumeName(f"Volume{number}")
@@ -120,14 +120,14 @@ def _used(state: CoreState, row: DiskRow) -> Declined | None:
     if not users:
         return None
     message = (
-        f"{row.volume} has files of {', '.join(users)} (5947): move or delete these VMs first."
+        f"{row.volume} holds files of {', '.join(users)} (5947): move or delete these VMs first."
     )
     return Declined(409, "volume-in-use", message)
 
 
 @dataclass(frozen=True, slots=True)
 class RemoveVolume(RequestPlan):
-    """Remove-ClusterSharedVolume: back to Available Storage, once no VM has files there."""
+    """Remove-ClusterSharedVolume: return a volume without VM files to Available Storage."""
 
     request: RequestId
     volume: str
@@ -150,7 +150,7 @@ class RemoveVolume(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class RenameVolume(RequestPlan):
-    """Another folder for the volume, on all nodes."""
+    """Rename the volume's folder on all nodes."""
 
     request: RequestId
     volume: str
@@ -161,11 +161,11 @@ class RenameVolume(RequestPlan):
         if isinstance(row, Declined):
             return row
         if not FOLDER.fullmatch(self.name):
-            message = f"{self.name[:80]!r} is no name for a volume: {PROPER}"
+            message = f"Invalid volume name {self.name[:80]!r}: {PROPER}"
             return Declined(422, "bad-name", message)
         others = {r.volume.lower() for r in core_state.cache.disks.values() if r.id != row.id}
         if self.name.lower() in others or self.name == row.volume:
-            message = f"A volume {self.name!r} exists already: choose another name."
+            message = f"A volume named {self.name!r} already exists: choose another name."
             return Declined(409, "volume-exists", message)
         if refusal := _used(core_state, row):
             return refusal
@@ -181,7 +181,7 @@ class RenameVolume(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class SetRedirected(RequestPlan):
-    """Turn redirected access on or off: for all nodes but the owner."""
+    """Turn redirected access on or off for all nodes except the owner."""
 
     request: RequestId
     volume: str
@@ -192,7 +192,7 @@ class SetRedirected(RequestPlan):
         if isinstance(row, Declined):
             return row
         if row.redirected == self.on:
-            message = f"Redirected access of {row.volume} is {'on' if self.on else 'off'} already."
+            message = f"Redirected access is already {'on' if self.on else 'off'} for {row.volume}."
             return Declined(409, "as-it-was", message)
         log_entry = entries.redirection_set(row.name, row.volume, self.on)
         changed = replace(row, redirected=self.on)

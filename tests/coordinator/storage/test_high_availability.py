@@ -44,7 +44,7 @@ def test_to_move_it_is_refused_with_one_sentence(request_: Request) -> None:
     assert (refusal.status, refusal.code) == (409, "not-highly-available")
     assert refusal.message == (
         "VM sql01 is not on shared storage, so it is not highly available and stays on node a:"
-        " create it on a shared volume to have it moved."
+        " create it on a shared volume to make it movable."
     )
     assert world.vm("sql01")["node"] == "a"
 
@@ -68,7 +68,8 @@ def test_its_nodes_death_is_its_end_until_the_node_is_back() -> None:
     row = world.row("vm/sql01")
     assert (row["owner"], row["live"]) == ("a", False)
     assert row["waiting"] == (
-        "it is not on shared storage, so only node a can run it, and cannot now"
+        "it is not on shared storage, so only node a can run it,"
+        " and that node is currently unable to"
     )
     world["a"].reborn()
     world.all_hear_all()

@@ -87,7 +87,7 @@ def test_it_is_nothing_else_meanwhile() -> None:
     ):
         refusal = world.ask(request)
         assert isinstance(refusal, Declined), request
-        assert "it is Witness" in refusal.message
+        assert "its role is Witness" in refusal.message
     assert isinstance(world.ask(MoveClusterDisk("Cluster Disk 1", None)), Declined)
     assert isinstance(world.ask(AddClusterDisk(first)), Declined)
 
@@ -147,7 +147,7 @@ def test_a_disk_that_is_not_in_the_cluster_gets_a_row_when_it_is_the_witness() -
         (DiskContent.FOREIGN, 1 << 30, "which a witness would destroy"),
         (DiskContent.OURS, 1 << 30, "which a witness would destroy"),
         (DiskContent.DAMAGED, 1 << 30, "which a witness would destroy"),
-        (DiskContent.BLANK, WITNESS_BYTES_MIN - 4096, "take a larger LUN"),
+        (DiskContent.BLANK, WITNESS_BYTES_MIN - 4096, "use a larger LUN"),
     ],
 )
 def test_a_disk_that_holds_something_or_is_too_small_is_refused(
@@ -170,10 +170,10 @@ def test_what_is_no_disk_that_could_be_a_witness_is_refused() -> None:
     world, san, first = shared()
 
     for path, kind, says in (
-        ("Cluster Disk 1", DISK, "a disk of its own (5928)"),
+        ("Cluster Disk 1", DISK, "a dedicated disk (5928)"),
         ("Cluster Disk 9", DISK, "no disk 'Cluster Disk 9'"),
-        (f"lun:{first}", WitnessKind.SHARE, "wants the path of a folder"),
-        ("Cluster Disk 2", WitnessKind.SHARE, "full path of a folder"),
+        (f"lun:{first}", WitnessKind.SHARE, "needs the path of a folder"),
+        ("Cluster Disk 2", WitnessKind.SHARE, "absolute path of a folder"),
     ):
         refusal = world.ask(chosen(path, kind))
         assert isinstance(refusal, Declined), path
@@ -192,7 +192,7 @@ def test_a_disk_that_one_node_does_not_see_is_refused() -> None:
     refusal = world.ask(chosen(f"lun:{strange}"))
 
     assert isinstance(refusal, Declined)
-    assert "is not seen by b, c" in refusal.message
+    assert "is not visible to b, c" in refusal.message
 
 
 def test_a_new_cluster_has_it_before_any_node_has_told_of_its_disks() -> None:

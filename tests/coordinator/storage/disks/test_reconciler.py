@@ -57,7 +57,7 @@ def test_a_disk_that_one_node_does_not_see_is_not_clustered() -> None:
     refusal = world.ask(AddClusterDisk(disk))
     assert isinstance(refusal, Declined)
     assert (refusal.status, refusal.code) == (409, "disk-not-shared")
-    assert "not seen by c" in refusal.message
+    assert "not visible to c" in refusal.message
 
 
 def test_nobody_is_granted_a_disk_before_the_row_says_that_it_registered() -> None:

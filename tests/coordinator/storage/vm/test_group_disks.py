@@ -289,7 +289,7 @@ def test_an_attempt_that_ends_after_the_move_brings_the_disk_back_and_says_so(wh
 
     assert where(world, disk) == ("a", "a")
     assert owners_on(san, disk) == ["a-1"]
-    assert "Cluster Disk 1 goes back to node a" in world.attempt(1)["reason"]
+    assert "until node a owns Cluster Disk 1 again" in world.attempt(1)["reason"]
     assert world.running() == {"a": ["sql01"], "b": [], "c": []}
 
 

@@ -220,7 +220,8 @@ def test_a_move_and_a_live_migration_exclude_each_other() -> None:
     assert isinstance(refused, Declined)
     assert (refused.code, refused.message) == (
         "vm-storage-moving",
-        "The files of VM sql01 are being moved to Volume2: cancel that or wait for its end.",
+        "The files of VM sql01 are being moved to Volume2:"
+        " cancel the move or wait for it to finish.",
     )
     again = world.ask(MoveVmStorage(SQL, "Volume2"))
     assert isinstance(again, Declined)

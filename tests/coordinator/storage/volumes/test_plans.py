@@ -45,7 +45,7 @@ def test_shared_volumes_are_enabled_once_and_the_second_time_is_harmless() -> No
     assert world.events().count(9068) == 1
     refusal = world.ask(SetProperty("EnableSharedVolumes", "Disabled"))
     assert isinstance(refusal, Declined)
-    assert "cannot be disabled (5947)" in refusal.message
+    assert "cannot be disabled once enabled (5947)" in refusal.message
 
 
 def test_a_volume_is_on_every_node_under_the_same_name_and_epoch() -> None:
@@ -194,7 +194,7 @@ def test_a_check_is_answered_by_the_owner_or_not_at_all() -> None:
     assert world.ask(CheckSharedVolume("Volume1")) is None
     assert isinstance(world.ask(CheckSharedVolume("Volume7")), Declined)
     world.after(30)
-    assert any("has not answered" in getattr(a, "message", "") for a in world.answers.values())
+    assert any("did not respond" in getattr(a, "message", "") for a in world.answers.values())
 
 
 def test_what_nodes_report_becomes_events_once() -> None:
