@@ -193,14 +193,14 @@ class SimRecorder:
         for node, machine in cluster.machines.items():
             state, disk = _process_state([machine.agent]), machine.disk
             self._write_if_changed(
-                Program, node, state=state, term=disk.highest_term, view=disk.view
+                Program, node, does=state, term=disk.highest_term, view=disk.view
             )
         coordinators = cluster.coordinators.values()
         # One running coordinator is enough: the other is a standby.
         self._write_if_changed(
             Program,
             "coordinator",
-            state=_process_state([coordinator.process for coordinator in coordinators]),
+            does=_process_state([coordinator.process for coordinator in coordinators]),
         )
         fault_count += sum(coordinator.store.is_in_outage for coordinator in coordinators)
         for path, witness in cluster.witnesses.items():
