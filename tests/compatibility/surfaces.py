@@ -38,7 +38,10 @@ from lab.errors import (
     UnknownFabric,
     UnknownNode,
 )
-from lab.matrix.rows import ROWS
+from lab.faults.catalog import CATALOG
+from lab.matrix.cell_runner import CellResult, Verdict
+from lab.matrix.cells import CELLS
+from lab.matrix.report import to_json
 from lab.scenarios.execution import Diverged
 from lab.scenarios.live.triggers import TriggerMissed
 from lab.simulation.faults.catalog import FAULTS
@@ -224,9 +227,16 @@ def record_lines():
 
 
 def simulated_faults():
-    yield from (f"sim: {name}" for name in FAULTS)
-    yield from (f"sim --storage: {name}" for name in STORAGE_FAULTS)
-    yield from (f"sim --matrix: {name}" for name in ROWS)
+    """Programs see a fault under its `simulation_id`: the `fault` of `sim --matrix --json`."""
+    yield from (f"sim: {CATALOG[name].simulation_id}" for name in FAULTS)
+    for name in STORAGE_FAULTS:
+        # In 0.1.0 the table of `sim --storage` had this label for the matrix's "orphans sleep".
+        label = "kill frozen" if name == "kill-paused-node" else CATALOG[name].simulation_id
+        yield f"sim --storage: {label}"
+    report = to_json([CellResult(cell, Verdict.KEPT, "", "", 0.0) for cell in CELLS])
+    for cell in (*report["cells"], *report["cannot_be"]):
+        duration = f", {cell['lasts_s']:g} s" if cell["lasts_s"] else ""
+        yield f"sim --matrix: {cell['actor']}: {cell['fault']}{duration}"
 
 
 def cmdlets():

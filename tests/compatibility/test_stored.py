@@ -68,7 +68,7 @@ def stored_rows(path):
 def written_again(book):
     """Every row as this version would store it after reading it."""
     rows = database.export_rows(book)
-    rows |= {f"left/{key}": row.data() for key, row in book.left.items()}
+    rows |= {f"left/{key}": row.data() for key, row in book.orphaned_files.items()}
     return rows | {f"validation/{key:06d}": row.data for key, row in book.validations.items()}
 
 

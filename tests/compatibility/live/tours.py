@@ -228,14 +228,26 @@ def _networks_and_faults(cli):
 
 
 def _nodes(cli):
+    """Drain two VMs, so that the output has a complete record of a migration.
+
+    `drain` returns when the last VM has a new owner, which can be before that migration has
+    reported its blackout. A node runs one migration at a time, so the first one has ended by then.
+    """
     run_all(
         cli,
-        """
+        f"""
+        vm create b {SMALL} --node node2
         node list
         node show node1
         node rate node1 400MB/s
         node pause node3
         drain node2
+        """,
+    )
+    cli.until("vm list", lambda vms: all(vm["attempt"] is None for vm in vms))
+    run_all(
+        cli,
+        """
         resume node3
         node resume node2
         vm stop web
