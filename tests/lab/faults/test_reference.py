@@ -1,0 +1,109 @@
+"""docs/reference/faults.md lists every fault, role and alias of the code."""
+
+from pathlib import Path
+
+import pytest
+import typer
+
+from lab.__main__ import program
+from lab.faults.catalog import CATALOG
+from lab.faults.live import LIVE_FAULTS, TargetKind
+from lab.faults.roles import ROLES
+from lab.scenarios import aliases
+from lab.simulation.faults.catalog import FAULTS
+from lab.simulation.faults.storage import STORAGE_FAULTS
+
+PAGE = (Path(__file__).parents[3] / "docs/reference/faults.md").read_text()
+TARGETS = {TargetKind.NODE: "node", TargetKind.PROGRAM: "program", TargetKind.ALL: "yes"}
+
+
+def table(heading):
+    """Return the rows under a heading by their first cell, without backticks or header rows."""
+    level = heading.split()[0]
+    section = PAGE.split(f"\n{heading}\n")[1].split(f"\n{level} ")[0]
+    lines = section.replace("`", "").splitlines()
+    rows = [
+        line.strip("| ").split(" | ")
+        for line, following in zip(lines, [*lines[1:], ""], strict=True)
+        if line.startswith("| ") and not following.startswith("|-")
+    ]
+    return {first: rest for first, *rest in rows}
+
+
+def pairs(heading):
+    return {first: second for first, (second,) in table(heading).items()}
+
+
+@pytest.fixture(scope="module")
+def subcommands():
+    return typer.main.get_command(program()).commands["fault"].commands
+
+
+def test_catalogue_lists_every_fault_and_where_it_is_available():
+    expected = {}
+    for name, fault in CATALOG.items():
+        modes = {
+            "seeds": name in FAULTS,
+            "storage": name in STORAGE_FAULTS,
+            "matrix": bool(fault.simulation_id),
+        }
+        expected[name] = [
+            fault.summary,
+            TARGETS[LIVE_FAULTS[name].target_kind] if name in LIVE_FAULTS else "-",
+            fault.script or "-",
+            ", ".join(mode for mode, has_fault in modes.items() if has_fault) or "-",
+        ]
+
+    listed = {name: cells for name, cells in table("## Catalogue").items() if len(cells) > 1}
+
+    assert listed == expected
+
+
+def test_roles_and_requirements_are_listed():
+    rows = pairs("## Timed faults on a running lab")
+    with_needs = {name for cell in rows.keys() - ROLES.keys() for name in cell.split(", ")}
+
+    assert ROLES.items() <= rows.items()
+    assert with_needs == {name for name, fault in LIVE_FAULTS.items() if fault.needs}
+
+
+def test_every_subcommand_is_listed(subcommands):
+    rows = table("## Lasting faults on a running lab")
+    listed = {name for cell in rows for name in cell.split(", ")}
+    listed |= {undo.split()[0] for _, undo in rows.values()}
+
+    assert listed | {"inject"} == {name for name, one in subcommands.items() if not one.hidden}
+
+
+def test_subcommand_and_option_aliases_are_listed(subcommands):
+    names = {one.help: name for name, one in subcommands.items() if not one.hidden}
+    expected = {name: names[one.help] for name, one in subcommands.items() if one.hidden}
+    for command in subcommands.values():
+        for option in command.params:
+            expected |= dict.fromkeys(option.opts[1:], option.opts[0])
+
+    assert pairs("### Aliases of `hvlab fault` subcommands and options") == expected
+
+
+def test_inject_aliases_are_listed():
+    expected = {fault.alias: name for name, fault in CATALOG.items() if fault.alias}
+
+    assert pairs("### Aliases in `hvlab fault inject`") == expected
+
+
+def test_script_aliases_are_listed():
+    expected = aliases.OLD_VERBS | aliases.SYNONYMS | aliases.SHORTHANDS | {"anywhere": "any-node"}
+    for prefix, names in (("with", aliases.OLD_SETTINGS), ("with noise", aliases.OLD_NOISE_VALUES)):
+        expected |= {f"{prefix} {old}": f"{prefix} {new}" for old, new in names.items()}
+
+    assert pairs("### Aliases in scenario scripts") == expected
+
+
+def test_matrix_identifiers_are_listed():
+    expected = {
+        fault.simulation_id: name
+        for name, fault in CATALOG.items()
+        if fault.simulation_id not in ("", name)
+    }
+
+    assert pairs("### Identifiers in matrix JSON") == expected
