@@ -50,7 +50,7 @@ def test_no_route_is_listed_twice() -> None:
 
 
 def test_every_code_on_the_page_is_one_that_the_code_gives() -> None:
-    said = re.findall(r"^\| (\d{3} `.*?) \|", PAGE[PAGE.index("## Refusals") :], re.MULTILINE)
+    said = re.findall(r"^\| (\d{3} `.*?) \|", PAGE[PAGE.index("## Error codes") :], re.MULTILINE)
     codes = {code for cell in said for code in re.findall(r"`([a-z-]+)`", cell)}
     sources = "".join(path.read_text() for path in (ROOT / "coordinator").rglob("*.py"))
 
