@@ -1,4 +1,4 @@
-"""Prints docs/reference/guide-claims.md anew: `python -m tests.guide`."""
+"""Regenerates docs/reference/guide-claims.md: `python -m tests.guide`."""
 
 from tests.guide.claims import DOCUMENT, document
 

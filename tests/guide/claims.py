@@ -1,4 +1,4 @@
-"""What the live migration guide claims, with the tests that show it here; as a document, too."""
+"""Loads the claims of the live migration guide and renders them as a Markdown page."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,33 +10,34 @@ ROOT = Path(__file__).parents[2]
 CLAIMS = Path(__file__).with_name("claims.yaml")
 DOCUMENT = ROOT / "docs/reference/guide-claims.md"
 HEAD = """\
-# The claims of the guide
+# Claims of the live migration guide
 
-Each sentence of the live migration guide for Hyper-V Server 2008 R2 that claims something (what
-happens, what is needed, what is advised, what one sees) has a line here, in our words and in the
-guide's order, with the tests that show it, or with the reason why nothing can. One test goes
-through all of the guide on a lab: [the guide, played](guide.md).
+This page maps each claim in the live migration guide for Hyper-V Server 2008 R2 to the tests that
+demonstrate it in hvlab, or gives the reason why it cannot be tested. A claim is any stated
+behaviour, requirement, recommendation or visible result. Claims are paraphrased and follow the
+guide's order. One test runs [the whole guide](../tutorial/live-migration-guide.md) on a lab.
 
-This page is printed from `tests/guide/claims.yaml` by `python -m tests.guide`. Tests hold that it
-is up to date, and that every test is there (`tests/guide/test_claims.py`).
+Do not edit this page: `python -m tests.guide` generates it from `tests/guide/claims.yaml`.
+`tests/guide/test_claims.py` checks that it is up to date and that every listed test exists.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """`number` counts within the section of the guide. It has `tests` by their ids, or else `none`:
-    why nothing can show it.
+    """One claim, numbered as SECTION.POSITION.
+
+    It has either `tests` (pytest node ids) or `none`, the reason why it cannot be tested.
     """
 
     section: str
     number: str
-    says: str
+    text: str
     tests: tuple[str, ...] = ()
     none: str = ""
 
 
 def claims() -> Iterator[Claim]:
-    """All of them, in the guide's order."""
+    """Yield all claims in the guide's order."""
     sections = yaml.safe_load(CLAIMS.read_text(encoding="utf-8"))
     for place, (section, rows) in enumerate(sections.items(), start=1):
         for count, row in enumerate(rows, start=1):
@@ -45,12 +46,12 @@ def claims() -> Iterator[Claim]:
 
 
 def document() -> str:
-    """docs/reference/guide-claims.md as it ought to be."""
+    """Return the expected content of docs/reference/guide-claims.md."""
     lines, section = [HEAD], ""
     for claim in claims():
         if claim.section != section:
             section = claim.section
-            lines.append(f"\n## {section}\n\n| | claim | shown by |\n|---|---|---|\n")
+            lines.append(f"\n## {section}\n\n| no. | claim | tests |\n|---|---|---|\n")
         shown = "<br>".join(f"`{test}`" for test in claim.tests)
-        lines.append(f"| {claim.number} | {claim.says} | {shown or f'nothing: {claim.none}'} |\n")
+        lines.append(f"| {claim.number} | {claim.text} | {shown or f'None. {claim.none}'} |\n")
     return "".join(lines)

@@ -1,7 +1,7 @@
-"""A document whose blocks are a session at a terminal, and what comes of typing it anew.
+"""Replays the terminal transcript in a Markdown page and compares the output.
 
-In blocks of `console` a line with a prompt is typed; what stands below it is the answer. In that
-`...` is anything within a line, and a line of it any lines.
+In a `console` block, a line with a prompt is a command and the lines below it are the expected
+output. There, `...` matches any text within a line, or any number of lines if it stands alone.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ WIDTH = 110
 
 @dataclass(frozen=True, slots=True)
 class Typed:
-    """A line of a document, and what it says is answered."""
+    """A command from the page and its expected output."""
 
     section: str
     prompt: str
@@ -41,7 +41,7 @@ class Typed:
 
     @property
     def replies(self) -> str:
-        """What is typed where the command asks back, as its answer shows it."""
+        """The input for the command's prompts, taken from its expected output."""
         return "".join(f"{reply}\n" for reply in QUESTION.findall(self.answer))
 
 
@@ -60,7 +60,7 @@ def typed(text: str) -> Iterator[Typed]:
 
 
 def fits(expected: str, answer: str) -> bool:
-    """Whether the answer is as the document has it."""
+    """Return whether the output matches the expected text."""
     pattern = "".join(
         r"(?:.*\n)*?" if line == "..." else re.escape(line).replace(r"\.\.\.", ".*") + r"\n"
         for line in clean(expected).splitlines()
@@ -69,12 +69,12 @@ def fits(expected: str, answer: str) -> bool:
 
 
 def clean(said: str) -> str:
-    """Without what nobody sees: empty lines, and spaces at the end of others."""
+    """Remove empty lines and trailing spaces."""
     return "".join(f"{line.rstrip()}\n" for line in said.splitlines() if line.strip())
 
 
 class Typist(LiveSession):
-    """Types what the document has for this session of the shell, and keeps what is answered."""
+    """Feeds the page's commands to one PowerShell session and records the output."""
 
     lines: deque[Typed]
     answers: list[tuple[Typed, str]]
@@ -90,7 +90,7 @@ class Typist(LiveSession):
         return now.line
 
     def turn_over(self) -> None:
-        """All that was printed since belongs to the line before."""
+        """Attribute the buffered output to the previous command."""
         if self.answers:
             now, said = self.answers.pop()
             self.answers.append((now, said + clean(self.paper.getvalue())))
@@ -100,7 +100,7 @@ class Typist(LiveSession):
 
 @contextlib.contextmanager
 def typing(replies: str) -> Iterator[None]:
-    """Who reads the input of this process finds these there."""
+    """Provide `replies` as this process's stdin during the block."""
     before, sys.stdin = sys.stdin, io.StringIO(replies)
     try:
         yield
@@ -109,14 +109,14 @@ def typing(replies: str) -> Iterator[None]:
 
 
 class Terminal:
-    """Types a document from its first line to its last, on a lab of its own."""
+    """Runs all commands of a page on a dedicated lab."""
 
     def __init__(self, cli: Cli) -> None:
         self.cli = cli
         self.behind: list[subprocess.Popen[str]] = []
 
     def play(self, text: str) -> Iterator[tuple[Typed, str]]:
-        """Each line with its answer, up to the first that is answered otherwise."""
+        """Yield each command with its output, stopping after the first mismatch."""
         lines = deque(typed(text))
         while lines:
             now = lines.popleft()
@@ -129,7 +129,7 @@ class Terminal:
                 return
 
     def answer(self, now: Typed) -> str:
-        """What goes on behind is a process of its own, as at every terminal."""
+        """Run a command and return its output. A trailing `&` starts a background process."""
         if now.line == "wait":
             return "".join(one.communicate(timeout=WITHIN_S)[0] for one in self.behind)
         _, *words = shlex.split(now.line)
@@ -140,7 +140,7 @@ class Terminal:
         return err + out
 
     def begin(self, words: Sequence[str]) -> str:
-        """The first line that a command says which goes on behind: it is under way then."""
+        """Start a background command and return its first line, which shows that it is running."""
         process = subprocess.Popen(
             self.cli.argv(*words),
             cwd=ROOT,
@@ -154,7 +154,7 @@ class Terminal:
         return process.stdout.readline()
 
     def converse(self, lines: deque[Typed]) -> Sequence[tuple[Typed, str]]:
-        """One session of the shell; it ends where the document goes on elsewhere."""
+        """Run one PowerShell session, up to the page's next `$` prompt."""
         (lab,) = self.cli.home.labs()
         paper = io.StringIO()
         console = rich.console.Console(file=paper, width=WIDTH)
