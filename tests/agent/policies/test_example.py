@@ -1,4 +1,4 @@
-"""The example of docs/reference/policies.md, loaded as a node loads it and run."""
+"""The example of docs/how-to/write-a-policy.md, loaded as a node loads it and run."""
 
 import re
 from pathlib import Path
@@ -9,11 +9,11 @@ from agent.policies import PolicyRegistry, Stop
 from agent.policies.io.loader import load_policies
 from tests.agent.policies.dirtying import Guest, migrate
 
-DOCUMENT = Path(__file__).parents[3] / "docs/reference/policies.md"
+DOCUMENT = Path(__file__).parents[3] / "docs/how-to/write-a-policy.md"
 
 
 @pytest.fixture
-def shelf(tmp_path: Path) -> PolicyRegistry:
+def registry(tmp_path: Path) -> PolicyRegistry:
     (code,) = re.findall(r"^```python\n(.*?)^```", DOCUMENT.read_text(), re.MULTILINE | re.DOTALL)
     assert len([line for line in code.splitlines() if line.strip()]) <= 30
     path = tmp_path / "stalled.py"
@@ -21,14 +21,16 @@ def shelf(tmp_path: Path) -> PolicyRegistry:
     return load_policies([path])
 
 
-@pytest.mark.parametrize(("ratio", "says"), [(0.3, "that is little"), (3.0, "it pays no more")])
+@pytest.mark.parametrize(
+    ("ratio", "says"), [(0.3, "fit the downtime target"), (3.0, "Pre-copy stalled")]
+)
 def test_the_documented_example_ends_migrations(
-    shelf: PolicyRegistry, ratio: float, says: str
+    registry: PolicyRegistry, ratio: float, says: str
 ) -> None:
-    trip = migrate(
-        shelf.find("lab.stalled:pays=0.9"), Guest(1 << 16, 1 << 14, ratio * 118e6), 118e6
+    result = migrate(
+        registry.find("lab.stalled:ratio=0.9"), Guest(1 << 16, 1 << 14, ratio * 118e6), 118e6
     )
 
-    assert isinstance(trip.end, Stop)
-    assert says in trip.end.reason
-    assert len(trip.rounds) < 10
+    assert isinstance(result.end, Stop)
+    assert says in result.end.reason
+    assert len(result.rounds) < 10
