@@ -23,10 +23,14 @@ def listed_under(column):
 
 
 def ids_reported_in(folder):
-    """Ids in the first argument of each `Violation(...)` and `with_id(...)`."""
+    """Ids in the first argument of each `Violation(...)` and `with_id(...)`.
+
+    lab/exploration is skipped: its own `Violation` class takes a message and no id.
+    """
     return {
         part.value
         for path in (ROOT / folder).rglob("*.py")
+        if not path.is_relative_to(ROOT / "lab/exploration")
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Violation", "with_id")
         for part in ast.walk(node.args[0])
