@@ -82,7 +82,7 @@ def skip_the_epoch_check() -> contextlib.AbstractContextManager[None]:
 
     def mutate(start: Any) -> Any:
         def mutated(self: Any, vm: Any, *rest: Any) -> Any:
-            self.seen.pop(vm, None)
+            self.highest_epochs.pop(vm, None)
             return start(self, vm, *rest)
 
         return mutated
@@ -168,7 +168,7 @@ def decide_an_abort_by_a_read() -> contextlib.AbstractContextManager[None]:
 
     def mutate(answered: Any) -> Any:
         def mutated(self: Any, work: Any, result: Any, scene: Any) -> Any:
-            writing = self._writing
+            writing = self._in_flight
             outcomes = answered(self, work, result, scene)
             if (
                 isinstance(result, Indefinite)
@@ -255,7 +255,7 @@ def tell_of_a_death_after_the_end() -> contextlib.AbstractContextManager[None]:
 
     def mutate(ended: Any) -> Any:
         def mutated(self: Any, vm: Any, event: Any) -> None:
-            vm.is_unwanted = False
+            vm.is_destroy_requested = False
             ended(self, vm, event)
 
         return mutated
