@@ -8,7 +8,6 @@ import zlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from lab.deploy.relay import RELAY
 from lab.errors import LabError, TopologyError
@@ -31,9 +30,6 @@ from lab.netns.wiring import link_config
 from lab.process.procfs import boot_id
 from lab.topology.topology import Topology
 from protocol.units import plural
-
-if TYPE_CHECKING:
-    from types import ModuleType
 
 FIRST_OCTET, LAST_OCTET = 16, 250
 METADATA_OCTETS = frozenset({169, 170})
@@ -124,19 +120,11 @@ class NetnsFabric:
                 _remove(home, allocation)
 
 
-def _provision_module() -> "ModuleType":
-    """Import `provision` lazily: the netlink library takes longer to load than most commands
-    run.
-    """
-    from lab.netns import provision
-
-    return provision
-
-
 def _create(wanted: Plan, rules: tuple[Rule, ...]) -> None:
-    from lab.netns import nftables
+    # Imported on use: the netlink library takes longer to load than most commands run.
+    from lab.netns import nftables, provision
 
-    _provision_module().make(wanted)
+    provision.create(wanted)
     nftables.prepare(wanted.switch)
     if rules:
         nftables.replace(wanted.switch, rules)
@@ -157,13 +145,13 @@ def _remove(home: Home, allocation: records.Allocation) -> None:
     unrecorded.
     """
     if allocation.boot_id == boot_id():
+        from lab.netns import provision
+
         spaces = list_namespaces().intersection(allocation.namespaces)
         _kill_strays(home, allocation.lab, sorted(spaces))
         mark = records.mark(home, allocation.lab, allocation.tag)
         foreign = run_in_thread(
-            lambda: _provision_module().unmake(
-                allocation.namespaces, allocation.names.outside, mark
-            ),
+            lambda: provision.destroy(allocation.namespaces, allocation.names.outside, mark)
         )
         if foreign:
             raise LabError(
@@ -184,8 +172,10 @@ def _kill_strays(home: Home, lab: str, namespaces: Sequence[str]) -> None:
 
 def _find_free_tag_and_subnet(seed: str) -> tuple[str, str]:
     """Return a tag that no namespace or interface uses, and a subnet that has no route yet."""
+    from lab.netns import provision
+
     spaces = list_namespaces()
-    links, routes = run_in_thread(lambda: _provision_module().taken_here())
+    links, routes = run_in_thread(provision.used_interfaces_and_routes)
     for tag in tags(seed):
         names = Names(tag)
         if names.outside not in links and not any(map(names.owns, spaces)):
