@@ -7,7 +7,7 @@ PYTHON ?=
 INSTALLED := .venv/.installed
 PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
 
-.PHONY: help setup demo test test-fast check sim chaos chaos-storage explore fuzz bench \
+.PHONY: help setup demo test test-fast check docs sim chaos chaos-storage explore fuzz bench \
 	bench-setup clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
@@ -57,6 +57,11 @@ check: $(INSTALLED) ## check lint, formatting, types and the repository rules
 	.venv/bin/ruff format --check .
 	.venv/bin/mypy
 	.venv/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
+
+docs: $(INSTALLED) ## regenerate the command reference, the state diagrams and the guide's claims
+	.venv/bin/python -m lab.command_reference docs/reference/commands.md
+	.venv/bin/python -m lab.diagrams docs/concepts/state-machines.md
+	.venv/bin/python -m tests.guide
 
 sim: $(INSTALLED) ## simulate the partition and step tables, 10,000 seeds and 5,000 storage seeds
 	@.venv/bin/hvlab sim --tables --seeds 10000
