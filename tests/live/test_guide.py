@@ -1,6 +1,4 @@
-"""The live migration guide from its first step to its last, typed on a lab:
-docs/tutorial/live-migration-guide.md.
-"""
+"""Types docs/tutorial/live-migration-guide.md into a lab and compares the output with the page."""
 
 from collections.abc import Iterator
 
@@ -16,7 +14,7 @@ SECTIONS = dict.fromkeys(one.section for one in LINES)
 
 @pytest.fixture(scope="module")
 def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[tuple[Typed, str]]]:
-    """Every line with its answer, up to the first that is answered otherwise."""
+    """Each command with its output, up to the first whose output differs from the page."""
     cli = Cli(tmp_path_factory.mktemp("guide"), topology="")
     try:
         yield list(Terminal(cli).play(TEXT))
@@ -26,10 +24,10 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[tuple[Type
 
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda name: name.lower().replace(" ", "-"))
 def test_the_guide_is_played(played: list[tuple[Typed, str]], section: str) -> None:
-    here = [(one, said) for one, said in played if one.section == section]
+    results = [(one, output) for one, output in played if one.section == section]
 
-    others = [f"{one.line}\n{said}" for one, said in here if not fits(one.answer, said)]
+    different = [f"{one.line}\n{output}" for one, output in results if not fits(one.answer, output)]
 
-    assert not others, "\n".join(others)
-    wanted = [one.line for one in LINES if one.section == section]
-    assert [one.line for one, _ in here] == wanted, "a line above was answered otherwise"
+    assert not different, "\n".join(different)
+    expected = [one.line for one in LINES if one.section == section]
+    assert [one.line for one, _ in results] == expected, "an earlier section failed"

@@ -1,4 +1,4 @@
-"""Empty a node before it is switched off: `HVLAB_API=http://... python evacuate.py node1`."""
+"""Migrate all VMs off a node: `HVLAB_API=http://... python evacuate.py node1`."""
 
 import json
 import os
@@ -9,31 +9,32 @@ from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 
-def ask(path: str, body: dict[str, Any] | None = None) -> Any:
+def call_api(path: str, body: dict[str, Any] | None = None) -> Any:
     content = None if body is None else json.dumps(body).encode()
     headers = {"Content-Type": "application/json"}
-    with urlopen(Request(f"{os.environ['HVLAB_API']}/api/v1{path}", content, headers)) as answer:
-        return json.load(answer)
+    with urlopen(Request(f"{os.environ['HVLAB_API']}/api/v1{path}", content, headers)) as response:
+        return json.load(response)
 
 
-def moves(vm: str, target: str) -> bool:
-    """Migrate the VM; whether it has arrived."""
+def migrate(vm: str, target: str) -> bool:
+    """Live-migrate the VM, and return whether it succeeded."""
     try:
-        attempt = ask(f"/vms/{vm}/migrate", {"to": target})["attempt"]
+        attempt = call_api(f"/vms/{vm}/migrate", {"to": target})["attempt"]
     except HTTPError as refusal:
-        print(f"{vm} does not go to {target}: {json.load(refusal)['error']['message']}")
+        print(f"cannot migrate {vm} to {target}: {json.load(refusal)['error']['message']}")
         return False
-    while (record := ask(f"/attempts/{attempt}"))["ended_at"] is None:
+    while (record := call_api(f"/attempts/{attempt}"))["ended_at"] is None:
         time.sleep(0.1)
     print(f"{vm} to {target}: {record['outcome']}. {record['reason']}")
     return record["outcome"] == "completed"
 
 
 def evacuate(node: str) -> bool:
-    """Move each VM of the node to the first other one that takes it; whether all have left."""
-    others = [row["name"] for row in ask("/nodes") if row["state"] == "Up" and row["name"] != node]
-    here = [row["name"] for row in ask("/vms") if row["node"] == node]
-    return all([any(moves(vm, other) for other in others) for vm in here])
+    """Move each VM to the first other node that accepts it. Return whether all have moved."""
+    nodes = call_api("/nodes")
+    others = [row["name"] for row in nodes if row["state"] == "Up" and row["name"] != node]
+    vms = [row["name"] for row in call_api("/vms") if row["node"] == node]
+    return all([any(migrate(vm, other) for other in others) for vm in vms])
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The script against a cluster that reacts like a real one, also while nodes die."""
+"""Tests of evacuate.py against a running cluster, including one with a dead node."""
 
 import os
 import subprocess
@@ -14,13 +14,13 @@ SCRIPT = Path(__file__).with_name("evacuate.py")
 
 
 async def evacuate(lab: Lab, node: str) -> int:
-    """Run the script as people do; its exit code."""
+    """Run the script in a subprocess and return its exit code."""
     environment = {**os.environ, "HVLAB_API": lab.api}
     done = await to_thread(subprocess.run, [sys.executable, SCRIPT, node], env=environment)
     return done.returncode
 
 
-async def test_a_node_is_empty_and_its_vm_works_elsewhere(cluster: Lab) -> None:
+async def test_vm_runs_on_another_node_afterwards(cluster: Lab) -> None:
     await cluster.create_vm("web01", node="node1")
 
     assert await evacuate(cluster, "node1") == 0
@@ -29,9 +29,9 @@ async def test_a_node_is_empty_and_its_vm_works_elsewhere(cluster: Lab) -> None:
     await cluster.expect(lambda now: now.vms["web01"].steps > 0)
 
 
-async def test_a_vm_goes_elsewhere_if_its_first_target_has_just_died(lab: Lab) -> None:
+async def test_next_target_is_tried_if_the_first_has_just_died(lab: Lab) -> None:
     await lab.create_vm("web01", node="node1")
-    await lab.fault("kill", "node2")  # which the cluster notices only after a while
+    await lab.fault("kill", "node2")  # the cluster has not noticed yet
 
     assert await evacuate(lab, "node1") == 0
 
@@ -39,7 +39,7 @@ async def test_a_vm_goes_elsewhere_if_its_first_target_has_just_died(lab: Lab) -
 
 
 @pytest.mark.hvlab(nodes=2)
-async def test_without_another_node_the_script_says_no_and_the_guest_stays(cluster: Lab) -> None:
+async def test_script_fails_and_vm_stays_if_no_node_accepts_it(cluster: Lab) -> None:
     await cluster.create_vm("web01", node="node1")
     await cluster.run("node", "pause", "node2")
 
