@@ -1,5 +1,6 @@
-"""What the documents say is what the code does, as far as a machine can compare them."""
+"""Checks the manual against the code: generated pages, tables, commands, paths and links."""
 
+import ast
 import dataclasses
 import importlib
 import itertools
@@ -12,28 +13,35 @@ from typing import Any, get_args
 import pytest
 import typer
 
-from lab import diagrams
+import cli.errors
+from lab import command_reference, diagrams
 from lab.__main__ import program
 from lab.checker import invariants, record
 from protocol import errors
 from protocol.messages import Message
+from protocol.schema import wire_tag
 
 ROOT = Path(__file__).parent.parent
+PACKAGES = ("agent", "cli", "coordinator", "hvlab", "lab", "protocol", "san")
 DOCS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("compose/*.md")])
 README = ROOT / "README.md"
+INDEX = ROOT / "docs/README.md"
 ARCHITECTURE = ROOT / "docs/concepts/architecture.md"
-PROTOCOL = ROOT / "docs/concepts/protocol.md"
+STATE_MACHINES = ROOT / "docs/concepts/state-machines.md"
 CHECKER = ROOT / "docs/reference/checker.md"
+COMMANDS = ROOT / "docs/reference/commands.md"
+EXIT_CODES = ROOT / "docs/reference/exit-codes.md"
+MESSAGES = ROOT / "docs/reference/messages.md"
 
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
-def named(path: Path) -> str:
+def relative(path: Path) -> str:
     return path.relative_to(ROOT).as_posix()
 
 
 def rows(text: str) -> Iterator[list[str]]:
-    """The cells of each line of a table."""
+    """Yield the cells of each table row."""
     for line in text.splitlines():
         if line.startswith("| "):
             yield [cell.strip() for cell in line.strip("|").split(" | ")]
@@ -45,88 +53,137 @@ def row_of(text: str, name: str) -> str:
     return found[0]
 
 
-# ---- architecture.md
+@pytest.fixture(scope="module")
+def root_command() -> Any:
+    return typer.main.get_command(program())
 
 
-def test_the_diagrams_are_those_of_the_code() -> None:
-    text = ARCHITECTURE.read_text()
-
-    assert text == diagrams.regenerate(text), (
-        "run: python -m lab.diagrams docs/concepts/architecture.md"
-    )
+# ---- Generated pages
 
 
-def test_every_diagram_of_the_code_is_shown() -> None:
-    shown = [block[2] for block in diagrams.BLOCK.finditer(ARCHITECTURE.read_text())]
+def test_diagrams_are_up_to_date() -> None:
+    text = STATE_MACHINES.read_text()
+
+    assert text == diagrams.regenerate(text), "run make docs"
+
+
+def test_every_diagram_is_shown() -> None:
+    shown = [block[2] for block in diagrams.BLOCK.finditer(STATE_MACHINES.read_text())]
 
     assert sorted(shown) == sorted(diagrams.DIAGRAMS)
 
 
-@pytest.mark.parametrize("package", ["protocol", "agent", "coordinator", "lab", "hvlab"])
-def test_the_map_names_every_module(package: str) -> None:
-    words = {
-        words.split("/")[-1] for words in re.findall(r"`([a-z_/]+)`", ARCHITECTURE.read_text())
-    }
-    modules = {path.stem for path in (ROOT / package).rglob("*.py")} - {"__init__", "__main__"}
-
-    missing = sorted(modules - words)
-
-    assert not missing, f"architecture.md does not say what these of {package}/ are for: {missing}"
+def test_command_reference_is_up_to_date() -> None:
+    assert COMMANDS.read_text() == command_reference.page(), "run make docs"
 
 
-def test_every_test_that_a_document_names_exists() -> None:
+def test_command_reference_has_every_spelling_including_hidden_ones(root_command: Any) -> None:
+    sections = re.split(r"^#+ (?=hvlab )", COMMANDS.read_text(), flags=re.MULTILINE)[1:]
+
+    def check(name: str, command: Any) -> None:
+        (section,) = [
+            text
+            for text in sections
+            if text.startswith(f"{name}\n") or f"Also accepted as `{name}`" in text
+        ]
+        for parameter in command.params:
+            for option in (*parameter.opts, *parameter.secondary_opts):
+                if option.startswith("-"):
+                    assert re.search(rf"[` ]{option}[` ]", section), f"{name} {option}"
+        for word, child in getattr(command, "commands", {}).items():
+            check(f"{name} {word}", child)
+
+    for word, command in root_command.commands.items():
+        check(f"hvlab {word}", command)
+
+
+# ---- The source tree
+
+
+def source_folders() -> set[Path]:
+    return {path.parent for package in PACKAGES for path in (ROOT / package).rglob("*.py")}
+
+
+def test_architecture_lists_the_source_folders_to_two_levels() -> None:
+    blocks = [block for _, block in FENCE.findall(ARCHITECTURE.read_text())]
+    (tree,) = [block for block in blocks if block.startswith("agent/")]
+    listed, top = set(), ""
+    for indent, name in re.findall(r"^(  )?([\w.-]+)/", tree, re.MULTILINE):
+        top = top if indent else name
+        listed.add(f"{top}/{name}" if indent else top)
+
+    folders = {relative(path) for path in source_folders() if relative(path).count("/") < 2}
+
+    assert sorted(folders - listed) == []
+    assert sorted(name for name in listed if not (ROOT / name).is_dir()) == []
+
+
+def test_every_package_has_a_docstring() -> None:
+    files = sorted(folder / "__init__.py" for folder in source_folders())
+
+    missing = [
+        relative(file)
+        for file in files
+        if not file.exists() or not ast.get_docstring(ast.parse(file.read_text()))
+    ]
+
+    assert not missing
+
+
+def test_cited_tests_exist() -> None:
     missing = []
     for path in DOCS:
         for file, name in re.findall(r"`(tests/[\w/]+\.py)::(\w+)`", path.read_text()):
             source = ROOT / file
             if not source.exists() or not re.search(rf"def {name}\(", source.read_text()):
-                missing.append(f"{named(path)}: {file}::{name}")
+                missing.append(f"{relative(path)}: {file}::{name}")
 
     assert not missing
 
 
-def test_every_file_that_a_document_names_exists() -> None:
+def test_cited_source_files_exist() -> None:
+    pattern = rf"`((?:{'|'.join(PACKAGES)}|tests)/[\w/]+\.py)`"
+
     missing = [
-        f"{named(path)}: {file}"
+        f"{relative(path)}: {file}"
         for path in DOCS
-        for file in re.findall(
-            r"`((?:agent|coordinator|protocol|lab|cli|tests)/[\w/]+\.py)`", path.read_text()
-        )
-        if not (ROOT / file).exists() and path.name != "CONTRIBUTING.md"
+        for file in re.findall(pattern, path.read_text())
+        if not (ROOT / file).exists()
     ]
 
     assert not missing
 
 
-# ---- protocol.md
+# ---- messages.md
 
 
 @pytest.mark.parametrize("kind", get_args(Message), ids=lambda kind: kind.__name__)
-def test_every_message_has_a_row_with_all_its_fields(kind: type) -> None:
-    row = row_of(PROTOCOL.read_text(), kind.__name__)
+def test_message_has_a_row_with_its_tag_and_fields(kind: type) -> None:
+    row = row_of(MESSAGES.read_text(), kind.__name__)
 
     missing = [field.name for field in dataclasses.fields(kind) if f"`{field.name}`" not in row]
 
     assert not missing
+    assert f"`{wire_tag(kind)}`" in row
 
 
-def test_every_error_is_as_definite_as_the_document_says() -> None:
+def test_error_table_says_which_errors_are_definite() -> None:
     kinds = [
         kind
         for kind in vars(errors).values()
         if isinstance(kind, type) and issubclass(kind, errors.ClusterError)
     ]
-    text = PROTOCOL.read_text()
+    text = MESSAGES.read_text()
 
     for kind in kinds:
         if kind is not errors.ClusterError:
-            said = row_of(text, kind.__name__).split(" | ")[1]
-            assert said == ("yes" if kind.definite else "no"), kind.__name__
+            documented = row_of(text, kind.__name__).split(" | ")[1]
+            assert documented == ("yes" if kind.definite else "no"), kind.__name__
 
 
-def test_every_limit_has_the_value_that_the_document_says() -> None:
+def test_limit_table_matches_the_constants() -> None:
     checked = 0
-    for name, value, *_ in (row for row in rows(PROTOCOL.read_text()) if len(row) == 3):
+    for name, value, *_ in (row for row in rows(MESSAGES.read_text()) if len(row) == 3):
         match = re.fullmatch(r"`([a-z_.]+)\.([A-Z_]+)`", name)
         if match is not None:
             found = getattr(importlib.import_module(match[1]), match[2])
@@ -140,7 +197,7 @@ def test_every_limit_has_the_value_that_the_document_says() -> None:
 
 
 @pytest.mark.parametrize("kind", record.LINES, ids=lambda kind: str(kind.what))
-def test_every_line_of_a_record_has_a_row_with_all_its_fields(kind: type[record.Line]) -> None:
+def test_record_line_has_a_row_with_its_fields(kind: type[record.Line]) -> None:
     row = row_of(CHECKER.read_text(), kind.what)
 
     missing = [
@@ -152,106 +209,105 @@ def test_every_line_of_a_record_has_a_row_with_all_its_fields(kind: type[record.
     assert not missing
 
 
-def test_every_invariant_that_is_judged_is_explained() -> None:
+def test_checker_page_names_every_checked_invariant() -> None:
     text = CHECKER.read_text()
 
     assert not [one.id for one in invariants.INVARIANTS if not re.search(rf"\b{one.id}\b", text)]
 
 
-# ---- README.md
+# ---- Commands in the text
 
 
-def shell_lines(path: Path) -> Iterator[list[str]]:
-    """The words of each command in a document's blocks and between its backticks."""
+def shell_lines(path: Path) -> Iterator[str]:
+    """Yield the lines of a page's `sh` blocks, and its inline `hvlab` and `make` commands."""
     text = path.read_text()
     for language, block in FENCE.findall(text):
         if language == "sh":
-            for line in block.splitlines():
-                yield shlex.split(line, comments=True)
-    for words in re.findall(r"`((?:hvlab|make) [^`]+)`", FENCE.sub("", text)):
-        yield shlex.split(words)
+            yield from block.replace("\\\n", " ").splitlines()
+    yield from re.findall(r"`((?:hvlab|make) [^`]+)`", FENCE.sub("", text))
 
 
-def commands_of(path: Path, first: str) -> list[list[str]]:
-    return [words[1:] for words in shell_lines(path) if words[:1] == [first]]
+def arguments_of(path: Path, name: str) -> list[list[str]]:
+    """Return the arguments of each call of the program `name` on a page."""
+    calls = (line for line in shell_lines(path) if line.lstrip().startswith(f"{name} "))
+    return [shlex.split(line, comments=True)[1:] for line in calls]
 
 
-@pytest.mark.parametrize("path", DOCS, ids=named)
-def test_every_word_for_make_is_in_the_makefile(path: Path) -> None:
+@pytest.mark.parametrize("path", DOCS, ids=relative)
+def test_make_targets_exist(path: Path) -> None:
     targets = re.findall(r"^([a-z-]+):.*##", (ROOT / "Makefile").read_text(), re.MULTILINE)
 
-    unknown = [words for words in commands_of(path, "make") if words[-1] not in targets]
+    unknown = [words for words in arguments_of(path, "make") if words[-1] not in targets]
 
     assert not unknown
 
 
-@pytest.fixture(scope="module")
-def root() -> Any:
-    """Of all commands."""
-    return typer.main.get_command(program())
-
-
-@pytest.mark.parametrize("path", DOCS, ids=named)
-def test_every_command_and_option_of_hvlab_exists(path: Path, root: Any) -> None:
-    for words in commands_of(path, "hvlab"):
-        command: Any = root
-        rest = list(words)
+@pytest.mark.parametrize("path", DOCS, ids=relative)
+def test_hvlab_commands_and_options_exist(path: Path, root_command: Any) -> None:
+    for words in arguments_of(path, "hvlab"):
+        command: Any = root_command
+        rest = words[2:] if words[0] == "--cluster" else list(words)
         while (
             rest
             and (known := getattr(command, "commands", None))
-            and rest[0] != "COMMAND"
-            and not rest[0].startswith("--")  # an option of the family itself
+            and rest[0] not in ("COMMAND", "[OPTIONS]")
+            and not rest[0].startswith("--")  # an option of the command group
         ):
             name = rest.pop(0)
             assert name in known, f"hvlab {' '.join(words)}"
             command = known[name]
-        options = {option for param in command.params for option in param.opts} | {"--help"}
-        for word in itertools.takewhile("--".__ne__, rest):  # behind it is another program's
+        options = {name for param in command.params for name in param.opts + param.secondary_opts}
+        for word in itertools.takewhile("--".__ne__, rest):  # the rest is another program's
             if word.startswith("--"):
-                assert word in options, f"hvlab {' '.join(words)}"
+                assert word in {*options, "--help"}, f"hvlab {' '.join(words)}"
 
 
-def test_the_exit_codes_are_those_of_the_command() -> None:
-    said = [cells for cells in rows(README.read_text()) if cells[0].isdigit()]
-    known = importlib.import_module("cli.errors").__doc__ or ""
+def test_exit_codes_match_the_cli() -> None:
+    documented = [cells for cells in rows(EXIT_CODES.read_text()) if cells[0].isdigit()]
 
-    assert [f"{code}  {meaning}" for code, meaning in said] == re.findall(r"^\d  .*$", known, re.M)
+    actual = re.findall(r"^\d  .*$", cli.errors.__doc__ or "", re.MULTILINE)
 
-
-def test_the_first_lines_say_what_is_real_and_what_is_emulated() -> None:
-    first = README.read_text()[:1000]
-
-    assert "**Real**" in first
-    assert "**Emulated**" in first
+    assert [f"{code}  {meaning}" for code, meaning in documented] == actual
 
 
-# ---- all of them
+def test_readme_says_what_is_real_and_what_is_emulated() -> None:
+    text = README.read_text()
+
+    assert "**Real:**" in text
+    assert "**Emulated:**" in text
+
+
+# ---- Links
 
 
 def anchors(path: Path) -> set[str]:
-    """As they are made from headings: small letters, hyphens for spaces, no other signs."""
+    """Return the anchors of a page's headings: lower case, hyphens for spaces, no punctuation."""
     headings = re.findall(r"^#+ (.+)$", FENCE.sub("", path.read_text()), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("path", DOCS, ids=named)
-def test_links_lead_somewhere(path: Path) -> None:
-    broken = []
+def links(path: Path) -> Iterator[tuple[Path, str]]:
+    """Yield the target file and the anchor of each link into the repository."""
     for link in re.findall(r"\]\(([^)\s]+)\)", FENCE.sub("", path.read_text())):
-        if re.match(r"[a-z]+:", link):
-            continue
-        file, _, anchor = link.partition("#")
-        target = (path.parent / file).resolve() if file else path
-        if not target.exists() or (anchor and anchor not in anchors(target)):
-            broken.append(link)
+        if not re.match(r"[a-z]+:", link):
+            file, _, anchor = link.partition("#")
+            yield (path.parent / file if file else path).resolve(), anchor
+
+
+@pytest.mark.parametrize("path", DOCS, ids=relative)
+def test_links_are_not_broken(path: Path) -> None:
+    broken = [
+        f"{target}#{anchor}"
+        for target, anchor in links(path)
+        if not target.exists() or (anchor and anchor not in anchors(target))
+    ]
 
     assert not broken
 
 
-@pytest.mark.parametrize("path", sorted(ROOT.glob("docs/decisions/0*.md")), ids=named)
-def test_a_decision_has_status_context_decision_and_price(path: Path) -> None:
-    text = path.read_text()
+def test_index_lists_every_page() -> None:
+    listed = {target for target, _ in links(INDEX)} | {INDEX.resolve()}
 
-    assert re.match(r"# \d+[:.] .+\n\nStatus: \w+", text)
-    assert re.findall(r"^## (.*)$", text, re.MULTILINE)[:2] == ["Context", "Decision"]
-    assert "## Price" in text
+    missing = [relative(path) for path in ROOT.glob("docs/**/*.md") if path.resolve() not in listed]
+
+    assert not missing

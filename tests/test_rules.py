@@ -240,7 +240,7 @@ def normalized_name(requirement: str) -> str:
 
 
 def undocumented(root: Path) -> list[str]:
-    """dependencies.md has a row for each dependency, and architecture.md names each package."""
+    """Each dependency is pinned and in dependencies.md, and each package in architecture.md."""
     problems = []
     project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
     extras = project["optional-dependencies"].values()
@@ -248,14 +248,10 @@ def undocumented(root: Path) -> list[str]:
     rows = (root / "docs/reference/dependencies.md").read_text()
     lock = (root / "requirements.lock").read_text()
     for name in map(normalized_name, wanted):
-        pinned = set(re.findall(rf"^{name}==([\w.]+)", lock, re.MULTILINE))
-        row = re.search(rf"^\| {name} \|.*$", rows, re.MULTILINE)
-        if row is None:
+        if not re.search(rf"^\| {name} \|", rows, re.MULTILINE):
             problems.append(f"dependencies.md has no row for {name}")
-        elif not pinned:
+        elif not re.search(rf"^{name}==", lock, re.MULTILINE):
             problems.append(f"requirements.lock does not pin {name}")
-        elif missing := sorted(version for version in pinned if version not in row[0]):
-            problems.append(f"dependencies.md does not say {name} {missing[0]}")
     architecture = (root / "docs/concepts/architecture.md").read_text()
     for package in MAY_IMPORT:
         if f"{package}/" not in architecture:
@@ -367,7 +363,7 @@ def test_folder_over_the_module_limit_is_rejected(tmp_path: Path) -> None:
     assert [problem.split()[0] for problem in crowded_folders(tmp_path)] == ["agent/vm/"]
 
 
-def test_undocumented_dependency_or_outdated_version_is_rejected(tmp_path: Path) -> None:
+def test_undocumented_or_unpinned_dependency_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "docs/reference").mkdir(parents=True)
     (tmp_path / "docs/concepts").mkdir()
     (tmp_path / "pyproject.toml").write_text(
@@ -375,13 +371,12 @@ def test_undocumented_dependency_or_outdated_version_is_rejected(tmp_path: Path)
         '[project.optional-dependencies]\ndev = ["ruff"]\n'
     )
     (tmp_path / "requirements.lock").write_text("rich==15.0.1 \\\nruff==0.17.6 \\\n")
-    (tmp_path / "docs/reference/dependencies.md").write_text("| rich | 15.0.0 |\n| typer | 1 |\n")
+    (tmp_path / "docs/reference/dependencies.md").write_text("| rich | tables |\n| typer | CLI |\n")
     (tmp_path / "docs/concepts/architecture.md").write_text(
         "protocol/ agent/ coordinator/ hvlab/ lab/"
     )
 
     assert undocumented(tmp_path) == [
-        "dependencies.md does not say rich 15.0.1",
         "requirements.lock does not pin typer",
         "dependencies.md has no row for ruff",
         "architecture.md does not mention san/",
