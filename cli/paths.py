@@ -17,6 +17,6 @@ def path(*segments: str) -> str:
         if not readable or segment in (".", ".."):
             raise UsageError(
                 f"invalid name {segment[:NAME_CHARS_MAX]!r}: expected 1 to {NAME_CHARS_MAX} "
-                "printable characters, other than . and .."
+                "printable characters, other than '.' and '..'"
             )
     return "".join(f"/{quote(segment, safe='')}" for segment in segments)
