@@ -110,13 +110,13 @@ async def test_a_port_in_use_is_one_sentence(
 @pytest.mark.parametrize(
     ("changed", "status", "says"),
     [
-        ({"heartbeat_port": "65536"}, 2, "no port: 0 to 65535"),
+        ({"heartbeat_port": "65536"}, 2, "invalid port '65536': expected 0 to 65535"),
         ({"coordinator": "127.0.0.1"}, 2, "ADDR:PORT"),
         ({"network": "management"}, 2, "NAME=ADDR"),
-        ({"memory_bytes": "0"}, 1, "at least a page"),
-        ({"node": ""}, 1, "needs the name of its node"),
+        ({"memory_bytes": "0"}, 1, "at least one page"),
+        ({"node": ""}, 1, "needs a node name"),
         ({"network": "management=192.0.2.1"}, 1, "Cannot assign requested address"),
-        ({"state_dir": "/proc/nowhere"}, 1, "name a folder that this user may write"),
+        ({"state_dir": "/proc/nowhere"}, 1, "choose a folder that this user can write to"),
     ],
 )
 async def test_a_bad_start_is_one_sentence(

@@ -19,13 +19,13 @@ ROOM_BYTES = VM_BYTES // 2
 
 LYING = Programs(agent=(sys.executable, "-m", "tests.live.lying_agent"))
 LIES = {
-    "run-length": "2 pages do not take 4096 bytes",
+    "run-length": "payload size 4096 does not match 2 pages",
     "outside": "a run ends at page 2147483649",
-    "checksum": "their checksum is another",
-    "bomb": "a frame of 134217728 bytes for 2 pages",
-    "round": "a batch of round 1 in round 0",
-    "out-of-turn": "said OpenStorage out of turn",
-    "token": "does not know the attempt's token",
+    "checksum": "checksum mismatch in 1 page",
+    "bomb": "frame of 134217728 bytes does not match 2 pages",
+    "round": "a batch of round 1 during round 0",
+    "out-of-turn": "Unexpected message OpenStorage from the source",
+    "token": "wrong token for this attempt",
 }
 
 
@@ -72,7 +72,7 @@ async def test_a_target_without_memory_refuses_before_a_byte_and_the_guest_runs_
         record = await ended(cluster, "sql01", "node2")
 
         assert record["outcome"] == "failed"
-        assert f"could not give {VM_BYTES} bytes of memory" in record["reason"]
+        assert f"Could not allocate {VM_BYTES} bytes of memory" in record["reason"]
         assert (record["network"], record["wire_bytes"], record["rounds"]) == (None, 0, [])
         assert record["blackout_s"] is None, "the guest never noticed"
         await goes_on(cluster, "sql01", "node1")

@@ -28,53 +28,65 @@ VM = {"name": "a", "memory": "1MiB"}
 @pytest.mark.parametrize(
     ("method", "path", "body", "status", "says"),
     [
-        ("POST", "/vms", b"{not json", 422, "The body is not JSON"),
-        ("POST", "/vms", b"\xff\xfe", 422, "The body is not JSON"),
-        ("POST", "/vms", b"[" * 60_000, 422, "The body is not JSON: recursion limit"),
-        ("POST", "/vms", b"", 422, "The body is not JSON"),
+        ("POST", "/vms", b"{not json", 422, "The body is not valid JSON"),
+        ("POST", "/vms", b"\xff\xfe", 422, "The body is not valid JSON"),
+        ("POST", "/vms", b"[" * 60_000, 422, "The body is not valid JSON: recursion limit"),
+        ("POST", "/vms", b"", 422, "The body is not valid JSON"),
         ("POST", "/vms", [VM], 422, "must be a JSON object with name, memory, node"),
-        ("POST", "/vms", b" " * 70_000, 413, "larger than 65536 bytes: send less"),
-        ("POST", "/vms", {**VM, "colour": "red"}, 422, "There is no field 'colour' here: there is"),
-        ("POST", "/vms", {**VM, "name": 7}, 422, "'name' is wrong (input should be a valid string"),
-        ("POST", "/vms", {**VM, "memory": True}, 422, "'memory' is wrong"),
+        ("POST", "/vms", b" " * 70_000, 413, "exceeds the limit of 65536 bytes"),
+        (
+            "POST",
+            "/vms",
+            {**VM, "colour": "red"},
+            422,
+            "Unknown field 'colour': expected name, memory",
+        ),
+        (
+            "POST",
+            "/vms",
+            {**VM, "name": 7},
+            422,
+            "Invalid field 'name' (input should be a valid string",
+        ),
+        ("POST", "/vms", {**VM, "memory": True}, 422, "Invalid field 'memory'"),
         ("POST", "/vms", {**VM, "memory": 2**70}, 422, "No node has"),
         ("POST", "/vms", {**VM, "memory": 0}, 422, "cannot have 0 bytes"),
         ("POST", "/vms", {**VM, "memory": -4096}, 422, "cannot have -4096 bytes"),
-        ("POST", "/vms", {**VM, "memory": 4097}, 422, "4096 or 8192 would be"),
-        ("POST", "/vms", {**VM, "memory": "12 parsecs"}, 422, "'12 parsecs' is no size"),
+        ("POST", "/vms", {**VM, "memory": 4097}, 422, "use 4096 or 8192"),
+        ("POST", "/vms", {**VM, "memory": "12 parsecs"}, 422, "invalid size '12 parsecs'"),
         ("POST", "/vms", {**VM, "memory": "1" * 5000}, 422, "longer than 100 characters"),
-        ("POST", "/vms", {**VM, "workload": "dance"}, 422, "no workload 'dance'"),
-        ("POST", "/vms", {**VM, "workload": "wave:set=2MiB"}, 422, "does not fit a VM of"),
-        ("POST", "/vms", {**VM, "start": "yes"}, 422, "'start' is wrong"),
-        ("POST", "/vms", {**VM, "name": "."}, 422, "is no name for a VM"),
-        ("POST", "/vms", {**VM, "name": "a\n"}, 422, "is no name for a VM"),
-        ("POST", "/vms", {**VM, "name": "sql01"}, 409, "exists already: choose another name"),
+        ("POST", "/vms", {**VM, "workload": "dance"}, 422, "unknown workload 'dance'"),
+        ("POST", "/vms", {**VM, "workload": "wave:set=2MiB"}, 422, "must be 0 to 1048576 bytes"),
+        ("POST", "/vms", {**VM, "start": "yes"}, 422, "Invalid field 'start'"),
+        ("POST", "/vms", {**VM, "name": "."}, 422, "Invalid VM name '.'"),
+        ("POST", "/vms", {**VM, "name": "a\n"}, 422, "Invalid VM name 'a\\n'"),
+        ("POST", "/vms", {**VM, "name": "sql01"}, 409, "already exists: choose another name"),
         ("POST", "/vms", {**VM, "node": "node9"}, 404, "no node 'node9'"),
-        ("POST", "/vms", {"name": "a"}, 422, "'memory' is missing"),
+        ("POST", "/vms", {"name": "a"}, 422, "Missing field 'memory'"),
         ("POST", "/vms/sql01/migrate", {"to": "node1"}, 409, "choose another node"),
         ("POST", "/vms/sql01/migrate", {"to": "node3"}, 409, "node3 is Paused"),
         ("POST", "/vms/sql01/migrate", {"to": "node9"}, 404, "no node 'node9'"),
-        ("POST", "/vms/sql01/migrate", {"to": 7}, 422, "'to' is wrong"),
+        ("POST", "/vms/sql01/migrate", {"to": 7}, 422, "Invalid field 'to'"),
         ("POST", "/vms/sql01/migrate", {"policy": "magic"}, 422, "choose one of 2008r2"),
         ("POST", "/vms/off01/migrate", {"to": "node1"}, 409, "off01 is off: start it"),
         ("POST", "/vms/nope/migrate", {}, 404, "There is no VM 'nope'"),
-        ("POST", f"/vms/{'n' * 4000}/migrate", {}, 404, "names have 1 to 64 characters"),
-        ("POST", "/vms/%00/migrate", {}, 404, "all of them printable"),
-        ("GET", "/attempts/99999", None, 404, "no migration attempt '99999': name one"),
-        ("GET", "/attempts/last", None, 404, "no migration attempt 'last': name one"),
-        ("POST", "/attempts/99999/cancel", None, 404, "no migration attempt 99999: name one"),
-        ("GET", "/attempts?limit=0", None, 422, "'limit' is wrong"),
-        ("GET", "/log?after=-1", None, 422, "'after' is wrong"),
-        ("GET", "/events?after=soon", None, 422, "'after' is wrong"),
-        ("GET", "/status?verbose=1", None, 422, "takes no parameters: leave out"),
-        ("GET", "/nothing", None, 404, "There is nothing at /api/v1/nothing: /api/docs shows"),
-        ("PUT", "/vms", VM, 405, "PUT does not go here: /api/v1/vms knows GET, POST"),
-        ("POST", "/cluster", {"name": "b", "nodes": ["node1"]}, 409, "leads the cluster bad"),
-        ("POST", "/cluster", {"name": "b", "nodes": []}, 422, "'nodes' is wrong"),
+        ("POST", f"/vms/{'n' * 4000}/migrate", {}, 404, "names have 1 to 64 printable characters"),
+        ("POST", "/vms/%00/migrate", {}, 404, "Invalid name '\\x00'"),
+        ("GET", "/attempts/99999", None, 404, "no migration attempt '99999': check the"),
+        ("GET", "/attempts/last", None, 404, "no migration attempt 'last': check the"),
+        ("POST", "/attempts/99999/cancel", None, 404, "no migration attempt 99999: check the"),
+        ("GET", "/attempts?limit=0", None, 422, "Invalid field 'limit'"),
+        ("GET", "/log?after=-1", None, 422, "Invalid field 'after'"),
+        ("GET", "/events?after=soon", None, 422, "Invalid field 'after'"),
+        ("GET", "/status?verbose=1", None, 422, "takes no query parameters: remove"),
+        ("GET", "/nothing", None, 404, "Unknown path /api/v1/nothing: /api/docs lists"),
+        ("PUT", "/vms", VM, 405, "PUT is not allowed: /api/v1/vms supports GET, POST"),
+        ("POST", "/cluster", {"name": "b", "nodes": ["node1"]}, 409, "leads cluster bad"),
+        ("POST", "/cluster", {"name": "b", "nodes": []}, 422, "Invalid field 'nodes'"),
         ("POST", "/nodes", {"node": "node9"}, 409, "node9 is not connected: start its agent"),
-        ("POST", "/nodes", {"node": "node1"}, 409, "node1 belongs to this cluster already: join"),
+        ("POST", "/nodes", {"node": "node1"}, 409, "node1 already belongs to this cluster"),
         ("POST", "/nodes/node9/pause", {}, 404, "no node 'node9'"),
-        ("POST", "/nodes/node1/pause", {"drain": "yes"}, 422, "'drain' is wrong"),
+        ("POST", "/nodes/node1/pause", {"drain": "yes"}, 422, "Invalid field 'drain'"),
     ],
     ids=short,
 )
@@ -93,10 +105,10 @@ def test_a_request_that_is_off_is_a_4xx_with_a_sentence(
 @pytest.mark.parametrize(
     ("headers", "status", "says"),
     [
-        ({"Host": "evil.example"}, 403, "not called 'evil.example': address it by its IP"),
-        ({"Origin": "http://evil.example"}, 403, "another origin may not use this API"),
-        ({"Origin": "null"}, 403, "call it from a program"),
-        ({"Content_Type": "text/plain"}, 415, "The body is text/plain: send application/json"),
+        ({"Host": "evil.example"}, 403, "'evil.example' is not allowed: address this server by IP"),
+        ({"Origin": "http://evil.example"}, 403, "Cross-origin requests are not allowed"),
+        ({"Origin": "null"}, 403, "call the API from a program"),
+        ({"Content_Type": "text/plain"}, 415, "content type text/plain: send application/json"),
     ],
     ids=short,
 )
@@ -212,7 +224,7 @@ def test_a_second_coordinator_on_the_same_store_is_refused(unhurt: Bad) -> None:
     said = refused(list(first.argv))
 
     assert said.startswith("coordinator: the store ")
-    assert f"is held by the coordinator with pid {first.pid}: stop that one" in said
+    assert f"is locked by the coordinator with pid {first.pid}: stop that one" in said
 
 
 def test_a_coordinator_whose_ports_are_in_use_is_refused(unhurt: Bad, tmp_path: Path) -> None:
@@ -234,12 +246,10 @@ def test_a_second_agent_of_the_same_node_is_refused(unhurt: Bad, tmp_path: Path)
     first = unhurt.record.node("node2")
 
     said = refused(list(first.argv))
-    assert (
-        f"is in use by the agent with pid {first.pid}; give each node a folder of its own" in said
-    )
+    assert f"is in use by the agent with pid {first.pid}; give each node a separate folder" in said
 
     said = refused(with_options(first.argv, state_dir=str(tmp_path / "new")))
-    assert "UDP port 3343: Address already in use; end what uses it or choose another" in said
+    assert "UDP port 3343: Address already in use; free the port or choose another" in said
 
     said = refused(with_options(first.argv, state_dir=str(tmp_path / "other"), heartbeat_port="0"))
-    assert "TCP port 6600: Address already in use; end what uses it or choose another" in said
+    assert "TCP port 6600: Address already in use; stop the program that uses it" in said

@@ -20,34 +20,46 @@ HEAD = f"name: wrong\n{LAN}"
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        (f"{HEAD}{NODE}  node1: {{}}\n", "line 6: 'node1' stands here for the second time"),
-        (f"{HEAD}{NODE}{NODE}", "line 6: 'nodes' stands here for the second time, after line 4"),
+        (
+            f"{HEAD}{NODE}  node1: {{}}\n",
+            "line 6: duplicate key 'node1' in nodes, first used on line 5",
+        ),
+        (f"{HEAD}{NODE}{NODE}", "line 6: duplicate key 'nodes' in the file, first used on line 4"),
         (f"{HEAD}{NODE}vms:\n  node1: {{memory: 1MiB}}\n", "line 7: 'node1' is already the name"),
         (f"{HEAD}nodes:\n  node1: {{memroy: 1GiB}}\n", "line 5: unknown key 'memroy' in nodes"),
-        (f"{HEAD}{NODE}colour: red\n", "line 6: unknown key 'colour': known here: name"),
+        (f"{HEAD}{NODE}colour: red\n", "line 6: unknown key 'colour': expected one of name"),
         (
             f"{HEAD}  lan2: {{subnet: 10.0.2.0/24}}\nnodes:\n  node1: {{networks: [lan]}}\n",
-            "line 4: network 'lan2' has no NICs: give it to a node",
+            "line 4: network 'lan2' has no NICs: attach a node to it",
         ),
         (f"{HEAD}nodes:\n  node1: {{networks: []}}\n", "line 5: node 'node1' has no NIC"),
         (
             f"{HEAD}{NODE}vms:\n  big: {{memory: 2GiB}}\n",
-            "line 7: VM 'big' wants 2GiB, but the largest node has 1GiB: make the VM smaller",
+            "line 7: VM 'big' needs 2GiB, but the largest node has 1GiB: make the VM smaller",
         ),
-        (f"{HEAD}{NODE}vms:\n  a: {{memory: 0}}\n", "line 7: vms.a.memory: 0 bytes is no memory"),
-        (f"{HEAD}{NODE}vms:\n  a: {{memory: -1GiB}}\n", "'-1GiB' is below zero"),
-        (f"{HEAD}{NODE}vms:\n  a: {{memory: 5000}}\n", "choose a multiple of 4096 above 0"),
-        (f"{HEAD}{NODE}vms:\n  a: {{memory: 12 parsecs}}\n", "'12 parsecs' is no size: write it"),
-        (f"{HEAD}nodes:\n  node1: {{memory: 0}}\n", "line 5: nodes.node1.memory: 0 bytes"),
+        (
+            f"{HEAD}{NODE}vms:\n  a: {{memory: 0}}\n",
+            "line 7: vms.a.memory: invalid memory size of 0 bytes",
+        ),
+        (f"{HEAD}{NODE}vms:\n  a: {{memory: -1GiB}}\n", "'-1GiB': must not be negative"),
+        (
+            f"{HEAD}{NODE}vms:\n  a: {{memory: 5000}}\n",
+            "5000 bytes: expected a positive multiple of 4096",
+        ),
+        (f"{HEAD}{NODE}vms:\n  a: {{memory: 12 parsecs}}\n", "invalid size '12 parsecs': expected"),
+        (
+            f"{HEAD}nodes:\n  node1: {{memory: 0}}\n",
+            "line 5: nodes.node1.memory: invalid memory size of 0 bytes",
+        ),
         (
             f"{HEAD}{NODE}vms:\n  a: {{memory: 1MiB, workload: dance}}\n",
-            "line 7: vms.a.workload: there is no workload 'dance': choose one of idle, uniform",
+            "line 7: vms.a.workload: unknown workload 'dance': choose one of idle, uniform",
         ),
         (
             f"{HEAD}{NODE}vms:\n  a: {{memory: 1MiB, workload: 'sweep:set=2MiB'}}\n",
-            "the working set of VM 'a' does not fit 1MiB",
+            "the working set of VM 'a' does not fit in 1MiB",
         ),
-        ("name: [wrong\n", "this is no YAML"),
+        ("name: [wrong\n", "invalid YAML"),
     ],
     ids=short,
 )
@@ -68,16 +80,16 @@ def test_a_topology_that_is_off_names_its_line_and_starts_nothing(
 @pytest.mark.parametrize(
     ("nodes", "vms", "says"),
     [
-        (f"{MACHINE_BYTES + 2**30}", "", "node 'node1' wants"),
+        (f"{MACHINE_BYTES + 2**30}", "", "node 'node1' needs"),
         (
             f"{2 * MACHINE_BYTES}",
             f"vms:\n  a: {{memory: {MACHINE_BYTES + 2**30}}}\n",
-            "VM 'a' wants",
+            "VM 'a' needs",
         ),
         (
             f"{MACHINE_BYTES}",
             f"vms:\n  a: {{memory: {MACHINE_BYTES}}}\n  b: {{memory: 1GiB}}\n",
-            "the VMs want",
+            "the VMs need",
         ),
     ],
     ids=short,
@@ -101,37 +113,49 @@ def test_a_lab_that_wants_more_memory_than_the_machine_has_is_refused(
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["up", "{topology}"], EXIT_FAILED, "lab 'bad' is already running: end it with hvlab down"),
-        (["up", "nowhere"], EXIT_USAGE, "no topology 'nowhere': give a file, or one of demo, "),
+        (
+            ["up", "{topology}"],
+            EXIT_FAILED,
+            "lab 'bad' is already running: stop it with hvlab down",
+        ),
+        (
+            ["up", "nowhere"],
+            EXIT_USAGE,
+            "unknown topology 'nowhere': expected a file or one of demo, ",
+        ),
         (
             ["up", "/no/such.yaml"],
             EXIT_USAGE,
             "cannot read the topology /no/such.yaml: No such file",
         ),
-        (["up", "demo", "--name", "A lab"], EXIT_USAGE, "'A lab' is no name: use 1 to 32 of a-z"),
+        (["up", "demo", "--name", "A lab"], EXIT_USAGE, "invalid name 'A lab': use 1 to 32 of a-z"),
         (
             ["up", "demo", "--fabric", "wool"],
             EXIT_USAGE,
-            "no fabric 'wool': choose one of loopback",
+            "unknown fabric 'wool': choose one of loopback",
         ),
         (["down", "--name", "nolab"], EXIT_NO_API, "there is no lab 'nolab': running: bad"),
         (["down", "--name", "../bad"], EXIT_NO_API, "there is no lab '../bad': running: bad"),
-        (["down", "--all", "--name", "bad"], EXIT_USAGE, "exclude each other: say one of them"),
+        (["down", "--all", "--name", "bad"], EXIT_USAGE, "--all and --name are mutually exclusive"),
         (["status", "--name", "nolab"], EXIT_NO_API, "there is no lab 'nolab'"),
         (
             ["status", "--api", "http://127.0.0.1:1"],
             EXIT_NO_API,
-            "no API answers at http://127.0.0.1:1",
+            "cannot reach the API at http://127.0.0.1:1",
         ),
-        (["status", "--api", "ftp://127.0.0.1"], EXIT_NO_API, "is no URL: write it like http://"),
-        (["status", "--api", ""], EXIT_NO_API, "'' is no URL: write it like http://"),
+        (
+            ["status", "--api", "ftp://127.0.0.1"],
+            EXIT_NO_API,
+            "invalid URL 'ftp://127.0.0.1': expected a value such as http://",
+        ),
+        (["status", "--api", ""], EXIT_NO_API, "invalid URL '': expected a value such as http://"),
         (
             ["fault", "kill", "node9"],
             EXIT_USAGE,
             "no node 'node9': it has node1, node2, node3, node4",
         ),
         (["fault", "pause", "sql01"], EXIT_USAGE, "no node 'sql01': it has node1"),
-        (["fault", "restart", "node1"], EXIT_FAILED, "node1 still runs as pid"),
+        (["fault", "restart", "node1"], EXIT_FAILED, "node1 is still running as pid"),
         (["fault", "burn", "node1"], EXIT_USAGE, "No such command 'burn'"),
         (["logs", "node9"], EXIT_USAGE, "no node 'node9'"),
         (["paint"], EXIT_USAGE, "No such command 'paint'"),
@@ -156,30 +180,30 @@ def test_words_about_labs_that_are_off(unhurt: Bad, words: list[str], code: int,
         (
             ["sql01", "--memory", "16MiB"],
             EXIT_FAILED,
-            "'sql01' exists already: choose another name",
+            "'sql01' already exists: choose another name",
         ),
         (
             ["a", "--memory", "0"],
             EXIT_USAGE,
             "cannot have 0 bytes of memory: give it at least 4096",
         ),
-        (["a", "--memory", "-4096"], EXIT_USAGE, "'-4096' is below zero"),
+        (["a", "--memory", "-4096"], EXIT_USAGE, "'-4096': must not be negative"),
         (
             ["a", "--memory", "5000"],
             EXIT_USAGE,
-            "no multiple of the page of 4096 bytes: 4096 or 8192",
+            "not a multiple of the page size, 4096 bytes: use 4096 or 8192",
         ),
         (
             ["a", "--memory", "12 parsecs"],
             EXIT_USAGE,
-            "'12 parsecs' is no size: write it like 1GiB",
+            "invalid size '12 parsecs': expected a value such as 1GiB",
         ),
         (["a", "--memory", "900TiB"], EXIT_USAGE, "No node has 900TiB of memory; the largest has"),
-        (["a", "--memory", "9999999TiB"], EXIT_USAGE, "is more than 9223372036854775807 bytes"),
+        (["a", "--memory", "9999999TiB"], EXIT_USAGE, "must be at most 9223372036854775807 bytes"),
         (
             ["a", "--memory", "2GiB", "--node", "node1"],
             EXIT_FAILED,
-            "Node node1 has 1056964608 bytes",
+            "Node node1 has 1,008 MiB of memory free, but 2,048 MiB is needed",
         ),
         (["a", "--memory", "1MiB", "--node", "node9"], EXIT_FAILED, "no node 'node9'"),
         (
@@ -187,41 +211,41 @@ def test_words_about_labs_that_are_off(unhurt: Bad, words: list[str], code: int,
             EXIT_FAILED,
             "node3 is Paused and accepts no",
         ),
-        (["a b", "--memory", "1MiB"], EXIT_USAGE, "'a b' is no name for a VM: use 1 to 64 letters"),
-        (["..", "--memory", "1MiB"], EXIT_USAGE, "with a letter or a digit at either end"),
-        (["", "--memory", "1MiB"], EXIT_USAGE, "'name' is wrong"),
+        (["a b", "--memory", "1MiB"], EXIT_USAGE, "Invalid VM name 'a b': use 1 to 64 letters"),
+        (["..", "--memory", "1MiB"], EXIT_USAGE, "starting and ending with a letter or digit"),
+        (["", "--memory", "1MiB"], EXIT_USAGE, "Invalid field 'name'"),
         (["a"], EXIT_USAGE, "Missing option '--memory'"),
         (
             ["a", "--memory", "1MiB", "--workload", "dance"],
             EXIT_USAGE,
-            "no workload 'dance': choose one",
+            "unknown workload 'dance': choose one",
         ),
         (
             ["a", "--memory", "1MiB", "--workload", "wave:"],
             EXIT_USAGE,
-            "ends in a colon: leave it out",
+            "'wave:': remove the trailing colon",
         ),
         (
             ["a", "--memory", "1MiB", "--workload", "wave:rate=fast"],
             EXIT_USAGE,
-            "'fast' is no rate",
+            "invalid rate 'fast'",
         ),
         (
             ["a", "--memory", "1MiB", "--workload", "wave:glow=1"],
             EXIT_USAGE,
-            "is no setting of a work",
+            "invalid workload setting 'glow=1'",
         ),
         (
             ["a", "--memory", "1MiB", "--workload", "wave:set=2MiB"],
             EXIT_USAGE,
-            "does not fit a VM of",
+            "the set must be 0 to 1048576 bytes",
         ),
         (
             ["a", "--memory", "1MiB", "--fill", "pi"],
             EXIT_USAGE,
             "'pi' is not one of 'random', 'files'",
         ),
-        (["a", "--memory", "1MiB", "--seed", "-1"], EXIT_USAGE, "'seed' is wrong"),
+        (["a", "--memory", "1MiB", "--seed", "-1"], EXIT_USAGE, "Invalid field 'seed'"),
     ],
     ids=short,
 )
@@ -257,15 +281,15 @@ def test_a_vm_for_which_the_machine_has_no_memory_left_fails_with_the_reason(unh
 @pytest.mark.parametrize(
     ("words", "code", "says"),
     [
-        (["sql01", "--to", "node1"], EXIT_FAILED, "is on node node1 already: choose another node"),
-        (["sql01", "--to", "node9"], EXIT_FAILED, "There is no node 'node9': name one that"),
+        (["sql01", "--to", "node1"], EXIT_FAILED, "is already on node node1: choose another node"),
+        (["sql01", "--to", "node9"], EXIT_FAILED, "There is no node 'node9': specify a node"),
         (["sql01", "--to", "node3"], EXIT_FAILED, "node3 is Paused and accepts no VMs: resume it"),
         (["off01", "--to", "node1"], EXIT_FAILED, "off01 is off: start it before you migrate it"),
-        (["nope", "--to", "node2"], EXIT_FAILED, "There is no VM 'nope': name one that exists"),
+        (["nope", "--to", "node2"], EXIT_FAILED, "There is no VM 'nope': specify an existing VM"),
         (["sql01", "--to", "node2", "--policy", "magic"], EXIT_USAGE, "choose one of 2008r2"),
         (["sql01", "--to", "node2", "--verify", "hope"], EXIT_USAGE, "'off', 'sampled', 'full'"),
-        (["sql01", "--to", ""], EXIT_USAGE, "it is the name of another node that is Up"),
-        (["", "--to", "node2"], EXIT_USAGE, "'' is no name: say which VM or node is meant"),
+        (["sql01", "--to", ""], EXIT_USAGE, "expected the name of another node that is Up"),
+        (["", "--to", "node2"], EXIT_USAGE, "invalid name '': expected 1 to 64"),
     ],
     ids=short,
 )
@@ -286,18 +310,18 @@ def test_a_name_that_would_lead_elsewhere_means_no_other_vm(unhurt: Bad, name: s
         code, out, err = unhurt.call(*words, name)
 
         assert (code, out) == (EXIT_USAGE if len(name) > 64 else EXIT_FAILED, "")
-        assert re.search("There is no VM|is no name", one_sentence(err))
+        assert re.search("There is no VM|invalid name", one_sentence(err))
 
 
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["vm", "show", "nope"], "There is no VM 'nope': name one that exists"),
+        (["vm", "show", "nope"], "There is no VM 'nope': check the name"),
         (["vm", "start", "nope"], "There is no VM 'nope'"),
         (["vm", "stop", "nope"], "There is no VM 'nope'"),
         (["vm", "delete", "nope"], "There is no VM 'nope'"),
         (["vm", "delete", "sql01"], "sql01 is not off: stop it and wait until it is Offline"),
-        (["drain", "node9"], "There is no node 'node9': name one that the cluster has"),
+        (["drain", "node9"], "There is no node 'node9': specify a node of this cluster"),
         (["resume", "node9"], "There is no node 'node9'"),
         (["resume", "node1"], "Node node1 is not paused: there is nothing to resume"),
     ],
@@ -330,40 +354,44 @@ def test_what_cannot_be_done_now_is_refused(unhurt: Bad, words: list[str], says:
         (["cluster", "set", "SameSubnetDelay=fast"], EXIT_USAGE, "SameSubnetDelay"),
         (["cluster", "set", "SameSubnetDelya=500"], EXIT_FAILED, "SameSubnetDelay"),
         (["cluster", "set", "FixQuorum=1"], EXIT_FAILED, "FixQuorum"),
-        (["cluster", "set", "SameSubnetDelay"], EXIT_USAGE, "sets nothing: write NAME=VALUE"),
-        (["cluster", "get", "Nothing"], EXIT_USAGE, "there is no property 'Nothing'"),
+        (
+            ["cluster", "set", "SameSubnetDelay"],
+            EXIT_USAGE,
+            "'SameSubnetDelay': expected NAME=VALUE",
+        ),
+        (["cluster", "get", "Nothing"], EXIT_USAGE, "unknown property 'Nothing'"),
         (
             ["quorum", "set", "NodeAndDiskMajority"],
             EXIT_USAGE,
-            "needs a witness: say --witness PATH",
+            "needs a witness: pass --witness PATH",
         ),
         (["quorum", "set", "NodeAndFileShareMajority"], EXIT_USAGE, "needs a witness"),
         (["quorum", "set", "DiskOnly"], EXIT_USAGE, "needs a witness"),
-        (["quorum", "set", "NodeMajority", "--witness", "/srv/w"], EXIT_USAGE, "has no witness"),
+        (["quorum", "set", "NodeMajority", "--witness", "/srv/w"], EXIT_USAGE, "takes no witness"),
         (["quorum", "set", "DiskOnly", "--witness", "w"], EXIT_FAILED, "the full path of a folder"),
         (
             ["quorum", "set", "DiskOnly", "--witness", "/ClusterStorage/Volume1/w"],
-            *(EXIT_USAGE, "lies on a cluster shared volume"),
+            *(EXIT_USAGE, "is on a cluster shared volume"),
         ),
         (
             ["quorum", "set", "NodeAndFileShareMajority", "--witness", "//node2/w"],
-            *(EXIT_USAGE, "lies on node node2 of this cluster"),
+            *(EXIT_USAGE, "is on node node2 of this cluster"),
         ),
-        (["quorum", "force", "node1"], EXIT_USAGE, "forcing needs an oath"),
+        (["quorum", "force", "node1"], EXIT_USAGE, "forcing requires confirmation: pass --confirm"),
         (
             ["quorum", "force", "node1", "--oath", "no other node runs"],
             EXIT_FAILED,
-            "has its quorum",
+            "already has quorum",
         ),
         (["node", "evict", "node9", "--yes"], EXIT_FAILED, "node9"),
-        (["node", "evict", "node4"], EXIT_USAGE, "Say --yes if that is meant"),
+        (["node", "evict", "node4"], EXIT_USAGE, "Pass --yes to confirm"),
         (["node", "stop", "node9"], EXIT_FAILED, "node9"),
         (["node", "weight", "node1", "2"], EXIT_USAGE, "2 is not in the range 0<=x<=1"),
         (["node", "weight", "node9", "0"], EXIT_FAILED, "node9"),
         (["node", "join", "node9"], EXIT_FAILED, "node9"),
         (["network", "set", "nope", "--metric", "5"], EXIT_FAILED, "nope"),
-        (["network", "set", "migration", "--metric", "0"], EXIT_USAGE, "'metric' is wrong"),
-        (["network", "set", "migration", "--role", "2"], EXIT_USAGE, "a network has no role 2"),
+        (["network", "set", "migration", "--metric", "0"], EXIT_USAGE, "Invalid field 'metric'"),
+        (["network", "set", "migration", "--role", "2"], EXIT_USAGE, "invalid role 2"),
         (["network", "order", "nope"], EXIT_FAILED, "nope"),
         (["group", "set", "sql01", "FailoverPeriod=1194"], EXIT_USAGE, "FailoverPeriod"),
         (["group", "set", "sql01", "Nothing=1"], EXIT_FAILED, "Nothing"),
@@ -377,8 +405,8 @@ def test_what_cannot_be_done_now_is_refused(unhurt: Bad, words: list[str], says:
             "RestartAction",
         ),
         (["resource", "show", "nope"], EXIT_FAILED, "There is no resource 'nope'"),
-        (["events", "--since", "yesterday"], EXIT_USAGE, "'yesterday' is no time"),
-        (["events", "--level", "loud"], EXIT_USAGE, "'loud' is no level"),
+        (["events", "--since", "yesterday"], EXIT_USAGE, "invalid time 'yesterday'"),
+        (["events", "--level", "loud"], EXIT_USAGE, "invalid level 'loud'"),
     ],
     ids=short,
 )
@@ -404,7 +432,7 @@ def test_a_migration_to_a_node_that_is_down_is_refused(lab: Bad) -> None:
     assert "node4 is Down and accepts no VMs: wait until it is Up" in one_sentence(err)
     code, out, err = lab.call("fault", "kill", "node4")
     assert (code, out) == (EXIT_FAILED, ""), err
-    assert "node4 does not run: there is nothing to kill" in one_sentence(err)
+    assert "node4 is not running: there is nothing to kill" in one_sentence(err)
     assert lab.settled(before) == before
 
 
@@ -419,4 +447,4 @@ def test_without_its_coordinator_every_question_ends_with_exit_code_3(lab: Bad) 
     ):
         code, out, err = lab.call(*words)
         assert (code, out) == (EXIT_NO_API, "")
-        assert f"no API answers at {lab.record.api}" in one_sentence(err)
+        assert f"cannot reach the API at {lab.record.api}" in one_sentence(err)

@@ -131,7 +131,7 @@ ON1 = (*LEDGER, "--volume", "Volume1")
         (
             ["disk", "show", "nope"],
             EXIT_FAILED,
-            "There is no disk 'nope': name one that `disk list`",
+            "There is no disk 'nope': see `hvlab disk list`",
         ),
         (["disk", "add", "nope"], EXIT_FAILED, "No node sees a disk 'nope': name one that"),
         (["disk", "remove", "nope"], EXIT_FAILED, "There is no clustered disk 'nope'"),
@@ -153,35 +153,47 @@ ON1 = (*LEDGER, "--volume", "Volume1")
             EXIT_FAILED,
             "There is no clustered disk 'Cluster Disk 9'",
         ),
-        (["csv", "add", "Cluster Disk 6"], EXIT_FAILED, "a volume needs 16777216: take"),
-        (["csv", "add", "Cluster Disk 6", "--force"], EXIT_FAILED, "take a larger LUN (5964)"),
+        (["csv", "add", "Cluster Disk 6"], EXIT_FAILED, "a volume needs 16777216: use"),
+        (["csv", "add", "Cluster Disk 6", "--force"], EXIT_FAILED, "use a larger LUN (5964)"),
         (["csv", "show", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
         (["csv", "check", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
         (["csv", "remove", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
         (
             ["csv", "remove", "Volume1"],
             EXIT_FAILED,
-            "Volume1 has files of led1 (5947): move or delete",
+            "Volume1 holds files of led1 (5947): move or delete",
         ),
         (["csv", "move", "Volume9"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "move", "Volume1", "--to", "node9"], EXIT_FAILED, "no node 'node9': name one"),
+        (
+            ["csv", "move", "Volume1", "--to", "node9"],
+            EXIT_FAILED,
+            "no node 'node9': specify a node",
+        ),
         (["csv", "redirect", "Volume9", "on"], EXIT_FAILED, "There is no shared volume 'Volume9'"),
-        (["csv", "redirect", "Volume1", "maybe"], EXIT_USAGE, "'maybe' is neither on nor off"),
+        (["csv", "redirect", "Volume1", "maybe"], EXIT_USAGE, "'maybe': expected on or off"),
         (["csv", "maintenance", "Volume9", "on"], EXIT_FAILED, "no shared volume 'Volume9'"),
-        (["csv", "rename", "Volume1", "Volume2"], EXIT_FAILED, "A volume 'Volume2' exists already"),
+        (
+            ["csv", "rename", "Volume1", "Volume2"],
+            EXIT_FAILED,
+            "A volume named 'Volume2' already exists",
+        ),
         (
             ["csv", "rename", "Volume2", "a/b"],
             EXIT_USAGE,
-            "'a/b' is no name for a volume: use 1 to 64",
+            "Invalid volume name 'a/b': use 1 to 64",
         ),
-        (["csv", "rename", "Volume2", ".."], EXIT_USAGE, "'..' is no name for a volume"),
+        (["csv", "rename", "Volume2", ".."], EXIT_USAGE, "Invalid volume name '..'"),
         (["csv", "rename", "Volume2", LONG], EXIT_USAGE, "should have at most 64 characters"),
         (
             ["csv", "enable", "--root", "../x"],
             EXIT_USAGE,
-            "'../x' is no name for the root of the volumes",
+            "Invalid volume root name '../x'",
         ),
-        (["vm", "create", "a", *LEDGER], EXIT_USAGE, "the VM has none: give it one, on a volume"),
+        (
+            ["vm", "create", "a", *LEDGER],
+            EXIT_USAGE,
+            "the VM has none: give it a disk on a shared volume",
+        ),
         (
             ["vm", "create", "a", *LEDGER, "--volume", "Volume9", "--disk", "1MiB"],
             *(EXIT_FAILED, "no shared volume 'Volume9' (5945): name one of Volume1, Volume2"),
@@ -190,24 +202,28 @@ ON1 = (*LEDGER, "--volume", "Volume1")
             ["vm", "create", "a", *LEDGER, "--volume", "../led1", "--disk", "1MiB"],
             *(EXIT_FAILED, "There is no shared volume '../led1'"),
         ),
-        (["vm", "create", "../led1", *ON1, "--disk", "1MiB"], EXIT_USAGE, "is no name for a VM"),
+        (
+            ["vm", "create", "../led1", *ON1, "--disk", "1MiB"],
+            EXIT_USAGE,
+            "Invalid VM name '../led1'",
+        ),
         (
             ["vm", "create", "a", *ON1, "--disk", "0"],
             EXIT_USAGE,
-            "and the first one of the VM has 0",
+            "but the VM's first disk has 0 bytes",
         ),
-        (["vm", "create", "a", *ON1, "--disk", "-1"], EXIT_USAGE, "'-1' is below zero"),
+        (["vm", "create", "a", *ON1, "--disk", "-1"], EXIT_USAGE, "'-1': must not be negative"),
         (
             ["vm", "create", "a", *ON1, "--disk", "34000"],
             EXIT_USAGE,
-            "it is a multiple of 512, up to",
+            "expected a positive multiple of 512, up to",
         ),
         (
             ["vm", "create", "a", *ON1, "--disk", "1GiB"],
             EXIT_FAILED,
-            "wants 1073741824 bytes of Volume1",
+            "needs 1073741824 bytes on Volume1",
         ),
-        (["vm", "create", "a", *ON1, "--disk", "9EB"], EXIT_USAGE, "'9EB' is no size"),
+        (["vm", "create", "a", *ON1, "--disk", "9EB"], EXIT_USAGE, "invalid size '9EB'"),
     ],
     ids=short,
 )
@@ -227,10 +243,10 @@ def test_shared_volumes_are_enabled_a_second_time_without_harm(unhurt: Bad) -> N
 @pytest.mark.parametrize(
     ("lun", "says"),
     [
-        ("{name: a, size: 513}", "513 bytes is no size of a LUN: choose a multiple of 4096"),
-        ("{name: a, size: 0}", "0 bytes is no size of a LUN"),
-        ("{name: a, size: -1}", "'-1' is below zero"),
-        ("{name: ../a, size: 32MiB}", "'../a' is no name of a LUN"),
+        ("{name: a, size: 513}", "LUN size of 513 bytes: expected a multiple of 4096"),
+        ("{name: a, size: 0}", "invalid LUN size of 0 bytes"),
+        ("{name: a, size: -1}", "'-1': must not be negative"),
+        ("{name: ../a, size: 32MiB}", "invalid LUN name '../a'"),
         ("{name: a, size: 32MiB, use: toy}", "line 6: san.luns[0].use: "),
     ],
     ids=short,
@@ -267,10 +283,10 @@ def test_a_san_that_cannot_make_its_luns_says_why_and_leaves_no_lab_behind(
 
     assert (done.returncode, done.stdout) == (EXIT_FAILED, "")
     begun, said = done.stderr.splitlines()
-    assert begun == "wrong: starting a san, a coordinator and 1 node"
+    assert begun == "wrong: starting a SAN, a coordinator and 1 node"
     kept = unhurt.home.root / "failed" / "wrong"
-    assert one_sentence(f"{said}\n").startswith("hvlab: san ended before it was ready: san san: ")
-    assert f"a.img cannot have {32 << 20} bytes: File too large. (logs: {kept})" in said
+    assert one_sentence(f"{said}\n").startswith("hvlab: san exited before it was ready: san san: ")
+    assert f"a.img cannot be sized to {32 << 20} bytes: File too large. (logs: {kept})" in said
     assert [log.name for log in kept.iterdir()] == ["san.log"]
 
 
@@ -303,7 +319,7 @@ def test_a_vm_that_finds_no_room_fails_with_the_reason_and_the_volume_goes_on(la
     code, out, err = lab.call("vm", "create", "full", *ON1, "--disk", "61MiB")
 
     assert code == EXIT_FAILED, out
-    assert "are free on the volume: delete files" in err
+    assert "are needed: delete files" in err
     assert lab.get("/vms/full")["state"] == "Failed"
     lab.data("vm", "stop", "full")
     lab.data("vm", "delete", "full")
@@ -323,7 +339,7 @@ def test_a_node_without_a_path_is_not_made_the_owner(lab: Stored) -> None:
             assert time.monotonic() < give_up_at, nodes
         code, out, err = lab.call("csv", "move", "Volume1", "--to", other)
         assert (code, out) == (EXIT_FAILED, "")
-        assert f"Node {other} could not own Cluster Disk 1 now" in one_sentence(err)
+        assert f"Node {other} cannot own Cluster Disk 1 now" in one_sentence(err)
         assert lab.goes_on()
     finally:
         lab.data("fault", "heal", "san", "--node", other)
@@ -341,11 +357,11 @@ def test_a_broken_journal_makes_its_volume_read_only_with_a_sentence(lab: Stored
     code, _, err = lab.call("vm", "start", "led3")
     assert code == EXIT_FAILED
     # Its owner offers it to no VM; another node may have to open a file to be told.
-    assert "stays read-only" in err or "no node reaches Volume3" in err
+    assert "stays read-only" in err or "no node can reach Volume3" in err
     code, out, _ = lab.call("csv", "check", "Volume3")
     assert code == EXIT_FAILED
     assert "Volume3 is DAMAGED" in out
-    assert "the volume shows what was before and stays read-only" in " ".join(out.split())
+    assert "the volume shows its earlier state and stays read-only" in " ".join(out.split())
     assert lab.goes_on()
 
 
@@ -354,8 +370,8 @@ def test_without_a_whole_superblock_nobody_mounts_and_the_rest_goes_on(lab: Stor
     lab.move("Volume4")
 
     why = lab.until("/volumes/Volume4", state="offline", owner=None)["reason"]
-    assert "neither superblock is whole" in why
-    assert lab.happened(5150, "neither superblock is whole")
+    assert "both superblocks are damaged" in why
+    assert lab.happened(5150, "both superblocks are damaged")
     assert lab.goes_on()
 
 
@@ -366,7 +382,7 @@ def test_a_lun_whose_file_was_removed_fails_with_an_event_and_the_rest_goes_on(
     lab.lun("data2").unlink()
 
     why = lab.until("/volumes/Volume2", state="offline", owner=None)["reason"]
-    assert "there is no disk behind the path any more" in why
+    assert "the disk no longer exists on this path" in why
     assert lab.happened(9067, "gave up Cluster Disk 2 (Volume2)")
     assert lab.get("/vms/led2")["state"] == "Online", "its guest waits"
     assert lab.goes_on()
@@ -389,7 +405,7 @@ def test_a_node_with_a_wrong_secret_reaches_no_disk_and_goes_on_through_the_owne
         assert time.monotonic() < give_up_at, nodes
     log = (lab.record.state_dir / "logs" / "san.log").read_text()
     assert "login-refused" in log
-    assert "the peer's CHAP name or secret is another than the one that is known here" in log
+    assert "the peer's CHAP name or secret is wrong" in log
     assert "no path to the disk: " in nodes["node2"]["reason"]
     assert lab.goes_on()
 
@@ -400,4 +416,4 @@ def test_while_the_san_is_away_guests_wait_and_the_cluster_answers(lab: Stored) 
     assert lab.call("disk", "list")[0] == EXIT_OK
     code, _, err = lab.call("fault", "cut", "san", "--node", "node1")
     assert code == EXIT_FAILED
-    assert "the san does not listen" in one_sentence(err)
+    assert "cannot connect to the SAN" in one_sentence(err)

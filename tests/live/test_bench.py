@@ -30,6 +30,6 @@ def test_whoever_ends_a_measurement_ends_its_lab(tmp_path: Path) -> None:
         said = measuring.stderr.read()
         assert measuring.wait(WITHIN_S) == EXIT_FAILED
 
-    assert "hvlab: stopped before it was done" in said
+    assert "hvlab: interrupted before completion" in said
     assert not any(is_running(process) for process in lab.processes)
     assert not home.exists()

@@ -48,7 +48,7 @@ def test_without_a_lab_every_command_says_so_with_exit_code_3(idle: Cli) -> None
         assert (code, out, err) == (
             EXIT_NO_API,
             "",
-            "hvlab: no lab runs: start one with hvlab up\n",
+            "hvlab: no lab is running: start one with hvlab up\n",
         )
 
 
@@ -171,6 +171,6 @@ def test_an_interrupted_start_leaves_no_process(tmp_path: Path) -> None:
         said = starting.stderr.read()
         assert starting.wait(WITHIN_S) == EXIT_FAILED
 
-    assert "hvlab: stopped before it was done" in said
+    assert "hvlab: interrupted before completion" in said
     assert not any(is_running(process) for process in lab.processes)
     assert cli.home.labs() == ()

@@ -32,4 +32,4 @@ def test_the_lab_of_containers_stands_survives_its_demonstration_and_goes() -> N
     )
 
     assert done.returncode == 0, done.stdout + done.stderr
-    assert "all was as it should be" in done.stdout
+    assert "all checks passed" in done.stdout

@@ -129,7 +129,7 @@ async def test_a_second_coordinator_on_the_same_store_is_refused(tmp_path: Path)
         pid = it.process.pid
 
     assert code == 1
-    assert said.startswith(f"coordinator: the store {tmp_path}/coordinator.sqlite is held")
+    assert said.startswith(f"coordinator: the store {tmp_path}/coordinator.sqlite is locked")
     assert f"pid {pid}" in said
     assert said.count("\n") == 1
 
@@ -163,4 +163,4 @@ async def test_a_state_folder_that_others_may_write_to_is_refused(tmp_path: Path
     code, said = await refusal(*options(tmp_path))
 
     assert code == 1
-    assert "others may write" in said
+    assert "other users can write" in said

@@ -48,7 +48,7 @@ async def put_quorum(cluster: Cluster, **body: object) -> None:
         try:
             return dict(await cluster.api.put("/quorum", body))
         except RequestRefused as error:
-            if "changing just now" not in str(error):
+            if "membership is changing" not in str(error):
                 raise
             return None
 
@@ -63,7 +63,7 @@ async def test_the_disk_goes_on_with_the_node_that_is_left_and_outlives_the_san(
         assert witness["path"].startswith("lun:")
         row = await disk(cluster, "Witness")
         assert row["owner"] == witness["holder"]
-        with pytest.raises(RequestRefused, match="it is Witness"):
+        with pytest.raises(RequestRefused, match="its role is Witness"):
             await cluster.api.delete(f"/disks/{row['id']}")
 
         await kill_san(cluster.lab)

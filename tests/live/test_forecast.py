@@ -84,5 +84,5 @@ def test_a_vm_that_is_off_is_not_watched(cli: Cli) -> None:
 
     code, _, err = cli.call("estimate", "wave01")
 
-    assert (code, "is Offline: nothing is written" in err) == (EXIT_FAILED, True)
+    assert (code, "is Offline, so it has no writes" in err) == (EXIT_FAILED, True)
     assert code != EXIT_OK

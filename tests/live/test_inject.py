@@ -25,7 +25,7 @@ async def test_faults_by_name_strike_heal_and_remove_nobody(
     story.append(home.folder("test") / "logs")
     async with running_cluster(make_topology(2, clock="1.0", threshold=8), home) as cluster:
         await cluster.create("sql01", "16MiB", "node2", "wave:rate=1MB/s")
-        with pytest.raises(LabError, match="no migration is under way"):
+        with pytest.raises(LabError, match="no migration is in progress"):
             await victim(cluster, "source")
         owner = await victim(cluster, "owner")
         for name in STRIKES:

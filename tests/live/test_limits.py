@@ -61,7 +61,7 @@ async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_
             return int(begun["attempt"])
 
         first, second = await asked("vm1"), await asked("vm2")
-        with pytest.raises(RequestRefused, match="takes part in 2 at a time"):
+        with pytest.raises(RequestRefused, match="its limit is 2 at a time"):
             await asked("vm3")
         third = await asked("vm3", priority="high")
 

@@ -71,20 +71,20 @@ KILLED_IN_ITS_START = """
 import os, signal, sys
 from pathlib import Path
 from lab.home import Home
-from lab.netns import making
+from lab.netns import provision
 from lab.netns.fabric import NetnsFabric
 from lab.topology.topology import parse_topology
-begun, lives = making._host, [1]
+begun, lives = provision._configure_host, [1]
 def host(*args):
     if not lives:
         os.kill(os.getpid(), signal.SIGKILL)
     lives.pop()
     begun(*args)
-making._host = host
+provision._configure_host = host
 home = Home(Path(sys.argv[1]))
 topology = parse_topology(sys.argv[2])
 with home.starting(topology.name):
-    NetnsFabric().take(topology, home)
+    NetnsFabric().allocate(topology, home)
 """
 
 

@@ -208,7 +208,7 @@ def test_modules_run_and_import_without_user_packages(wheel, environment):
 
 def test_wheel_and_checkout_agree_on_the_container_image(wheel, environment):
     environment.install(wheel)
-    script = "from lab.containers import image; print(image.made_of())"
+    script = "from lab.containers import image; print(image.source_hash())"
 
     assert environment.run("python", "-c", script) == run(sys.executable, "-c", script, cwd=ROOT)
 
@@ -283,7 +283,7 @@ sys.path.insert(0, str(ROOT))
 from lab.bench.storage import initiators
 from lab.chaos.guard import guarded
 from lab.home import Home
-with guarded(Home(Path("home"))), initiators.own(Path()) as place:
+with guarded(Home(Path("home"))), initiators.run_san(Path()) as place:
     print(place.port)
 """
 

@@ -45,7 +45,7 @@ def test_whoever_interrupts_a_scenario_finds_nothing_of_it_afterwards(
         said = playing.stderr.read()
         assert playing.wait(WITHIN_S) == EXIT_FAILED
 
-    assert "hvlab: stopped before it was done" in said
+    assert "hvlab: interrupted before completion" in said
     assert not any(is_running(process) for process in lab.processes)
     if networks is not None:  # the rules of a cut were in the switch's namespace
         assert not any(map(networks.names.owns, list_namespaces()))

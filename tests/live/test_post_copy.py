@@ -105,7 +105,7 @@ async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_with
         record = await pulling(cluster, number)
         assert record["decision"] == "committed"
         for deed, body in (("migrate", {"to": "node3"}), ("stop", {})):
-            with pytest.raises(RequestRefused, match="wait for its end"):
+            with pytest.raises(RequestRefused, match="sql01 is in migration attempt 1"):
                 await cluster.api.post(f"/vms/sql01/{deed}", body)
 
         await kill_node(cluster.lab, "node1")
@@ -117,7 +117,7 @@ async def test_a_vm_whose_pages_have_not_come_is_left_alone_and_starts_anew_with
         row = await until("the VM did not start anew", again, FAILOVER_S)
         assert running_on(cluster.lab, "sql01") == [row["node"]]
         told = [event["text"] for event in await cluster.events()]
-        assert [text for text in told if "pages that had not come" in text], told
+        assert [text for text in told if "pages still missing" in text], told
         assert (await cluster.wait_ended(number))["outcome"] == "completed"
 
 

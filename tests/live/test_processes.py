@@ -138,8 +138,8 @@ async def test_what_ignores_the_request_to_end_is_killed(home: Home) -> None:
 @pytest.mark.parametrize(
     ("node", "says"),
     [
-        ("broken-1", "broken-1 ended before it was ready: UDP port 3343 is in use"),
-        ("rude-1", "rude-1 said b'hello"),
+        ("broken-1", "broken-1 exited before it was ready: UDP port 3343 is in use"),
+        ("rude-1", "rude-1 sent b'hello"),
         ("silent-1", "silent-1 was not ready within 1 s: silent-1 starts with"),
     ],
 )
@@ -181,7 +181,7 @@ async def test_a_cancelled_start_leaves_no_process(home: Home) -> None:
 async def test_a_name_that_runs_is_refused_and_the_running_lab_is_untouched(
     home: Home, lab: LabRecord
 ) -> None:
-    with pytest.raises(LabRunning, match="'lab' is already running: end it with hvlab down"):
+    with pytest.raises(LabRunning, match="'lab' is already running: stop it with hvlab down"):
         await start(home, "node1")
     assert home.lab("lab") == lab
     assert all(is_running(process) for process in lab.processes)
@@ -209,7 +209,7 @@ async def test_killing_a_node_takes_its_workers_along_and_nobody_else(lab: LabRe
     assert not any(is_running(process) for process in killed)
     assert is_running(other)
     assert len(descendants(other)) == 2
-    with pytest.raises(LabError, match="node1 does not run"):
+    with pytest.raises(LabError, match="node1 is not running"):
         await kill_node(lab, "node1")
 
 
@@ -248,7 +248,7 @@ async def test_an_unknown_node_is_refused_with_the_known_ones(lab: LabRecord) ->
 async def test_a_killed_node_restarts_as_a_new_process_in_its_old_folder(
     home: Home, lab: LabRecord
 ) -> None:
-    with pytest.raises(LabError, match="node1 still runs as pid"):
+    with pytest.raises(LabError, match="node1 is still running as pid"):
         await restart_node(lab, "node1")
     await kill_node(lab, "node1")
 

@@ -59,6 +59,6 @@ async def test_clients_stay_through_migrations_and_aborts_and_are_reset_by_a_fai
         assert run_load(clients, 0.1).answers >= 3  # whom nobody has heard may stay
         losing = asyncio.create_task(asyncio.to_thread(run_load, clients, 60.0))
         await kill_node(cluster.lab, "node3")
-        assert [*(await losing).errors] == ["it was cut off: Connection reset by peer"] * 3
+        assert [*(await losing).errors] == ["connection lost: Connection reset by peer"] * 3
         close(clients)
         assert (await run_clients(cluster.lab, cluster.lab.api, "web", 3, 0.2))["troubles"] == []

@@ -42,7 +42,7 @@ async def test_a_lab_is_hurt_and_asked_and_leaves_nothing_behind(
         await lab.create_vm("sql01", node="node1")
         moved = await lab.migrate("sql01", to="node2", verify="full")
         assert (moved.outcome, moved.verified) == ("completed", True)
-        with pytest.raises(Refused, match="node2 already") as refusal:
+        with pytest.raises(Refused, match="already on node node2") as refusal:
             await lab.migrate("sql01", to="node2")
         assert refusal.value.code == "same-node"
 
@@ -50,7 +50,7 @@ async def test_a_lab_is_hurt_and_asked_and_leaves_nothing_behind(
         seen = await lab.expect(lambda now: now.vms["sql01"].node != "node2")
         assert seen.nodes["node2"].state == "Down"
         assert "node2" in [event.node for event in await lab.events(id=1135)]
-        with pytest.raises(NotSeen, match=r"not within 0 s; the last .* node2 Down"):
+        with pytest.raises(NotSeen, match=r"not met within 0 s; last state: .* node2 Down"):
             await lab.expect(lambda now: now.nodes["node2"].state == "Up", within_s=0)
 
     assert home.labs() == ()

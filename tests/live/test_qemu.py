@@ -64,5 +64,5 @@ async def test_a_way_that_wants_a_linux_says_where_it_comes_from(
 ) -> None:
     monkeypatch.setenv("HVLAB_QEMU_LINUX", str(tmp_path / "no-kernel"))
 
-    with pytest.raises(LabError, match="`make bench-setup` brings"):
+    with pytest.raises(LabError, match="`make bench-setup` installs"):
         Qemu.locate(tmp_path).boot(PLAIN_LINUX, BUSY)

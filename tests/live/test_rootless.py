@@ -43,7 +43,7 @@ def test_a_lab_without_root_is_reached_hurt_and_ended_by_later_commands(tmp_path
         assert cli.run("fault", "heal", "n1")[0] == EXIT_OK
     finally:
         code, out, err = cli.run("down", "--all")
-    assert (code, out) == (EXIT_OK, "Ended: rootless.\n"), err
+    assert (code, out) == (EXIT_OK, "Stopped: rootless.\n"), err
     assert list(folder(cli.home).iterdir()) == []
 
 
@@ -51,4 +51,4 @@ def test_rootless_is_for_one_fabric(tmp_path: Path) -> None:
     cli = Cli(tmp_path, TOPOLOGY)
     code, _, err = cli.run("up", str(cli.topology), "--rootless", "--fabric", "loopback")
     assert code == 2
-    assert "for the fabric netns" in err
+    assert "only with the netns fabric" in err

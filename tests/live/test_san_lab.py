@@ -61,7 +61,7 @@ async def test_a_lab_has_the_volumes_of_its_file_and_each_path_can_be_cut_and_he
         await until_access(cluster, other, "direct")
 
         await process_ops.kill(lab, "san", agent_only=False)
-        with pytest.raises(LabError, match="the san does not listen"):
+        with pytest.raises(LabError, match="cannot connect to the SAN"):
             await san_admin.cut(lab, other)
         await process_ops.restart(lab, "san", agent_only=False)
         lab = cluster.lab = read_record(lab.state_dir) or lab
@@ -72,7 +72,7 @@ async def test_a_lab_has_the_volumes_of_its_file_and_each_path_can_be_cut_and_he
 
 async def test_what_cannot_be_cut_is_said(tmp_path: Path) -> None:
     async with running_cluster(parse_topology(TOPOLOGY), Home(tmp_path)) as cluster:
-        with pytest.raises(LabError, match="no portal on 'management': it has one on storage"):
+        with pytest.raises(LabError, match="no portal on 'management': its portals are on storage"):
             await san_admin.cut(cluster.lab, "node1", "management")
         with pytest.raises(LabError, match="has no node 'node9'"):
             await san_admin.cut(cluster.lab, "node9")

@@ -141,7 +141,7 @@ async def test_an_attempt_that_is_cancelled_at_s10_leaves_vm_and_disk_on_the_sou
         await san_admin.slow(cluster.lab, 0.0)
         record = await cluster.wait_ended(attempt)
         assert record["outcome"] == "cancelled"
-        assert "Cluster Disk 1 goes back to node node1" in record["reason"]
+        assert "until node node1 owns Cluster Disk 1 again" in record["reason"]
 
         vm = await cluster.vm("sql01")
         vm = await cluster.wait_online("sql01", vm["steps"])
