@@ -15,8 +15,8 @@ from lab.simulation.runners.seeds import LONG_SEED_COUNT, Report, run_seed, run_
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
 import sys
-from lab.simulation.runners.seeds import play
-print(play(int(sys.argv[1])).fingerprint)
+from lab.simulation.runners.seeds import run_seed
+print(run_seed(int(sys.argv[1])).fingerprint)
 """
 SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + 500)
 """Short runs; `make sim` also runs all the long ones."""

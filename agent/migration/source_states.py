@@ -416,7 +416,7 @@ _FORWARD = (
     ("AwaitingDecision", "Decided committed: VM lost", "Done"),
     ("AwaitingRoundAck", "RoundReceived: post-copy", "PreparingPostcopy"),
     ("Copying", "RoundSent: already acknowledged, post-copy", "PreparingPostcopy"),
-    ("PreparingPostcopy", "MissingTaken: storage opens later", "Pausing"),
+    ("PreparingPostcopy", "DiscardReply: storage opens later", "Pausing"),
     ("PreparingPostcopy", "StorageOpened", "Pausing"),
     ("PreparingPostcopy", "LeaderConnected: ready", "Pausing"),
     ("Pausing", "GuestPaused: post-copy", "OpeningStorage"),

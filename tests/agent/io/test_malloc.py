@@ -30,7 +30,7 @@ def grown_mib(before: str = "", after: str = "") -> int:
 
 
 def test_a_thread_uses_what_another_has_freed() -> None:
-    assert grown_mib(before="malloc.share_among_threads()") < 16 < grown_mib()
+    assert grown_mib(before="malloc.use_single_arena()") < 16 < grown_mib()
 
 
 def test_what_is_free_in_the_middle_of_the_heap_goes_back() -> None:

@@ -274,7 +274,7 @@ OUT_OF_TURN = {
         "Reconnecting",
         "PreparingPostcopy",
     )
-} | {("PreparingPostcopy", said, "AbortedLocally") for said in ("MissingTaken", "StorageOpened")}
+} | {("PreparingPostcopy", said, "AbortedLocally") for said in ("DiscardReply", "StorageOpened")}
 """A round that nobody sent, and answers that nobody asked for. In the later states the round is
 that of the last pages, and in time.
 """

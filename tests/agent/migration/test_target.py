@@ -242,7 +242,7 @@ def test_every_event_in_every_state_is_decided_or_refused_on_purpose() -> None:
 HASTY = Limits(resume_grace_s=0.0)
 """A node that never lets a source in again."""
 
-IN_ROUNDS = ("MissingPages", "MissingNamed", "StopDecided")
+IN_ROUNDS = ("MissingPages", "DiscardRequest", "StopDecided")
 IN_TURN = {("Receiving", said, "AbortedLocally") for said in IN_ROUNDS}
 """Told while pages come, it changes no state."""
 

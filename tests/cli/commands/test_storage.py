@@ -236,7 +236,7 @@ class Waiting:
     def now(self) -> float:
         return self.at
 
-    async def rest(self) -> None:
+    async def sleep(self) -> None:
         self.at += 50.0
 
 

@@ -144,11 +144,11 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
         *(Verdict.WARNING, "node1 has csv, mgmt in the same subnet, 10.0.0.0/16"),
     ),
     (
-        *("Validate Network Communication", lambda f: ways(f, 0, CSV, heard=0)),
+        *("Validate Network Communication", lambda f: ways(f, 0, CSV, received=0)),
         *(Verdict.FAILED, "node1 could not reach node2 within 2 s"),
     ),
     (
-        *("Validate Network Communication", lambda f: ways(f, 0, CSV, heard=8)),
+        *("Validate Network Communication", lambda f: ways(f, 0, CSV, received=8)),
         *(Verdict.WARNING, "2 of 10 datagrams from node1 were lost"),
     ),
     (
@@ -162,15 +162,15 @@ SPOILED: list[tuple[str, Spoil, Verdict, str]] = [
     ),
     (
         "Validate Windows Firewall Configuration",
-        lambda f: ways(f, 0, CSV, shut=("migrations at 10.0.2.2 TCP port 6600: refused",)),
+        lambda f: ways(f, 0, CSV, closed_ports=("migrations at 10.0.2.2 TCP port 6600: refused",)),
         *(Verdict.FAILED, "node1 reaches node2, but not migrations at 10.0.2.2"),
     ),
     (
-        *("Validate Required Services", lambda f: itself(f, heard=0)),
+        *("Validate Required Services", lambda f: itself(f, received=0)),
         *(Verdict.FAILED, "node1 does not receive its own heartbeats on mgmt, csv"),
     ),
     (
-        *("Validate Required Services", lambda f: itself(f, shut=("volumes",))),
+        *("Validate Required Services", lambda f: itself(f, closed_ports=("volumes",))),
         *(Verdict.FAILED, "node1 does not serve volumes"),
     ),
     (

@@ -94,7 +94,7 @@ def test_a_deed_that_was_refused_its_end_is_tidied_up() -> None:
     assert not maker.is_over
 
 
-@pytest.mark.parametrize("deed", [*FAULTS, *OPERATIONS], ids=lambda deed: deed.does)
+@pytest.mark.parametrize("deed", [*FAULTS, *OPERATIONS], ids=lambda deed: deed.command)
 def test_every_deed_is_a_command_of_scenarios_and_what_undoes_it_is_known(
     deed: ChaosAction,
 ) -> None:

@@ -20,7 +20,13 @@ from lab.simulation.runners import seeds, storage_seeds
 from tests import drills, mutants, vote_drills
 from tests.mutants import instead
 
-EARS = ("after_event", "guest_begins", "guest_paused", "agent_says", "coordinator_says")
+EARS = (
+    "after_event",
+    "on_guest_start",
+    "check_memory",
+    "on_agent_message",
+    "on_coordinator_message",
+)
 """Where the simulation's own checker hears what happens, and objects."""
 
 

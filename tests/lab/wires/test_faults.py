@@ -87,7 +87,7 @@ def test_on_loopback_only_networks_behind_the_relay_and_ports_of_programs_can_be
         cut(relayed, build_cuts(relayed, "n1", network="lan", port=7000))
     with pytest.raises(LabError, match="port 6600 for heartbeat traffic"):
         cut(relayed, build_cuts(relayed, "n1", network="lan", kind="heartbeat", port=6600))
-    with pytest.raises(LabError, match="does not listen"):
+    with pytest.raises(LabError, match="cannot reach the relay"):
         cut(relayed, build_cuts(relayed, "n1", network="lan", port=6600))
     assert not (lab.state_dir / "cuts.json").exists()
 

@@ -24,9 +24,9 @@ async def main():
     if os.getuid() == 0:
         os.setuid(65534)
     haste = ProcessBoost()
-    haste.follow(True)
+    haste.set_active(True)
     print(can_boost(), os.sched_getparam(0).sched_priority)
-    haste.follow(False)
+    haste.set_active(False)
 
 import concurrent.futures.thread
 asyncio.run(main())

@@ -89,7 +89,7 @@ def test_with_disk_only_one_node_that_sees_the_disk_is_enough() -> None:
     assert expected_outcome(shape, QuorumMode.DISK_ONLY, "node2").sides == ()
 
 
-@pytest.mark.parametrize("how", ["wipe", "put_back"])
+@pytest.mark.parametrize("how", ["wipe", "restore_backup"])
 @pytest.mark.parametrize("gap_s", [0.0, 3.0, 20.0])
 def test_a_witness_that_was_emptied_or_put_back_decides_no_split_twice(
     how: str, gap_s: float
