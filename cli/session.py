@@ -133,7 +133,7 @@ class CommandRunner(Protocol):
     def run(self, call: CommonOptions, command: Command) -> None: ...
 
     def select_cluster(self, cluster: str) -> None:
-        """Direct later commands to this cluster of the lab instead of the first."""
+        """Direct later commands to this cluster of the lab instead of the first (`""`)."""
 
     def prompt(self, options: CommonOptions, question: str) -> str | None:
         """Prompt the user. Return None if there is no terminal, or with --json."""

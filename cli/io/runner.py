@@ -115,6 +115,7 @@ def invoke(
 
     Errors of the `known` types supply their own message and `exit_code`.
     """
+    runner.select_cluster("")  # a batch reuses the runner, and --cluster applies to one line
     try:
         command = typer.main.get_group(program(args[0] if args else ""))
         code = command(args=list(args), prog_name="hvlab", standalone_mode=False, obj=runner)

@@ -63,7 +63,7 @@ def status_line(attempt: Mapping[str, Any]) -> str:
     if step == Step.FIRST_ROUND.value:
         parts.append("round 0")
     elif step == Step.ROUND.value and live.get("round") is not None:
-        parts.append(f"round {live['round']}")
+        parts.append(f"round {live['round'] + 1}")  # the API reports the last completed round
     if sent := sent_bytes(attempt):
         parts.append(format_size(sent))
     if rate := rate_bytes_per_s(attempt):

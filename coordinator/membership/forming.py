@@ -131,7 +131,7 @@ class Join(RequestPlan):
             message = "There is no cluster to join: form one first."
             return Declined(409, "no-cluster", message)
         if self.node in core_state.cache.nodes:
-            message = f"Node {self.node} already belongs to this cluster."
+            message = f"Node {self.node} already belongs to this cluster: name another node."
             return Declined(409, "node-exists", message)
         if refusal := check_available(core_state, self.node) or check_evict_delay(
             core_state, self.node

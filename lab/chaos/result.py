@@ -82,6 +82,7 @@ def _was_lost(one: Interruption, history: History) -> bool:
 def normalize_reason(reason: str) -> str:
     """Reduce a reason to its first clause without names and numbers, so that equal causes group."""
     first = re.split(r"[.:;]( |$)", reason)[0]
+    first = re.sub(r"\b(source|target) node node\d+(-\d+)?\b", r"the \1", first)
     general = re.sub(
         r"\b([Nn]ode )?node\d+(-\d+)?\b", "a node", re.sub(r"\bvm\d+\b", "the VM", first)
     )

@@ -1,9 +1,13 @@
 """`hvlab cluster list`, `create`, `remove`, and `--cluster` before any command."""
 
+import io
 from typing import Any
 
+import rich.console
+
 from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
-from tests.cli.calling import call
+from cli.io.runner import LiveRunner, invoke
+from tests.cli.calling import PROGRAM, call
 from tests.cli.commands.test_nodes import node
 from tests.cli.fake_api import FakeApi, error
 
@@ -96,3 +100,15 @@ def test_a_cluster_that_is_said_before_the_command_counts_for_it_alone(api: Fake
 
     assert call(api.url, "--cluster", "C2", "node", "list", "--json").data[0]["name"] == "node7"
     assert call(api.url, "node", "list", "--json").data[0]["name"] == "node1"
+
+
+def test_cluster_option_does_not_carry_over_to_the_next_line_of_a_batch(api):
+    api.say("GET /clusters/C2/nodes", (200, [node(name="node7")]))
+    api.say("GET /nodes", (200, [node(name="node1")]))
+    out = io.StringIO()
+    runner = LiveRunner(lambda name: api.url, out=rich.console.Console(file=out, width=160))
+
+    assert invoke(PROGRAM, ["--cluster", "C2", "node", "list"], runner) == EXIT_OK
+    assert invoke(PROGRAM, ["node", "list"], runner) == EXIT_OK
+
+    assert (out.getvalue().count("node7"), out.getvalue().count("node1")) == (1, 1)

@@ -33,7 +33,7 @@ VM = {"name": "a", "memory": "1MiB"}
         ("POST", "/vms", b"[" * 60_000, 422, "The body is not valid JSON: recursion limit"),
         ("POST", "/vms", b"", 422, "The body is not valid JSON"),
         ("POST", "/vms", [VM], 422, "must be a JSON object with name, memory, node"),
-        ("POST", "/vms", b" " * 70_000, 413, "exceeds the limit of 65536 bytes"),
+        ("POST", "/vms", b" " * 70_000, 413, "exceeds the limit of 65536 bytes: send a smaller"),
         (
             "POST",
             "/vms",
@@ -84,7 +84,7 @@ VM = {"name": "a", "memory": "1MiB"}
         ("POST", "/cluster", {"name": "b", "nodes": ["node1"]}, 409, "leads cluster bad"),
         ("POST", "/cluster", {"name": "b", "nodes": []}, 422, "Invalid field 'nodes'"),
         ("POST", "/nodes", {"node": "node9"}, 409, "node9 is not connected: start its agent"),
-        ("POST", "/nodes", {"node": "node1"}, 409, "node1 already belongs to this cluster"),
+        ("POST", "/nodes", {"node": "node1"}, 409, "node1 already belongs to this cluster: name"),
         ("POST", "/nodes/node9/pause", {}, 404, "no node 'node9'"),
         ("POST", "/nodes/node1/pause", {"drain": "yes"}, 422, "Invalid field 'drain'"),
     ],

@@ -269,7 +269,7 @@ def _http_error_reply(request: web.Request, exc: web.HTTPException) -> Reply:
             message = f"Unknown path {request.path}: /api/docs lists the API's paths."
             return error(exc.status, "not-found", message)
         case web.HTTPRequestEntityTooLarge():
-            message = f"The body exceeds the limit of {BODY_BYTES_MAX} bytes."
+            message = f"The body exceeds the limit of {BODY_BYTES_MAX} bytes: send a smaller one."
             return error(exc.status, "too-large", message)
         case _:
             return error(exc.status, "bad-request", f"{exc.reason}.")

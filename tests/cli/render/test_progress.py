@@ -79,7 +79,7 @@ def test_the_rate_is_that_of_the_rounds_once_there_are_any() -> None:
 def test_a_sentence_names_step_round_bytes_and_rate() -> None:
     assert (
         status_line(attempt(live=live("S6", 512, 3)))
-        == "copying dirty pages, round 3, 2 MiB, 4.19 MB/s"
+        == "copying dirty pages, round 4, 2 MiB, 4.19 MB/s"
     )
     assert status_line(attempt(live=live("S3"))) == "reserving memory on the target"
     assert status_line(attempt()) == "waiting"
