@@ -137,7 +137,7 @@ def _add_installation_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--managed-by",
-        default=",".join(way.value for way in DEFAULT_INSTALLATION.managed_by),
+        default=",".join(option.value for option in DEFAULT_INSTALLATION.managed_by),
         metavar="WAY,...",
         help="enabled remote management methods (default: all; empty: none)",
     )

@@ -95,11 +95,11 @@ class SendHeartbeat:
 class ReadWitness:
     """Read the witness asynchronously.
 
-    Completes with `WitnessRead` or `WitnessFailed`, which carry the same `begun_at`.
+    Completes with `WitnessRead` or `WitnessFailed`, which carry the same `started_at`.
     """
 
     witness: Witness
-    begun_at: float
+    started_at: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +113,7 @@ class WriteWitness:
     witness: Witness
     version: int
     record: WitnessRecord
-    begun_at: float
+    started_at: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ class StoreDbCopy:
 
     witness: Witness
     copy: DatabaseCopy
-    begun_at: float
+    started_at: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +136,7 @@ class FetchDbCopy:
     """
 
     witness: Witness
-    begun_at: float
+    started_at: float
 
 
 @dataclass(frozen=True, slots=True)

@@ -422,7 +422,7 @@ class AgentCore:
 
     def _on_witness_event(self, event: WitnessEvent, now: float) -> Outcome:
         view, reason = self.views.adopted, ""
-        did_vouch = view is None or self.witness_voter.has_acknowledged(view)
+        has_acknowledged = view is None or self.witness_voter.has_acknowledged(view)
         match event:
             case events.WitnessRead():
                 reason = self.witness_voter.on_read(event, now)
@@ -433,7 +433,7 @@ class AgentCore:
         self.heartbeats.hold_witness(self.witness_voter.usable_until_s, now)
         if reason:
             return [Log("warning", f"The witness cannot be used: {reason}.")]
-        if view is not None and not did_vouch and self.witness_voter.has_acknowledged(view):
+        if view is not None and not has_acknowledged and self.witness_voter.has_acknowledged(view):
             return [SendToCoordinator(self._view_acked())] if self._leader_term is not None else []
         return []
 
@@ -574,7 +574,7 @@ class AgentCore:
         before = self._installation()
         keeps_clustering = self.record.cluster is not None and order.clustering is False
         after = before.with_changes(
-            None if keeps_clustering else order.clustering, dict(order.ways)
+            None if keeps_clustering else order.clustering, dict(order.management)
         )
         header = (order.cluster, order.term, order.incarnation, order.request)
         reports = SendToCoordinator(InstallationChanged(*header, after))

@@ -56,7 +56,7 @@ class WitnessRead:
 
     version: int
     record: WitnessRecord | None
-    begun_at: float
+    started_at: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class WitnessWritten:
 
     version: int
     ok: bool
-    begun_at: float
+    started_at: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,7 @@ class WitnessFailed:
     """A witness read or write failed or timed out. A write may still take effect."""
 
     reason: str
-    begun_at: float
+    started_at: float
 
 
 # ---- Database copy on the witness; `order` is the action that the event completes

@@ -71,17 +71,17 @@ async def wait_for_group(
             )
         return False
 
-    def what(now: Data) -> str:
+    def describe(now: Data) -> str:
         return f"{group} is still {now['state']} on {now['owner']}"
 
-    return await wait_for_row(session, path("groups", group), is_done, what, timeout_s)
+    return await wait_for_row(session, path("groups", group), is_done, describe, timeout_s)
 
 
 async def wait_for_row(
     session: Session,
     url_path: str,
     is_done: Callable[[Data], bool],
-    what: Callable[[Data], str],
+    describe: Callable[[Data], str],
     timeout_s: float = WAIT_TIMEOUT_S,
 ) -> Data:
     """Poll `url_path` until `is_done` accepts the row, and return the row.
@@ -95,7 +95,7 @@ async def wait_for_row(
             return now
         if session.now() >= deadline:
             raise Inconclusive(
-                f"{what(now)} after {timeout_s:g} s{reason_suffix(now)}: check again later"
+                f"{describe(now)} after {timeout_s:g} s{reason_suffix(now)}: check again later"
             )
         await session.sleep()
 
@@ -110,12 +110,12 @@ async def wait_for_node(
 ) -> Data:
     """Wait until the node is in one of `states` and return its row."""
 
-    def what(now: Data) -> str:
+    def describe(now: Data) -> str:
         return f"{node} is still {now['state']}"
 
     url_path = path("nodes", node)
     return await wait_for_row(
-        session, url_path, lambda now: now["state"] in states, what, timeout_s
+        session, url_path, lambda now: now["state"] in states, describe, timeout_s
     )
 
 
@@ -133,7 +133,11 @@ async def get_during_outage(session: Session, url_path: str, since: float) -> An
 
 
 async def follow(
-    session: Session, url_path: str, is_over: Callable[[Data], bool], cancel_path: str, what: str
+    session: Session,
+    url_path: str,
+    is_over: Callable[[Data], bool],
+    cancel_path: str,
+    describe: str,
 ) -> Data:
     """Poll `url_path` until `is_over` accepts the row, and return the row.
 
@@ -150,7 +154,7 @@ async def follow(
                 if is_over(row):
                     return row
             if presses.count > 1:
-                raise Interrupted(f"stopped waiting; {what} continues in the background")
+                raise Interrupted(f"stopped waiting; {describe} continues in the background")
             if presses.count and not cancelling:
                 cancelling = True
                 await cancel(session, cancel_path)

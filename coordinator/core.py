@@ -44,7 +44,7 @@ from coordinator.quorum import force
 from coordinator.registration import Registration
 from coordinator.requests import Declined, ForceQuorum, Request, Unknown
 from coordinator.status.snapshot import StatusSnapshot, build_snapshot
-from coordinator.storage.disks.reconciler import DiskWatch
+from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.state import CoreState
@@ -75,7 +75,7 @@ class CoordinatorCore:
         self._draining = DrainController(self._context)
         self._failback = Failback(self._context)
         self._networks = NetworkMonitor(self._context)
-        self._storage = DiskWatch(self._context, self._reconciler)
+        self._storage = DiskReconciler(self._context, self._reconciler)
         self._hooks = CommitHooks(
             self._context, self._reconciler, self._orchestrator, self._draining
         )
@@ -204,7 +204,7 @@ class CoordinatorCore:
                 case Committed(plan, write_set):
                     self._term_confirmed_at = state.now
                     self._hooks.on_committed(plan, write_set)
-                    self._storage.written(plan, write_set)
+                    self._storage.on_commit(plan, write_set)
                     if self._db_restore.is_done(plan) or isinstance(plan, removing.DestroyCluster):
                         self._resign(None, int(state.term) + 1)  # lead again from the new rows
                         return
@@ -278,7 +278,7 @@ class CoordinatorCore:
         self._db_copies.reset()
         self._orchestrator.attempts.clear()
         self._reconciler.reset()
-        self._storage.begin_anew()
+        self._storage.reset()
         context.actions.extend(
             CloseLink(link, reason) for link in context.state.agents.forget_all()
         )

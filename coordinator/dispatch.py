@@ -21,7 +21,7 @@ from coordinator.membership.removing import DestroyCluster
 from coordinator.membership.stopping import Start, Stop
 from coordinator.migration.attempts import Abort, Open
 from coordinator.migration.estimates import Estimate
-from coordinator.migration.limiting import SetLimit
+from coordinator.migration.rate_limit import SetLimit
 from coordinator.networks.network_plans import ChangeNetwork, SetMigrationOrder
 from coordinator.properties import Configure
 from coordinator.quorum.force import DeclineForce
@@ -78,10 +78,10 @@ from coordinator.requests import (
     StopNode,
     StopVm,
 )
-from coordinator.storage.disks.fence_override import Exempt
+from coordinator.storage.disks.fence_override import OverrideFence
 from coordinator.storage.disks.plans import AddDisk, MoveDisk, RemoveDisk, SetMaintenance
 from coordinator.storage.vm.moves import AbortMove, OpenMove
-from coordinator.storage.volumes.checks import AskCheck
+from coordinator.storage.volumes.checks import RequestVolumeCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, RequestPlan
@@ -193,7 +193,7 @@ def _storage_plan(request: RequestId, body: Request) -> Plan | None:
         case MaintainDisk(disk, on, is_volume):
             return SetMaintenance(request, disk, on, is_volume)
         case ForceDisk(disk, oath):
-            return Exempt(request, disk, oath)
+            return OverrideFence(request, disk, oath)
         case AddSharedVolume(disk, force):
             return AddVolume(request, disk, force)
         case RemoveSharedVolume(volume):
@@ -203,7 +203,7 @@ def _storage_plan(request: RequestId, body: Request) -> Plan | None:
         case RedirectVolume(volume, on):
             return SetRedirected(request, volume, on)
         case CheckSharedVolume(volume):
-            return AskCheck(request, volume)
+            return RequestVolumeCheck(request, volume)
         case MoveVmStorage(vm, volume):
             return OpenMove(request, vm, volume)
         case ExportVm(vm, folder):

@@ -10,7 +10,7 @@ from typing import Any
 from coordinator.eventlog.entries import LogEntry, volumes_enabled
 from coordinator.events import RequestId
 from coordinator.requests import Declined
-from coordinator.storage.volumes.settings import checked_property, csv_enabled, volumes_root
+from coordinator.storage.volumes.settings import csv_enabled, validate_csv_property, volumes_root
 from coordinator.store.cache import StoreCache
 from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import CoreState
@@ -25,14 +25,17 @@ Value = int | str
 
 @dataclass(frozen=True, slots=True)
 class Property:
-    """A property definition. `least` and `most` bound a number's value or a string's length."""
+    """A property definition.
+
+    `minimum` and `maximum` bound a number's value or a string's length.
+    """
 
     name: str
     default: Value
-    least: int | None
-    most: int | None
+    minimum: int | None
+    maximum: int | None
     unit: str
-    meaning: str
+    description: str
     writable: bool = True
     personality: Personality = Personality.R2008
     choices: tuple[str, ...] = ()
@@ -43,15 +46,15 @@ class Property:
         return isinstance(self.default, str)
 
 
-def _one_of(name: str, choices: tuple[str, ...], meaning: str) -> Property:
+def _one_of(name: str, choices: tuple[str, ...], description: str) -> Property:
     longest = max(map(len, choices))
     return Property(
-        name, choices[0], 1, longest, "", f"{meaning}: {', '.join(choices)}", choices=choices
+        name, choices[0], 1, longest, "", f"{description}: {', '.join(choices)}", choices=choices
     )
 
 
-def _read_only(name: str, default: Value, meaning: str) -> Property:
-    return Property(name, default, None, None, "", meaning, writable=False)
+def _read_only(name: str, default: Value, description: str) -> Property:
+    return Property(name, default, None, None, "", description, writable=False)
 
 
 _TABLE = (
@@ -208,11 +211,11 @@ def list_properties(cache: StoreCache) -> tuple[dict[str, Any], ...]:
             "name": entry.name,
             "value": value(cache, entry.name),
             "default": entry.default,
-            "least": None if entry.is_text else entry.least,
-            "most": None if entry.is_text else entry.most,
+            "least": None if entry.is_text else entry.minimum,
+            "most": None if entry.is_text else entry.maximum,
             "unit": entry.unit,
             "writable": entry.writable,
-            "meaning": entry.meaning,
+            "meaning": entry.description,
         }
         for entry in _TABLE
         if _is_supported(cache, entry)
@@ -282,13 +285,13 @@ def validate_setting(
     if entry is None:
         return _unknown_property(cache, name)
     if not entry.writable:
-        message = f"{entry.name} is read-only ({entry.meaning})."
+        message = f"{entry.name} is read-only ({entry.description})."
         return Declined(409, "read-only", message)
     if entry.name in VOLUME_PROPERTIES:
-        found = checked_property(cache, entry.name, new_value)
+        found = validate_csv_property(cache, entry.name, new_value)
         return found if isinstance(found, Declined) else (entry.name, found)
-    assert entry.least is not None, entry.name
-    assert entry.most is not None, entry.name
+    assert entry.minimum is not None, entry.name
+    assert entry.maximum is not None, entry.name
     if entry.choices:
         choice = str(new_value).lower()
         if choice in entry.choices:
@@ -298,15 +301,15 @@ def validate_setting(
         return Declined(422, "out-of-range", message)
     if entry.is_text:
         text = str(new_value)
-        if entry.least <= len(text) <= entry.most and text.isprintable():
+        if entry.minimum <= len(text) <= entry.maximum and text.isprintable():
             return entry.name, text
-        expected = f"{entry.least} to {entry.most} printable characters"
+        expected = f"{entry.minimum} to {entry.maximum} printable characters"
         message = f"{entry.name} must be {expected} (5913): nothing was changed."
         return Declined(422, "out-of-range", message)
     parsed = _parse_number(new_value)
-    if isinstance(parsed, int) and entry.least <= parsed <= entry.most:
+    if isinstance(parsed, int) and entry.minimum <= parsed <= entry.maximum:
         return entry.name, parsed
-    expected = f"{entry.least} to {entry.most} {entry.unit}".rstrip()
+    expected = f"{entry.minimum} to {entry.maximum} {entry.unit}".rstrip()
     message = f"{entry.name} must be {expected}, not {new_value!r} (5913): nothing was changed."
     return Declined(422, "out-of-range", message)
 

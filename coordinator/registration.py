@@ -10,7 +10,7 @@ from coordinator.groups.reconciler import VmReconciler
 from coordinator.leadership import hello_checks
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.on_commit import CommitHooks
-from coordinator.storage.disks.reconciler import DiskWatch
+from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.txn.context import CoreContext, LogEvents
 from protocol.messages import (
     AttemptAbandoned,
@@ -45,7 +45,7 @@ class Registration:
         reconciler: VmReconciler,
         orchestrator: Orchestrator,
         hooks: CommitHooks,
-        storage: DiskWatch,
+        storage: DiskReconciler,
     ) -> None:
         self._context = context
         self._storage = storage
@@ -131,8 +131,8 @@ class Registration:
             case WritesForecast():
                 self._orchestrator.on_forecast(agent, message)
             case _ if isinstance(message, StorageReport):
-                self._storage.told(agent, message)
+                self._storage.on_storage_report(agent, message)
             case _ if isinstance(message, TransferReport):
                 self._reconciler.transfers.on_report(agent, message)
             case _ if isinstance(message, MoveReport):
-                self._storage.moved(agent, message)
+                self._storage.on_move_report(agent, message)

@@ -55,19 +55,19 @@ class SetInstallation:
     """Change a node's installation. The node need not be in a cluster.
 
     `clustering` installs or removes the Failover Clustering feature (None leaves it unchanged).
-    `ways` enables or disables management interfaces.
+    `management` enables or disables management interfaces.
     """
 
     node: NodeName
     clustering: bool | None = None
-    ways: tuple[tuple[Management, bool], ...] = ()
+    management: tuple[tuple[Management, bool], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class MigrateVm:
     """Live migrate a VM to `target`, or to a node chosen by placement if None.
 
-    The migration may be queued behind others. `travel` holds `MigrationOptions` fields by name;
+    The migration may be queued behind others. `options` holds `MigrationOptions` fields by name;
     omitted fields use the cluster's defaults.
     """
 
@@ -75,7 +75,7 @@ class MigrateVm:
     target: NodeName | None
     policy: str
     verify: Verify
-    travel: tuple[tuple[str, Any], ...] = ()
+    options: tuple[tuple[str, Any], ...] = ()
     priority: Priority | None = None
 
 
@@ -140,11 +140,12 @@ class LimitNode:
 class ForceQuorum:
     """Force quorum on `nodes` (Start-ClusterNode -FixQuorum).
 
-    `oath` is the operator's confirmation that no other node of the cluster is running anything.
+    `confirmed` is the operator's confirmation that no other node of the cluster is running
+    anything.
     """
 
     nodes: tuple[NodeName, ...]
-    oath: bool
+    confirmed: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,11 +264,11 @@ class MaintainDisk:
 class ForceDisk:
     """Override fencing: reassign a disk although it still has keys of removed nodes.
 
-    `oath` is the operator's confirmation that those nodes are off.
+    `confirmed` is the operator's confirmation that those nodes are off.
     """
 
     disk: str
-    oath: bool
+    confirmed: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -449,7 +450,7 @@ class EstimateVm:
     vm: VmName
     target: NodeName | None = None
     policy: str = ""
-    travel: tuple[tuple[str, Any], ...] = ()
+    options: tuple[tuple[str, Any], ...] = ()
     window_s: float | None = None
 
 

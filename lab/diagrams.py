@@ -64,12 +64,12 @@ def fenced(diagram: str) -> str:
     return f"```mermaid\n{diagram}```\n"
 
 
-def state_diagram(moves: Iterable[Transition], first: str, last: str) -> str:
+def state_diagram(transitions: Iterable[Transition], first: str, last: str) -> str:
     """Render a state diagram.
 
     Conditions go in parentheses, because a second colon ends a Mermaid label.
     """
-    shown = (Transition(move.before, _bracketed(move.on), move.after) for move in moves)
+    shown = (Transition(move.before, _bracketed(move.on), move.after) for move in transitions)
     return fenced(render_mermaid(shown, first, last))
 
 
@@ -87,10 +87,11 @@ def _side_reports() -> tuple[PeerReport, ...]:
         PeerReport(has_reported=True),
         *(
             PeerReport(
-                True, AttemptReport(AttemptId(1), VmName("vm"), Epoch(1), True, step, consented)
+                True,
+                AttemptReport(AttemptId(1), VmName("vm"), Epoch(1), True, step, commit_requested),
             )
             for step in (Step.ROUND, Step.COMMIT)
-            for consented in (False, True)
+            for commit_requested in (False, True)
         ),
     )
 
@@ -100,9 +101,9 @@ def attempt_states() -> tuple[machine.State, ...]:
         Reserving(until=1.0),
         *(Transferring(heard) for heard in (False, True)),
         *(
-            Reconciling(1.0, source, target, consented)
+            Reconciling(1.0, source, target, commit_requested)
             for source, target in itertools.product(_side_reports(), repeat=2)
-            for consented in (False, True)
+            for commit_requested in (False, True)
         ),
         *(Deciding(commit) for commit in (True, False)),
         *(

@@ -44,7 +44,7 @@ class Management(enum.Enum):
 
 def parse_management(text: str) -> tuple[Management, ...]:
     """Parse a comma-separated list of management options. Raises ValueError for unknown ones."""
-    found = {Management(word.strip()) for word in text.split(",") if word.strip()}
+    found = {Management(name.strip()) for name in text.split(",") if name.strip()}
     return tuple(option for option in Management if option in found)
 
 

@@ -1,6 +1,6 @@
 """Identifiers, enums and value types shared by all programs.
 
-See docs/concepts/architecture.md for the glossary.
+See docs/reference/glossary.md for the terms.
 """
 
 import enum

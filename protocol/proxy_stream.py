@@ -35,15 +35,15 @@ class ProxyStream:
 
     def __init__(
         self,
-        heard: int = 0,
+        read_offset: int = 0,
         acked_offset: int = 0,
-        unheard: bytes = b"",
+        unacked: bytes = b"",
         *,
         is_write_closed: bool = False,
         has_read_eof: bool = False,
         is_discarding: bool = False,
     ) -> None:
-        self.read_offset = heard
+        self.read_offset = read_offset
         """Number of bytes from the peer that were read here."""
 
         self.acked_offset = acked_offset
@@ -54,9 +54,9 @@ class ProxyStream:
             has_read_eof,
             is_discarding,
         )
-        self._unacked = bytearray(unheard)
+        self._unacked = bytearray(unacked)
         self._sent_offset = acked_offset
-        self._reported_offset = heard
+        self._reported_offset = read_offset
         self._unread = bytearray()
         self._eof_received = False
 

@@ -48,7 +48,7 @@ class RunOperation:
     work: int
     connection: int
     lun: int
-    deed: MediumOperation
+    operation: MediumOperation
     nexus: Nexus
 
 

@@ -261,6 +261,6 @@ class TargetCore:
             self.units.on_login(nexus)
             self._log("session-began", nexus, digests=digests)
 
-    def _log(self, what: str, nexus: Nexus, **about: object) -> None:
+    def _log(self, event: str, nexus: Nexus, **about: object) -> None:
         fields = (("initiator", nexus.initiator), ("isid", nexus.isid), *about.items())
-        self._out.append(Log(what, fields))
+        self._out.append(Log(event, fields))

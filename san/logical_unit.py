@@ -372,8 +372,8 @@ def data_result(data: bytes, command: Command) -> CommandResult:
     return CommandResult(Status.GOOD, data[: getattr(command, "allocation_bytes", len(data))])
 
 
-def _at(what: Sense, block: int | None) -> Sense:
-    return what if block is None else what.at(block)
+def _at(sense: Sense, block: int | None) -> Sense:
+    return sense if block is None else sense.at(block)
 
 
 def _too_long(blocks: int, limit: int) -> IllegalRequest:

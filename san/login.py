@@ -214,7 +214,10 @@ class Login:
         raise BadChap(f"unexpected CHAP message: {self._auth_state.value}")
 
     def _verify_chap(
-        self, keys: dict[str, str], expected: Credentials | None, mine: Credentials | None
+        self,
+        keys: dict[str, str],
+        expected: Credentials | None,
+        own_credentials: Credentials | None,
     ) -> list[tuple[str, str]]:
         """Verify the initiator's CHAP response, and return the target's if it asks for mutual
         CHAP.
@@ -226,12 +229,15 @@ class Login:
         self._auth_state = AuthState.DONE
         if "CHAP_I" not in keys and "CHAP_C" not in keys:
             return []
-        theirs = read_challenge(keys)
-        if mine is None:
+        peer_challenge = read_challenge(keys)
+        if own_credentials is None:
             raise BadChap("the initiator requests mutual CHAP, but the target has no secret")
-        if theirs.value == self._challenge.value or mine.secret == expected.secret:
+        if (
+            peer_challenge.value == self._challenge.value
+            or own_credentials.secret == expected.secret
+        ):
             raise BadChap("mutual CHAP requires a different challenge and secret in each direction")
-        return prove(theirs, mine)
+        return prove(peer_challenge, own_credentials)
 
     def _result(self) -> LoginResult:
         assert self._first is not None

@@ -22,7 +22,7 @@ class CommandResult:
 class Work:
     """Operations to run in order. `answer` is sent when all have succeeded."""
 
-    deeds: tuple[MediumOperation, ...]
+    operations: tuple[MediumOperation, ...]
     answer: CommandResult
 
 

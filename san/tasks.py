@@ -58,7 +58,7 @@ class Task:
     collection: WriteCollector | None = None
     phase: Phase = Phase.COLLECTING
     number: int = 0
-    deeds: list[MediumOperation] = field(default_factory=list)
+    operations: list[MediumOperation] = field(default_factory=list)
     result: CommandResult | None = None
     aborted: bool = False
     reports_abort: bool = False
@@ -121,7 +121,7 @@ class TaskSet:
 
     def on_failed(self, number: int, failure: Failure, block: int | None) -> None:
         task = self._all[number]
-        answer = self.units.on_failure(task.lun, task.deeds[0], failure, block)
+        answer = self.units.on_failure(task.lun, task.operations[0], failure, block)
         self._finish(task, answer)
 
     def fail(self, task: Task, answer: CommandResult) -> None:
@@ -170,17 +170,17 @@ class TaskSet:
             self._finish(task, result)
             return
         task.result = result.answer
-        task.deeds = [*result.deeds]
+        task.operations = [*result.operations]
         task.phase = Phase.WORKING
         self._perform(task)
 
     def _perform(self, task: Task) -> None:
         """Start the task's next operation, or complete the task if none is left."""
-        if not task.deeds:
+        if not task.operations:
             assert task.result is not None
             self._finish(task, task.result)
             return
-        operation = task.deeds[0]
+        operation = task.operations[0]
         if isinstance(operation, AwaitAborted):
             self._await_aborted(task)
             return
@@ -214,7 +214,7 @@ class TaskSet:
 
     def _step(self, task: Task) -> None:
         """Advance the task after its current operation has finished."""
-        del task.deeds[0]
+        del task.operations[0]
         if task.aborted:
             self._drop(task)
         else:

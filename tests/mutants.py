@@ -392,4 +392,4 @@ def answer_before_it_is_safe() -> contextlib.AbstractContextManager[None]:
 
 def give_a_disk_away_without_a_fence() -> contextlib.AbstractContextManager[None]:
     """The keys of departed incarnations stay registered on the disks."""
-    return instead(fencing, "departed", lambda _: lambda scene, row: [])
+    return instead(fencing, "pending_fences", lambda _: lambda scene, row: [])

@@ -41,8 +41,8 @@ CORNERS = (
 class Sample:
     """The measurements of a guest.
 
-    `packed_bytes_per_s` is the compression throughput of one thread on its pages. `places` gives
-    the positions of its writes in memory, as quantiles.
+    `packed_bytes_per_s` is the compression throughput of one thread on its pages. `write_positions`
+    gives the positions of its writes in memory, as quantiles.
     """
 
     windows: tuple[Window, ...]
@@ -50,7 +50,7 @@ class Sample:
     zero_share: float = 0.0
     packed_share: float = 1.0
     packed_bytes_per_s: float = 0.0
-    places: tuple[float, ...] = UNIFORM_POSITIONS
+    write_positions: tuple[float, ...] = UNIFORM_POSITIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +134,7 @@ def estimate_load(
         page_s = _bound(savings.page_s, time_bound)
     zeros = round(sample.pages * sample.zero_share)
     first, later = packed * (1 - kept), packed * changed
-    return Load(sample.pages, zeros, first, options.marking, sample.places, later, page_s)
+    return Load(sample.pages, zeros, first, options.marking, sample.write_positions, later, page_s)
 
 
 def wire_speed(

@@ -38,15 +38,15 @@ class Load:
     """The memory to transfer: `pages`, including `zero_pages`.
 
     Non-zero pages shrink to `share` of their size in the first round and to `later_share`
-    afterwards. Each takes at least `page_s`. `places` gives the positions of the guest's writes in
-    memory from 0 to 1, and thus when the first round reaches them.
+    afterwards. Each takes at least `page_s`. `write_positions` gives the positions of the guest's
+    writes in memory from 0 to 1, and thus when the first round reaches them.
     """
 
     pages: int
     zero_pages: int
     share: float
     marking: Marking
-    places: tuple[float, ...] = UNIFORM_POSITIONS
+    write_positions: tuple[float, ...] = UNIFORM_POSITIONS
     later_share: float = 1.0
     page_s: float = 0.0
 
@@ -56,7 +56,7 @@ class Speed:
     """The wire throughput, and the fixed overhead per round."""
 
     wire_bytes_per_s: float
-    pass_s: float
+    round_overhead_s: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,10 +153,12 @@ class DirtyModel:
         zeros = self._load.zero_pages if first else 0
         pages = self.pages
         page_s = self._page_s(speed)
-        seconds = speed.pass_s + max(0.0, pages - zeros) * page_s
+        seconds = speed.round_overhead_s + max(0.0, pages - zeros) * page_s
         deferred = 0.0
         if self._load.marking is Marking.PEEK:
-            seconds, deferred = self._solve_deferral(pages - zeros, speed.pass_s, page_s, pace)
+            seconds, deferred = self._solve_deferral(
+                pages - zeros, speed.round_overhead_s, page_s, pace
+            )
         sent = max(0.0, pages - deferred)
         wire_bytes = self._wire_bytes(sent - zeros)
         self._end_round(seconds * pace)
@@ -166,7 +168,7 @@ class DirtyModel:
     def run_final_round(self, number: int, speed: Speed) -> RoundRecord:
         """Simulate the final round, during which no pages are dirtied."""
         pages = self.pages
-        seconds = speed.pass_s + pages * self._page_s(speed)
+        seconds = speed.round_overhead_s + pages * self._page_s(speed)
         return self._record(number, pages, 0, self._wire_bytes(pages), seconds, 0.0, 0.0, 0.0)
 
     @property
@@ -203,18 +205,18 @@ class DirtyModel:
         )
 
     def _solve_deferral(
-        self, pages: float, pass_s: float, page_s: float, pace: float
+        self, pages: float, round_overhead_s: float, page_s: float, pace: float
     ) -> tuple[float, float]:
         """Return the round's duration and the number of deferred pages.
 
         A longer round defers more pages, so there is a single fixed point, found by bisection.
         """
-        low, high = pass_s, pass_s + max(0.0, pages) * page_s
+        low, high = round_overhead_s, round_overhead_s + max(0.0, pages) * page_s
         seconds, deferred = high, 0.0
         for _ in range(_BISECTION_STEPS):
             seconds = (low + high) / 2
             deferred = min(self._written_before_sent(seconds * pace), max(0.0, pages))
-            if pass_s + (pages - deferred) * page_s > seconds:
+            if round_overhead_s + (pages - deferred) * page_s > seconds:
                 low = seconds
             else:
                 high = seconds
@@ -226,14 +228,14 @@ class DirtyModel:
         """Return how many of the pages to send are rewritten before the round reaches them."""
         u, moments = self._curve.unique, seconds * _SAMPLE_POINTS
         if self._window_s is None:
-            return float(u(seconds * np.array(self._load.places)).mean())
+            return float(u(seconds * np.array(self._load.write_positions)).mean())
         both = u(self._window_s) + u(moments) - u(self._window_s + moments)
         return float(np.maximum(both, 0.0).mean())
 
     def _end_round(self, seconds: float) -> None:
         """Update the dirty set after a round that took `seconds` of guest time."""
         if self._window_s is None:
-            after = np.outer(self._curve.rates * seconds, 1 - np.array(self._load.places))
+            after = np.outer(self._curve.rates * seconds, 1 - np.array(self._load.write_positions))
             self._window_s, self._shares = seconds, -np.expm1(-after).mean(axis=1)
             return
         self._window_s = seconds
@@ -246,4 +248,4 @@ class DirtyModel:
 def _apply_rate_limit(speed: Speed, decision: Another) -> Speed:
     if not decision.rate_bytes_per_s:
         return speed
-    return Speed(min(speed.wire_bytes_per_s, decision.rate_bytes_per_s), speed.pass_s)
+    return Speed(min(speed.wire_bytes_per_s, decision.rate_bytes_per_s), speed.round_overhead_s)

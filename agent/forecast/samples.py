@@ -70,6 +70,6 @@ class ScanResults:
             rates = [pages / at for at, pages in scans]
             mean = sum(pages for _, pages in scans) / len(scans)
             least = min(rates) * seconds * (1 - SAMPLE_ERROR)
-            most = max(rates) * seconds * (1 + SAMPLE_ERROR)
-            windows.append(Window(seconds, Spread(mean, min(mean, least), max(mean, most))))
+            upper_bound = max(rates) * seconds * (1 + SAMPLE_ERROR)
+            windows.append(Window(seconds, Spread(mean, min(mean, least), max(mean, upper_bound))))
         return tuple(windows)

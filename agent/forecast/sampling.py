@@ -77,7 +77,7 @@ def predict_all(
     seen = Seen(
         (),
         sample.pages,
-        order.travel,
+        order.options,
         limits.blackout_max_s,
         limits.rounds_max,
         limits.bound_rounds,
@@ -87,7 +87,7 @@ def predict_all(
     forecasts: list[Forecast] = []
     for name in order.policies or policies.known:
         try:
-            forecasts.append(predict(sample, order.way, name, policies.find(name), seen))
+            forecasts.append(predict(sample, order.path, name, policies.find(name), seen))
         except Refused:
             continue
     return tuple(forecasts)

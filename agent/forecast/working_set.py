@@ -52,14 +52,16 @@ class WorkingSetCurve:
         times = np.array(sorted(by_time))
         observed = np.array([by_time[at] for at in sorted(by_time)], float)
         if not len(times) or observed.max() <= 0:
-            nothing = np.zeros(2)
-            return cls(np.array([0.0, HORIZON_S]), nothing, np.empty(0), np.empty(0))
+            zeros = np.zeros(2)
+            return cls(np.array([0.0, HORIZON_S]), zeros, np.empty(0), np.empty(0))
         times, pages = _make_concave(times, np.minimum(observed, memory_pages))
         rates, sizes = fit_classes(times.tolist(), pages.tolist())
         last_s, last = float(times[-1]), float(pages[-1])
-        fine = _grid(times)
-        lowest, shaped, highest = _interpolate(times, pages, fine[fine <= last_s], rates, sizes)
-        later = fine[fine > last_s] - last_s
+        fine_grid = _grid(times)
+        lowest, shaped, highest = _interpolate(
+            times, pages, fine_grid[fine_grid <= last_s], rates, sizes
+        )
+        later = fine_grid[fine_grid > last_s] - last_s
         straight = _last_slope(times, pages) * later
         match bound:
             case "least":
@@ -71,7 +73,7 @@ class WorkingSetCurve:
                 inside, tail = shaped, np.minimum(grown, straight)
         table = np.concatenate((inside, last + tail))
         table = np.minimum(np.maximum.accumulate(table), memory_pages)
-        return cls(fine, table, rates, sizes)
+        return cls(fine_grid, table, rates, sizes)
 
 
 def merge_windows(observed: Sequence[Window], earlier: Sequence[Window]) -> tuple[Window, ...]:
@@ -102,8 +104,8 @@ def merge_windows(observed: Sequence[Window], earlier: Sequence[Window]) -> tupl
 
 
 def _grid(times: FloatArray) -> FloatArray:
-    fine = np.geomspace(min(1e-5, times[0] / 10), HORIZON_S, _TABLE_POINTS)
-    return distinct(np.concatenate(([0.0], fine, times)))
+    fine_grid = np.geomspace(min(1e-5, times[0] / 10), HORIZON_S, _TABLE_POINTS)
+    return distinct(np.concatenate(([0.0], fine_grid, times)))
 
 
 def _slopes(times: FloatArray, pages: FloatArray) -> FloatArray:

@@ -149,11 +149,11 @@ class Database(DiskGuest):
         for slot in range(SLOTS):
             if (completion := self._queue.completion(slot)) is not None:
                 self._on_completion(completion)
-        begun = 0
+        started = 0
         for slot in range(SLOTS):
-            if begun < budget and self._queue.is_free(slot) and self._start_request(slot):
-                begun += 1
-        return begun
+            if started < budget and self._queue.is_free(slot) and self._start_request(slot):
+                started += 1
+        return started
 
     def _on_completion(self, completion: DiskCompletion) -> None:
         slot, page, stage = completion.slot, completion.tag >> 2, completion.tag & 3

@@ -90,7 +90,7 @@ def parse_request(data: bytes) -> HttpRequest | None:
         return HttpRequest(len(data), 413, True)
     if length > len(data):
         return None
-    options = {word.strip() for word in headers.get(b"connection", b"").lower().split(b",")}
+    options = {token.strip() for token in headers.get(b"connection", b"").lower().split(b",")}
     is_last = b"close" in options or (version == b"0" and b"keep-alive" not in options)
     if method not in (b"GET", b"HEAD"):
         return HttpRequest(length, 405, is_last)

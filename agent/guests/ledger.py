@@ -106,11 +106,11 @@ class Ledger(DiskGuest):
 
     def _run(self, budget: int) -> int:
         self._acknowledge()
-        begun = 0
-        while begun < budget and self._queue.is_free(self._get_register(NEXT) % WINDOW):
+        started = 0
+        while started < budget and self._queue.is_free(self._get_register(NEXT) % WINDOW):
             self._append(self._get_register(NEXT))
-            begun += 1
-        return begun
+            started += 1
+        return started
 
     def _append(self, sequence: int) -> None:
         slot, size = sequence % WINDOW, self._block_bytes

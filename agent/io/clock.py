@@ -59,16 +59,16 @@ class ClockPage:
 
     def node_time_ns(self, now_ns: int) -> int:
         """Return the node's clock reading when CLOCK_BOOTTIME is `now_ns`."""
-        since_ns, shown_ns, rate = self._entry(self._page[0] - 1)
-        return shown_ns + round((now_ns - since_ns) * rate)
+        since_ns, clock_ns, rate = self._entry(self._page[0] - 1)
+        return clock_ns + round((now_ns - since_ns) * rate)
 
-    def machine_time_s(self, shown_s: float) -> float:
+    def machine_time_s(self, clock_s: float) -> float:
         """Convert a past or future reading of the node's clock to CLOCK_BOOTTIME, in seconds."""
         for number in reversed(range(self.entry_count)):
             since_ns, began_ns, rate = self._entry(number)
-            if shown_s >= began_ns / 1e9:
-                return since_ns / 1e9 + (shown_s - began_ns / 1e9) / rate
-        return shown_s
+            if clock_s >= began_ns / 1e9:
+                return since_ns / 1e9 + (clock_s - began_ns / 1e9) / rate
+        return clock_s
 
     def set_rate(self, rate: float) -> None:
         """Change the clock's rate from now on. Raises `ValueError` if the page is full."""
@@ -80,16 +80,16 @@ class ClockPage:
     def close(self) -> None:
         self._page.close()
 
-    def _append(self, since_ns: int, shown_ns: int, rate: float) -> None:
+    def _append(self, since_ns: int, clock_ns: int, rate: float) -> None:
         at = _FIRST_ENTRY_OFFSET + self.entry_count * _ENTRY.size
-        _ENTRY.pack_into(self._page, at, since_ns, shown_ns, rate)
+        _ENTRY.pack_into(self._page, at, since_ns, clock_ns, rate)
         self._page[0] += 1
 
     def _entry(self, number: int) -> tuple[int, int, float]:
-        since_ns, shown_ns, rate = _ENTRY.unpack_from(
+        since_ns, clock_ns, rate = _ENTRY.unpack_from(
             self._page, _FIRST_ENTRY_OFFSET + number * _ENTRY.size
         )
-        return since_ns, shown_ns, rate
+        return since_ns, clock_ns, rate
 
 
 _followed: ClockPage | None = None

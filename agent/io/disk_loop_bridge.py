@@ -32,11 +32,11 @@ class DiskLoopBridge:
         make_luns: Callable[[], Luns],
         clock: Callable[[], float],
         make_witnesses: Callable[[DiskLoop], WitnessDisks] | None = None,
-        make_trials: Callable[[DiskLoop], DiskTester] | None = None,
+        make_disk_tests: Callable[[DiskLoop], DiskTester] | None = None,
     ) -> None:
         self.thread = DiskLoop()
         self.witnesses = None if make_witnesses is None else make_witnesses(self.thread)
-        self.trials = None if make_trials is None else make_trials(self.thread)
+        self.disk_tests = None if make_disk_tests is None else make_disk_tests(self.thread)
         self.volumes = Volumes(self._get_volume_use)
         self.lease_end_s = 0.0
         """Until when this node may serve as volume owner.
@@ -121,8 +121,8 @@ class DiskLoopBridge:
     async def _end(self) -> None:
         if self.witnesses is not None:
             await self.witnesses.stop()
-        if self.trials is not None:
-            await self.trials.close()
+        if self.disk_tests is not None:
+            await self.disk_tests.close()
         node_disks, self._node_disks = self._node_disks, None
         if node_disks is None or self._luns is None or self._starting is None:
             return

@@ -110,12 +110,12 @@ class Driver:
         )
         self._link = ControlLink(coordinators, self._feed)
         loop = asyncio.get_running_loop()
-        places = WitnessLocator(None if disks is None else disks.witnesses)
+        locator = WitnessLocator(None if disks is None else disks.witnesses)
         self._witness = WitnessRunner(
-            self._feed, loop.call_later, loop.call_soon_threadsafe, places.records
+            self._feed, loop.call_later, loop.call_soon_threadsafe, locator.records
         )
         self._db_copies = CopyRunner(
-            self._feed, loop.call_later, loop.call_soon_threadsafe, places.copies
+            self._feed, loop.call_later, loop.call_soon_threadsafe, locator.copies
         )
         self._core: AgentCore | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -293,7 +293,7 @@ class Driver:
             case actions.SampleWrites():
                 self._sampler.sample(action)
             case RunMeasurement():
-                trials = None if self._disks is None else self._disks.trials
+                trials = None if self._disks is None else self._disks.disk_tests
                 measurer = MeasurementRunner(self._addresses, self._heartbeats, trials)
                 self._spawn(measurer.run(action, self._feed))
             case actions.MirrorStorage():

@@ -39,7 +39,7 @@ class Route:
     network: NetworkName
     address: str
     port: int
-    begun_at: float
+    created_at: float
     last_received_at: float = NEVER
     peer_receives: bool = False
     sent: dict[int, float] = field(default_factory=dict)
@@ -198,7 +198,7 @@ class Heartbeats:
         grant_s = witness_s = 0.0
         if beat.incarnation == route.incarnation:
             route.last_received_at = now
-            route.peer_receives = beat.hears
+            route.peer_receives = beat.hears_peer
             if may_grant:
                 grant_s = self._timing.grant_s
                 self.grants.grant(beat.incarnation, now + self._timing.grant_expiry_s)
@@ -232,13 +232,13 @@ class Heartbeats:
             or answer.to_incarnation != self._incarnation
             or answer.incarnation != route.incarnation
             or answer.votes_index != self._view.votes.index
-            or answer.support_s <= 0.0
+            or answer.grant_s <= 0.0
         ):
             return False
         sent_at = route.sent.get(answer.seq)
         if sent_at is None:
             return False
-        end = sent_at + min(answer.support_s, self._timing.grant_s)
+        end = sent_at + min(answer.grant_s, self._timing.grant_s)
         witness_end = sent_at + min(answer.witness_s, self._timing.grant_s)
         is_extended = end > self._grant_ends.get(answer.sender, NEVER)
         if answer.witness_s > 0.0 and witness_end > self._witness_end_s:
@@ -289,7 +289,7 @@ class Heartbeats:
         return tuple(
             RouteReport(route.node, route.network, is_up)
             for route in self._ring
-            if (is_up := route.is_up(now, timeout_s)) or now - route.begun_at > timeout_s
+            if (is_up := route.is_up(now, timeout_s)) or now - route.created_at > timeout_s
         )
 
 

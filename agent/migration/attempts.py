@@ -68,10 +68,10 @@ class FinishedAttempt:
 
     vm: VmName
     epoch: Epoch
-    told: Ended
+    report: Ended
 
     def matches(self, decided: Decided) -> bool:
-        same = (self.vm, self.epoch + 1, self.told.decision)
+        same = (self.vm, self.epoch + 1, self.report.decision)
         return same == (decided.vm, decided.epoch, decided.decision)
 
 
@@ -167,8 +167,8 @@ class Attempts:
         vm = self._vms.vms.get(decided.vm)
         is_source = vm is not None and vm.phase is Phase.HERE
         context = self._get_context(decided.vm)
-        stays = is_source == (decided.decision is Decision.ABORTED)
-        ended = build_ended(decided, context, stays)
+        keeps_vm = is_source == (decided.decision is Decision.ABORTED)
+        ended = build_ended(decided, context, keeps_vm)
         self._remember(FinishedAttempt(decided.vm, Epoch(decided.epoch - 1), ended))
         if (
             vm is None
@@ -299,7 +299,7 @@ class Attempts:
     def _resend_report(self, attempt: AttemptId, now: float) -> Outcome:
         if attempt in self.sides:
             return self.feed(attempt, LeaderConnected(), now)
-        ended = self._ended[attempt].told
+        ended = self._ended[attempt].report
         return [SendToCoordinator(replace(ended, term=self._get_context(VmName("")).term))]
 
     def _is_known(self, order: Reserve | Migrate) -> bool:
@@ -311,7 +311,7 @@ class Attempts:
         if order.attempt in self.sides:
             return True
         ended = self._ended.get(order.attempt)
-        if ended is not None and ended.told.term < order.term:
+        if ended is not None and ended.report.term < order.term:
             del self._ended[order.attempt]
         return order.attempt in self._ended
 
@@ -327,7 +327,7 @@ class Attempts:
         return out
 
     def _remember(self, ended: FinishedAttempt) -> None:
-        self._ended[ended.told.attempt] = ended
+        self._ended[ended.report.attempt] = ended
         if len(self._ended) > ENDED_MAX:
             del self._ended[next(iter(self._ended))]
 

@@ -28,7 +28,7 @@ class NodeContext:
     cluster: ClusterId
     term: Term
     incarnation: Incarnation
-    linked: bool
+    has_leader: bool
     holds: Hold
     pages_total: int
     limits: Limits

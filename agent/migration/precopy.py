@@ -39,7 +39,7 @@ def ask_policy(
     seen = Seen(
         precopy.rounds,
         context.pages_total,
-        replace(order.travel, rate_bytes_per_s=order.rate_on(precopy.network)),
+        replace(order.options, rate_bytes_per_s=order.rate_on(precopy.network)),
         limits.blackout_max_s,
         limits.rounds_max,
         limits.bound_rounds,

@@ -131,7 +131,7 @@ def begin(order: Migrate, context: NodeContext) -> StepResult:
         order.target,
         order.networks,
         order.token,
-        order.travel,
+        order.options,
         order.target_certificate,
     )
     return Connecting(), (
@@ -187,7 +187,7 @@ def step(
             result := step_preparing(state, event, order, context)
         ) is not None:
             match result:
-                case PreparingPostcopy(precopy, ready=True), () if context.linked:
+                case PreparingPostcopy(precopy, ready=True), () if context.has_leader:
                     return _pause(precopy, order, context, now)
             return result
         case AwaitingStateAck(), PeerMessageReceived(_, StateReceived(_, digest, verify_s)):
@@ -366,7 +366,7 @@ def _end_precopy(
             *unthrottle,
             OpenPostcopy(order.attempt, rates),
         )
-    if not context.linked:
+    if not context.has_leader:
         return ReadyToPause(updated, now), (report, *unthrottle)
     after, actions = _pause(updated, order, context, now)
     notify_peer = SendToPeer(order.attempt, StopDecided(order.attempt))
@@ -534,7 +534,7 @@ def request_commit(switchover: Switchover, order: Migrate, context: NodeContext)
     From here on the source must not resume the guest unless the coordinator aborts. If no leader is
     connected, wait for one; the source can still abort while it waits.
     """
-    if not context.linked:
+    if not context.has_leader:
         return ReadyToCommit(switchover), ()
     log = Log("info", commit_request_log_text(order.attempt), order.vm)
     return AwaitingDecision(switchover), (build_commit_request(switchover, order, context), log)

@@ -154,7 +154,7 @@ class Storage:
                 return self._use(order)
             case GrantDisk(disk=disk, registrations=registrations):
                 return self._on_grant(self._disk_state(disk), registrations)
-            case FenceDisk(cluster=cluster, disk=disk, lives=incarnations):
+            case FenceDisk(cluster=cluster, disk=disk, targets=incarnations):
                 return [FenceIncarnations(cluster, disk, incarnations)]
             case OwnDisk():
                 return self._own(self._disk_state(order.disk), _acquire_action(order))

@@ -36,7 +36,7 @@ class Transfers:
         if key in self.running:
             return []
         self.running.add(key)
-        return [CopyFiles(*key, order.epoch, order.spec, order.folder, order.inwards)]
+        return [CopyFiles(*key, order.epoch, order.spec, order.folder, order.is_import)]
 
     def on_event(self, event: TransferEvent) -> list[PendingReport]:
         if isinstance(event, FileCopyProgress):

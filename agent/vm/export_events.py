@@ -7,14 +7,14 @@ from protocol.names import Epoch, VmName, VmSpec
 
 @dataclass(frozen=True, slots=True)
 class CopyFiles:
-    """Copy the VM's files to `folder`, or from it if `inwards`. Completes with `FilesCopied`."""
+    """Copy the VM's files to `folder`, or from it if `is_import`. Completes with `FilesCopied`."""
 
     vm: VmName
     transfer: int
     epoch: Epoch
     spec: VmSpec
     folder: str
-    inwards: bool
+    is_import: bool
 
 
 @dataclass(frozen=True, slots=True)

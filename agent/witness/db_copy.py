@@ -68,7 +68,7 @@ class DbCopyWriter:
             return [self._store_reply(message, "the revision is negative")]
         order = StoreDbCopy(witness, DatabaseCopy(name, content), now)
         in_flight = self._storing
-        if in_flight is not None and now < in_flight.begun_at + RESULT_TIMEOUT_S:
+        if in_flight is not None and now < in_flight.started_at + RESULT_TIMEOUT_S:
             self._queued = order
             return []
         self._storing, self._queued = order, None
@@ -92,7 +92,7 @@ class DbCopyWriter:
         if disk is None:
             return self._fetch_reply(None, "the node knows of no disk witness")
         in_flight = self._fetching
-        if in_flight is not None and now < in_flight.begun_at + RESULT_TIMEOUT_S:
+        if in_flight is not None and now < in_flight.started_at + RESULT_TIMEOUT_S:
             return []
         self._fetching = FetchDbCopy(disk, now)
         return [self._fetching]

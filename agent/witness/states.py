@@ -19,7 +19,7 @@ class Observation:
 class Hold:
     """The last successful renewal, and when its write started."""
 
-    begun_at: float
+    started_at: float
     record: WitnessRecord
 
 
@@ -33,7 +33,7 @@ class Contention:
 
 def hold_end_s(held: Hold, drift_rate: float) -> float:
     """Return the time at which the holder must stop using the vote."""
-    return held.begun_at + usable_s(held.record.hold_s, drift_rate)
+    return held.started_at + usable_s(held.record.hold_s, drift_rate)
 
 
 def hold_during_renewal(held: Hold | None, renewal: Hold, drift_rate: float) -> Hold | None:
@@ -45,7 +45,7 @@ def hold_during_renewal(held: Hold | None, renewal: Hold, drift_rate: float) -> 
     if held is None or hold_end_s(held, drift_rate) <= hold_end_s(renewal, drift_rate):
         return held
     record = replace(held.record, hold_s=renewal.record.hold_s)
-    return Hold(renewal.begun_at, record)
+    return Hold(renewal.started_at, record)
 
 
 def known_holder(seen: Observation | None) -> Incarnation:

@@ -200,7 +200,7 @@ class WitnessVoter:
         if now < self.next_s:
             return []
         if self._in_flight is not None:
-            deadline_s = self._in_flight.begun_at + RESULT_TIMEOUT_S
+            deadline_s = self._in_flight.started_at + RESULT_TIMEOUT_S
             if now < deadline_s:
                 self.next_s = deadline_s
                 return []
@@ -358,7 +358,7 @@ class WitnessVoter:
     def on_read(self, event: WitnessRead, now: float) -> str:
         """Handle a read result. Return a message to log if the witness is another cluster's."""
         action = self._in_flight
-        if not isinstance(action, ReadWitness) or event.begun_at != action.begun_at:
+        if not isinstance(action, ReadWitness) or event.started_at != action.started_at:
             return ""  # abandoned, or requested by an earlier incarnation
         record, was_holder = (
             effective_record(self._cluster, event.record, action.witness),
@@ -385,7 +385,7 @@ class WitnessVoter:
 
     def on_written(self, event: WitnessWritten, now: float) -> None:
         action = self._in_flight
-        if not isinstance(action, WriteWitness) or event.begun_at != action.begun_at:
+        if not isinstance(action, WriteWitness) or event.started_at != action.started_at:
             return
         self._in_flight, self._failure = None, ""
         if not event.ok:
@@ -400,7 +400,7 @@ class WitnessVoter:
         self._acknowledged = (action.witness, record.view, record.index)
         self._contending = self._held = None
         if record.holder == self._incarnation:
-            self._held = Hold(action.begun_at, record)
+            self._held = Hold(action.started_at, record)
             self._schedule_next(
                 action, now, self._view is not None and not self._has_recorded(self._view)
             )
@@ -411,7 +411,7 @@ class WitnessVoter:
     def on_failed(self, event: WitnessFailed, now: float) -> str:
         """Handle a failure. Return the reason to log, unless the previous operation failed too."""
         action = self._in_flight
-        if action is None or event.begun_at != action.begun_at:
+        if action is None or event.started_at != action.started_at:
             return ""
         return self._fail(event.reason, now)
 
@@ -426,6 +426,6 @@ class WitnessVoter:
         """Schedule the next operation one interval after this one started, or sooner."""
         if self.witness is None:
             return
-        self.next_s = now if immediately else max(now, action.begun_at + self.timing.delay_s)
+        self.next_s = now if immediately else max(now, action.started_at + self.timing.delay_s)
         if not self._must_read_first:
             self.next_s = min(self.next_s, max(now, self._acquire_at_s()))

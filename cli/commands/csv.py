@@ -46,10 +46,10 @@ async def wait_until_settled(session: Session, name: str, no_wait: bool) -> Data
     def is_done(row: Data) -> bool:
         return no_wait or (row["state"] != "offline" and not row["moving_to"])
 
-    def what(row: Data) -> str:
+    def describe(row: Data) -> str:
         return f"{name} is still {views.state(row)}"
 
-    return await wait_for_row(session, path("volumes", name), is_done, what)
+    return await wait_for_row(session, path("volumes", name), is_done, describe)
 
 
 async def wait_until_added(session: Session, name: str, disk: str, no_wait: bool) -> Data:

@@ -47,28 +47,28 @@ class ValidationProgress:
         self._progress.stop()
 
     def update(self, row: Data) -> None:
-        doing = row["doing"]
+        activity = row["doing"]
         if self._live:
             self._progress.update(
-                self._task, total=row["total"], completed=row["tested"], description=doing
+                self._task, total=row["total"], completed=row["tested"], description=activity
             )
-        elif doing not in ("", self._last_line) and not self._silent:
-            self._last_line = doing
-            self._console.print(doing, markup=False, highlight=False, soft_wrap=True)
+        elif activity not in ("", self._last_line) and not self._silent:
+            self._last_line = activity
+            self._console.print(activity, markup=False, highlight=False, soft_wrap=True)
 
 
 async def run_validation(session: Session, body: Data) -> Data:
     """Start a validation and wait for it to end. Ctrl-C cancels it."""
     started = await session.api.post("/validations", body)
     url_path = f"/validations/{started['validation']}"
-    with ValidationProgress(session.stderr, silent=session.options.as_json) as doing:
+    with ValidationProgress(session.stderr, silent=session.options.as_json) as activity:
 
         def is_over(row: Data) -> bool:
-            doing.update(row)
+            activity.update(row)
             return bool(row["state"] != "Running")
 
-        what = f"validation {started['validation']}"
-        return await follow(session, url_path, is_over, f"{url_path}/cancel", what)
+        subject = f"validation {started['validation']}"
+        return await follow(session, url_path, is_over, f"{url_path}/cancel", subject)
 
 
 def summary(row: Data) -> Renderables:

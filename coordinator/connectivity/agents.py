@@ -115,7 +115,7 @@ class Agent:
         self.vms = {report.vm: report for report in pong.vms}
         had_lease = self.no_lease_since is None
         self.lease_s = pong.lease_s
-        self.cached_images = {image.vm: image.memory_bytes for image in pong.kept}
+        self.cached_images = {image.vm: image.memory_bytes for image in pong.cached_images}
         if pong.view and not self.view:
             self.no_lease_since = None  # it could not have had a lease without a view
         self.view = pong.view

@@ -73,8 +73,8 @@ class LinkGraph:
 
 def is_fully_connected(links: tuple[int, ...]) -> bool:
     """Return whether every member is linked to every other."""
-    everybody = (1 << len(links)) - 1
-    return all(mask | 1 << index == everybody for index, mask in enumerate(links))
+    all_nodes = (1 << len(links)) - 1
+    return all(mask | 1 << index == all_nodes for index, mask in enumerate(links))
 
 
 Quorate = Callable[[Set[NodeName]], bool]

@@ -307,8 +307,8 @@ def group_stays_offline(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(1204, "info", text, node, vm)
 
 
-def group_configured(vm: VmName, what: str, settings: str) -> LogEntry:
-    return LogEntry(9032, "info", f"{what} was changed: {settings}.", vm=vm)
+def group_configured(vm: VmName, subject: str, settings: str) -> LogEntry:
+    return LogEntry(9032, "info", f"{subject} was changed: {settings}.", vm=vm)
 
 
 def group_moved(vm: VmName, node: NodeName, target: NodeName, detail: str) -> LogEntry:
@@ -675,8 +675,8 @@ def root_failed(root: str, node: NodeName, reason: str) -> LogEntry:
 
 
 def root_renamed(root: str, node: NodeName, reason: str) -> LogEntry:
-    what = _reason(reason, "it was renamed")
-    text = f"Node {node} had a folder {root} that did not belong to the cluster: {what}."
+    subject = _reason(reason, "it was renamed")
+    text = f"Node {node} had a folder {root} that did not belong to the cluster: {subject}."
     return LogEntry(5123, "warning", text, node)
 
 

@@ -7,10 +7,10 @@ from coordinator.groups.placement import best_node, free_bytes
 from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.disks.plans import busy, not_available_storage
-from coordinator.storage.disks.states import moved
+from coordinator.storage.disks.plans import disk_busy, not_available_storage
+from coordinator.storage.disks.states import transition
 from coordinator.storage.vm.files import check_files
-from coordinator.storage.volumes.plans import content_of, new_label, unfit
+from coordinator.storage.volumes.plans import check_can_hold_volume, content_of, new_label
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskContent, DiskRole
@@ -29,9 +29,11 @@ def resolve_disk(state: CoreState, body: CreateVm) -> DiskRow | Declined:
     if row.role is not DiskRole.AVAILABLE:
         return not_available_storage(row)
     if row.state is not DiskState.ONLINE or row.maintenance or not fencing.may_move(state, row):
-        return busy(row)
+        return disk_busy(row)
     spec = spec_on_disk(body.spec, row)
-    if refusal := unfit(state, row, force=False) or check_files(state, body.vm, spec):
+    if refusal := check_can_hold_volume(state, row, force=False) or check_files(
+        state, body.vm, spec
+    ):
         return refusal
     needed = sum(disk.size_bytes for disk in body.spec.disks) + SPARE_BYTES
     if needed > row.size_bytes:
@@ -53,10 +55,10 @@ def spec_on_disk(spec: VmSpec, row: DiskRow) -> VmSpec:
 def assign_to_group(state: CoreState, row: DiskRow, node: NodeName) -> DiskRow:
     """Return the disk's row as part of a VM group, moving to `node`, which formats it if blank."""
     is_blank = content_of(state, row) is DiskContent.BLANK
-    taken = moved(row, "remount" if row.owner == node else "move")
-    assert taken is not None, row.state
+    assigned = transition(row, "remount" if row.owner == node else "move")
+    assert assigned is not None, row.state
     return replace(
-        taken,
+        assigned,
         role=DiskRole.VM,
         volume=VolumeName(row.name),
         format_as=new_label(state, row) if is_blank else "",

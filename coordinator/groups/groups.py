@@ -190,10 +190,10 @@ def reason(row: VmRow, group: GroupRow) -> str:
         return row.failed or row.waiting
     if group.move_to is not None:
         is_saved = saves_on_stop(row, group)
-        how = (
+        detail = (
             "it is saved here and resumed there"
             if is_saved
             else "it is stopped here and cold-started there"
         )
-        return f"moving to {group.move_to}: {how}"
+        return f"moving to {group.move_to}: {detail}"
     return ""

@@ -83,13 +83,13 @@ class Unhealthy:
 
 
 @dataclass(frozen=True, slots=True)
-class Stuck:
+class StopTimedOut:
     """The owner has not confirmed a stop. This can be reported, but not remedied."""
 
     after_s: float
 
 
-Finding = Unhealthy | Stuck
+Finding = Unhealthy | StopTimedOut
 
 
 def makes_steps(workload: Workload) -> bool:
@@ -125,7 +125,7 @@ def evaluate(
                 return replace(history, is_reported=True), Unhealthy(reason)
         case Phase.STOPPING:
             if not history.is_reported and now - history.since >= limits.deadlock_s:
-                return replace(history, is_reported=True), Stuck(limits.deadlock_s)
+                return replace(history, is_reported=True), StopTimedOut(limits.deadlock_s)
         case Phase.ONLINE:
             return _check_liveness(history, sample, limits, now)
     return history, None

@@ -19,7 +19,7 @@ from coordinator.groups.restarting import reset_failures
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import delete_cleanup, files, requirements
-from coordinator.storage.volumes.placement import proposed
+from coordinator.storage.volumes.placement import assign_volume
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
@@ -60,7 +60,7 @@ class Create(RequestPlan):
         if body.vm in core_state.cache.vms:
             message = f"VM {body.vm!r} already exists: choose another name."
             return Declined(409, "vm-exists", message)
-        if refusal := vm_checks.check_spec(core_state, body.spec) or files.check_place(body):
+        if refusal := vm_checks.check_spec(core_state, body.spec) or files.check_location(body):
             return refusal
         spec = with_address(core_state, body.spec)
         if isinstance(spec, Declined):
@@ -68,7 +68,7 @@ class Create(RequestPlan):
         body = replace(body, spec=spec)
         if body.disk:
             return self._on_disk(core_state, body)
-        spec = body.spec if body.local else proposed(core_state, body.spec)
+        spec = body.spec if body.local else assign_volume(core_state, body.spec)
         if isinstance(spec, Declined):
             return spec
         body = replace(body, spec=spec)
@@ -76,7 +76,9 @@ class Create(RequestPlan):
         if isinstance(node, Declined):
             return node
         previous = core_state.cache.deleted.get(body.vm)
-        if previous is not None and (refusal := delete_cleanup.check_gone(core_state, previous)):
+        if previous is not None and (
+            refusal := delete_cleanup.check_name_reusable(core_state, previous)
+        ):
             return refusal
         # Nodes reject epochs they have seen, including those of a deleted VM with the same name.
         epoch = Epoch(0) if previous is None else previous.epoch
@@ -101,7 +103,9 @@ class Create(RequestPlan):
         if isinstance(node, Declined):
             return node
         previous = state.cache.deleted.get(body.vm)
-        if previous is not None and (refusal := delete_cleanup.check_gone(state, previous)):
+        if previous is not None and (
+            refusal := delete_cleanup.check_name_reusable(state, previous)
+        ):
             return refusal
         epoch = Epoch(0) if previous is None else previous.epoch
         spec = create_on_disk.spec_on_disk(body.spec, disk)
@@ -189,9 +193,9 @@ class TurnOn(RequestPlan):
                 "or add a node."
             )
             storage_blocked = vm.spec.volumes and (
-                requirements.why_waits(core_state, vm.spec)
+                requirements.start_blocker(core_state, vm.spec)
                 or not any(
-                    requirements.is_reached(core_state, n, vm.spec) for n in core_state.cache.nodes
+                    requirements.has_access(core_state, n, vm.spec) for n in core_state.cache.nodes
                 )
             )
             return Declined(409, "volume-offline" if storage_blocked else "no-memory", message)

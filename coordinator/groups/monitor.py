@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups import health
-from coordinator.groups.health import History, Limits, Phase, Sample, Stuck, Unhealthy
+from coordinator.groups.health import History, Limits, Phase, Sample, StopTimedOut, Unhealthy
 from coordinator.store.group_rows import MACHINE, ResourceRow
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
@@ -62,7 +62,7 @@ class HealthMonitor:
             return None
         return failure
 
-    def check(self, row: VmRow, agent: Agent, stopping: bool) -> Failure | Stuck | None:
+    def check(self, row: VmRow, agent: Agent, stopping: bool) -> Failure | StopTimedOut | None:
         """Sample a live VM whose owner is connected and that is not being migrated."""
         state, group = self._state, self._state.cache.groups.get(row.name)
         uses_defaults = group is None or not group.machine.settings

@@ -191,12 +191,12 @@ class Relocate(RequestPlan):
         group = core_state.cache.group(vm.name)
         if vm.live:
             is_saved = saving.saves_on_stop(vm, group)
-            how = "it is saved here and resumed there" if is_saved else COLD_MOVE
+            detail = "it is saved here and resumed there" if is_saved else COLD_MOVE
             row, group = vm, replace(group, move_to=node if vm.on else None)
         else:
-            how = "it was not running"
+            detail = "it was not running"
             row = replace(vm, owner=node, waiting="")
-        log_entry = entries.group_moved(vm.name, vm.owner, node, how)
+        log_entry = entries.group_moved(vm.name, vm.owner, node, detail)
         return WriteSet(
             read_set=(VIEW,),
             puts=((vm_key(vm.name), row.data()), (group_key(vm.name), group.data())),
@@ -239,9 +239,14 @@ class Relocate(RequestPlan):
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         vm, group = state.cache.vms[self.group], state.cache.group(self.group)
-        how = "cold" if vm.live else "at rest"
-        how = "saved" if vm.live and saving.saves_on_stop(vm, group) else how
-        return {"group": vm.name, "from": vm.owner, "node": group.move_to or vm.owner, "how": how}
+        detail = "cold" if vm.live else "at rest"
+        detail = "saved" if vm.live and saving.saves_on_stop(vm, group) else detail
+        return {
+            "group": vm.name,
+            "from": vm.owner,
+            "node": group.move_to or vm.owner,
+            "how": detail,
+        }
 
 
 @dataclass(frozen=True, slots=True)

@@ -37,7 +37,7 @@ def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
     assert agent is not None, node
     assert state.may_own(node, agent.incarnation), node
     assert requirements.may_start(state, vm.spec), (
-        f"{vm.name}: {requirements.why_waits(state, vm.spec)}"
+        f"{vm.name}: {requirements.start_blocker(state, vm.spec)}"
     )
     # A saved VM resumes with its original processor features.
     is_saved = vm.spec.saved is not None
@@ -76,14 +76,14 @@ def group_puts(state: CoreState, group: GroupRow) -> Puts:
 
 def unplaced_reason(state: CoreState, vm: VmRow) -> str:
     """Explain why `choose_node` found no node."""
-    if explanation := requirements.why_waits(state, vm.spec):
+    if explanation := requirements.start_blocker(state, vm.spec):
         return explanation
     if nodes_cleaning_up(state, vm.name):
         return "its last migration is still being cleaned up on the nodes that have room for it"
-    if (node := requirements.only_node(state, vm)) is not None:
-        what = "it" if vm.spec.saved is None else "its saved state"
+    if (node := requirements.pinned_node(state, vm)) is not None:
+        subject = "it" if vm.spec.saved is None else "its saved state"
         return (
-            f"{what} is not on shared storage, so only node {node} can run it, and that node is "
+            f"{subject} is not on shared storage, so only node {node} can run it, and that node is "
             "currently unable to"
         )
     if refusal := processors.check_saved(state, vm):
@@ -95,7 +95,7 @@ def unplaced_reason(state: CoreState, vm: VmRow) -> str:
     if explanation := switches.missing_switch_reason(state, vm.spec) if vm.spec.switch else "":
         return explanation
     if vm.spec.volumes and not any(
-        requirements.is_reached(state, n, vm.spec) for n in state.cache.nodes
+        requirements.has_access(state, n, vm.spec) for n in state.cache.nodes
     ):
         among = " among its possible owners" if where else ""
         return f"no node{among} can reach {', '.join(vm.spec.volumes)}, where it has files"
@@ -192,12 +192,12 @@ class PlaceVm(InternalPlan):
                 log_entries=(entries.group_not_placed(vm.name, reason),),
             )
         row = assign_owner(core_state, vm, node)
-        how = placement_reason(core_state, vm, node, stays)
+        detail = placement_reason(core_state, vm, node, stays)
         group = mark_placed(core_state, core_state.cache.group(vm.name))
         return WriteSet(
             read_set=(VIEW, *requirements.keys_for(core_state, vm.spec)),
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
-            log_entries=(entries.group_coming_online(vm.name, node, row.epoch, how),),
+            log_entries=(entries.group_coming_online(vm.name, node, row.epoch, detail),),
         )
 
 
@@ -241,16 +241,16 @@ class FailOver(InternalPlan):
             log_entry = entries.group_not_placed(vm.name, reason)
             return replace(vm, waiting=reason), [], [log_entry]
         row = assign_owner(state, vm, node)
-        how = (
+        detail = (
             f"It is cold-started from its specification. {placement_reason(state, vm, node, cold)}"
         )
-        log_entry = entries.group_coming_online(vm.name, node, row.epoch, how)
+        log_entry = entries.group_coming_online(vm.name, node, row.epoch, detail)
         return row, group_puts(state, mark_placed(state, group)), [log_entry]
 
 
 def release_vm(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[LogEntry]]:
     """Release `vm` from its owner, and abort any open migration with `reason`."""
-    vm, puts, log_entries = moves.cut_short(state, vm)
+    vm, puts, log_entries = moves.close_on_owner_loss(state, vm)
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is None or attempt.decision is not Decision.OPEN:
         return replace(vm, live=False, waiting="", saves=None), puts, log_entries

@@ -93,7 +93,7 @@ def eligible_nodes(
     """
     reserved, ownership = reserved_bytes(state), state.cache.ownership
     vm = state.cache.vms.get(group.name)
-    stays_on = None if vm is None else requirements.only_node(state, vm)
+    stays_on = None if vm is None else requirements.pinned_node(state, vm)
     found = []
     for node in node_list(state, group):
         if node in avoid or not group.is_possible_owner(node) or stays_on not in (None, node):

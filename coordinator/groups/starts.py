@@ -15,8 +15,8 @@ def is_starting(agent: Agent, row: VmRow) -> bool:
     report = agent.vms.get(row.name)
     if report is not None and report.epoch == row.epoch:
         return report.holds is Hold.NONE
-    asked = agent.start_requests.get(row.name)
-    return asked is not None and asked[0] == row.epoch
+    requested = agent.start_requests.get(row.name)
+    return requested is not None and requested[0] == row.epoch
 
 
 class StartLimiter:

@@ -2,7 +2,7 @@
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.transfers import EndTransfer
-from coordinator.storage.disks.node_sync import Pace
+from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
 from protocol.messages import CancelTransfer, TransferFiles, TransferProgress, TransferReport
@@ -13,7 +13,7 @@ class TransferReconciler:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._pace = Pace()
+        self._pace = ResendLimiter()
 
     def reconcile(self, vm: VmRow) -> None:
         state, transfer = self._context.state, vm.transfer
@@ -30,7 +30,7 @@ class TransferReconciler:
             return
         head = self._context.cluster, state.term, agent.incarnation, vm.name, vm.epoch
         command = TransferFiles(*head, transfer.number, vm.spec, transfer.folder, transfer.inwards)
-        if self._pace.may_say((agent.link, vm.name), command, state.now):
+        if self._pace.should_send((agent.link, vm.name), command, state.now):
             self._context.send(agent, command)
 
     def on_report(self, agent: Agent, report: TransferReport) -> None:

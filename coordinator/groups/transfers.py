@@ -26,12 +26,12 @@ from protocol.processors import PROCESSORS
 
 def _choose_copier(state: CoreState, vm: VmRow) -> Agent | Declined:
     """Choose the node that copies: the owner if possible, else any that can reach the files."""
-    only = requirements.only_node(state, vm)
+    only = requirements.pinned_node(state, vm)
     for node in (vm.owner, *sorted(state.cache.nodes)):
         agent = state.agents.by_node(node)
         if agent is None or not agent.welcomed or only not in (None, node):
             continue
-        if not vm.spec.volumes or requirements.is_reached(state, node, vm.spec):
+        if not vm.spec.volumes or requirements.has_access(state, node, vm.spec):
             return agent
     message = f"No connected node can reach the files of VM {vm.name}: wait until one can."
     return Declined(409, "volume-not-reached", message)

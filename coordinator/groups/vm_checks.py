@@ -68,7 +68,7 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     if refusal := files.check_volumes(state, body.vm, body.spec, body.start):
         return refusal
     if body.node is None:
-        excluded = files.without_volumes(state, body.spec) | switches.nodes_without_switch(
+        excluded = files.nodes_without_access(state, body.spec) | switches.nodes_without_switch(
             state, body.spec
         )
         refusal = switches.check_anywhere(state, body.vm, body.spec)
@@ -77,7 +77,7 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
         return refusal
     if refusal := switches.check(state, body.node, body.vm, body.spec):
         return refusal
-    if body.start and (refusal := files.check_reached(state, body.node, body.spec)):
+    if body.start and (refusal := files.check_node_access(state, body.node, body.spec)):
         return refusal
     return (
         body.node

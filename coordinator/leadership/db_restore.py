@@ -36,8 +36,8 @@ class DbRestore:
         """`reject` is called for agents that have no usable copy for an empty store."""
         self._context = context
         self._reject = reject
-        self._asked: Agent | None = None
-        self._asked_at = 0.0
+        self._requested_from: Agent | None = None
+        self._requested_at = 0.0
         self._tried: set[Incarnation] = set()
         self._assembly: Reassembler[CopyKey] = Reassembler()
         self._snapshot: Snapshot | None = None
@@ -51,7 +51,7 @@ class DbRestore:
 
         In a new term agents reconnect, and earlier replies may be stale.
         """
-        self._asked, self._snapshot, self.wait_message = None, None, ""
+        self._requested_from, self._snapshot, self.wait_message = None, None, ""
         self._tried.clear()
         self._assembly.reset()
         self.is_importing = False
@@ -117,21 +117,25 @@ class DbRestore:
     def _request_copy(self) -> bool:
         """Ask the next node if necessary. Return whether a request is outstanding."""
         context, state = self._context, self._context.state
-        asked = self._asked
-        if asked is not None:
-            self._asked = asked if state.agents.by_link(asked.link) is asked else None
-            if self._asked is None:
-                self._tried.discard(asked.incarnation)  # it may reconnect
-            elif state.now < self._asked_at + READ_TIMEOUT_S:
+        requested_from = self._requested_from
+        if requested_from is not None:
+            self._requested_from = (
+                requested_from
+                if state.agents.by_link(requested_from.link) is requested_from
+                else None
+            )
+            if self._requested_from is None:
+                self._tried.discard(requested_from.incarnation)  # it may reconnect
+            elif state.now < self._requested_at + READ_TIMEOUT_S:
                 return True
-            self._asked = None
+            self._requested_from = None
         best = min(candidates(state, self._tried), key=_request_order, default=None)
         if best is None:
             self._give_up()
             return False
         cluster = best.hello.cluster
         assert cluster is not None, "a candidate belongs to a cluster"
-        self._asked, self._asked_at = best, state.now
+        self._requested_from, self._requested_at = best, state.now
         self._tried.add(best.incarnation)
         self._assembly.reset()
         context.send(best, ReadWitnessCopy(cluster, state.term, best.incarnation))
@@ -143,16 +147,16 @@ class DbRestore:
 
     def on_copy_part(self, agent: Agent, offer: WitnessCopyPart) -> None:
         """Handle one part of a copy. Unrequested or outdated parts are ignored."""
-        if self._asked is not agent or offer.cluster != agent.hello.cluster:
+        if self._requested_from is not agent or offer.cluster != agent.hello.cluster:
             return
         if offer.parts == 0:
-            self._asked = None
+            self._requested_from = None
             return
         name = (agent.incarnation, offer.cluster, offer.copy_term, offer.revision)
         content = self._assembly.add(name, offer.part, offer.parts, offer.content)
         if content is None:
             return
-        self._asked = None
+        self._requested_from = None
         try:
             found = deserialize(content, offer.copy_term, offer.revision)
         except InvalidDatabase as error:

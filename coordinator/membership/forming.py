@@ -48,9 +48,9 @@ class Form(RequestPlan):
         agents = [agent for agent in core_state.agents if agent.node in names]
         mode, witness = _choose_mode(body)
         up = set(names) if body.personality.has(Personality.V2012) else None
-        odd = body.personality.has(Personality.R2012)
+        keeps_votes_odd = body.personality.has(Personality.R2012)
         weights, last = dict.fromkeys(names, 1), body.nodes[-1]
-        votes = assign_votes(1, mode, witness, weights, up, last, keeps_odd=odd)
+        votes = assign_votes(1, mode, witness, weights, up, last, keeps_odd=keeps_votes_odd)
         members = tuple(as_member(core_state, agent) for agent in agents)
         view = ViewRow(View(next_view_number(core_state), members, votes), None, core_state.term)
         nodes = (

@@ -95,9 +95,9 @@ class Installations:
         )
         cluster = self._context.cluster if agent.welcomed else ClusterId("")
         head = cluster, state.term, agent.incarnation, self._last
-        self._context.send(agent, ChangeInstallation(*head, body.clustering, body.ways))
+        self._context.send(agent, ChangeInstallation(*head, body.clustering, body.management))
         self._set_installation(
-            agent, agent.installation.with_changes(body.clustering, dict(body.ways))
+            agent, agent.installation.with_changes(body.clustering, dict(body.management))
         )
 
     def on_changed(self, agent: Agent, message: InstallationChanged) -> None:

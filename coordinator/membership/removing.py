@@ -73,8 +73,8 @@ def check_removable(state: CoreState) -> Declined | None:
         message = "The votes have just changed: retry in a few seconds."
         return Declined(409, "view-pending", message)
     if cache.unclosed or state.validating is not None:
-        what = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
-        return Declined(409, "cluster-busy", f"{what}: retry when it has finished.")
+        blocker = "A migration is being cleaned up" if cache.unclosed else "A validation is running"
+        return Declined(409, "cluster-busy", f"{blocker}: retry when it has finished.")
     return None
 
 

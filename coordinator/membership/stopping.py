@@ -31,7 +31,7 @@ def leave_reason(state: CoreState, member: Member) -> str:
     """Return the removal reason for a stopped member with nothing left, or an empty string."""
     if not must_evacuate(state, member.node) or has_groups(state, member):
         return ""
-    if queries.holds_back(state, member.incarnation):
+    if queries.has_pending_handover(state, member.incarnation):
         return ""
     return OPERATOR_STOPPED
 

@@ -104,7 +104,7 @@ def check_target(
         return refusal
     if refusal := processors.check(state, target, vm):
         return refusal
-    if refusal := files.check_reached(state, target, vm.spec):
+    if refusal := files.check_node_access(state, target, vm.spec):
         return refusal
     if free_bytes(state, target) < vm.spec.memory_bytes:
         return insufficient_memory(state, target, vm.spec.memory_bytes)
@@ -135,7 +135,7 @@ def migration_target(
     if target is not None:
         return check_target(state, row, target, kept) or (row, target)
     busy = {node for node in state.cache.nodes if check_slot(state, node, kept) is not None}
-    excluded = files.without_volumes(state, row.spec) | processors.incompatible_nodes(
+    excluded = files.nodes_without_access(state, row.spec) | processors.incompatible_nodes(
         state, row.spec
     )
     excluded |= {row.owner}

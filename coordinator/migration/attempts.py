@@ -84,14 +84,14 @@ class Open(RequestPlan):
     target: NodeName | None
     policy: str
     verify: Verify
-    travel: tuple[tuple[str, Any], ...] = ()
+    options: tuple[tuple[str, Any], ...] = ()
     priority: Priority | None = None
     because: str = ""
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         if core_state.cache.cluster is None:
             return Declined(409, "no-cluster", "There is no cluster yet: form one first.")
-        migration_options = options.with_overrides(core_state.cache, self.travel)
+        migration_options = options.with_overrides(core_state.cache, self.options)
         invalid = admission.check_policy(self.policy) or admission.check_options(migration_options)
         if invalid is not None:
             migration_options = options.defaults(core_state.cache)  # never store invalid options
@@ -225,7 +225,7 @@ class Commit(InternalPlan):
         target, incarnation = row.target, row.target_incarnation
         if target is None or incarnation is None or not core_state.may_own(target, incarnation):
             return Declined(409, "target-left", f"target node {target} left the membership")
-        if not group_disks.are_with(core_state, vm, row):
+        if not group_disks.are_on_target(core_state, vm, row):
             return Declined(
                 409, "disk-elsewhere", f"node {target} does not own the disk of {vm.name}"
             )
@@ -266,7 +266,7 @@ class Abort(RequestPlan):
         if row is None or row.decision is not Decision.OPEN:
             return self._cannot_cancel(row)
         outcome = Outcome.CANCELLED if self.cancelled else Outcome.FAILED
-        reason = self.reason + group_disks.way_back(core_state, row)
+        reason = self.reason + group_disks.describe_disk_return(core_state, row)
         decided = abort_attempt(self.measurements.merge_into(row), outcome, reason)
         puts = [(attempt_key(row.id), decided.data())]
         vm = core_state.cache.vms.get(row.vm)
@@ -299,8 +299,8 @@ class Abort(RequestPlan):
         if row is None:
             message = f"There is no migration attempt {self.attempt}: check the attempt number."
             return Declined(404, "unknown-attempt", message)
-        how = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
-        message = f"Attempt {row.id} was already {how} and can no longer be cancelled."
+        outcome_text = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
+        message = f"Attempt {row.id} was already {outcome_text} and can no longer be cancelled."
         return Declined(409, "attempt-decided", message)
 
 

@@ -40,7 +40,7 @@ class DrainForecast:
         if refusal := requirements.check_may_leave(state, vm):
             self.mark_unmovable(vm.name, refusal.message)
             return None
-        avoid = files.without_volumes(state, vm.spec) | processors.incompatible_nodes(
+        avoid = files.nodes_without_access(state, vm.spec) | processors.incompatible_nodes(
             state, vm.spec
         )
         avoid |= {self.node}

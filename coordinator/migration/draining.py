@@ -72,13 +72,13 @@ def next_to_move(
     """
     held = state.committed_view
     incarnation = None if held is None else held.incarnation_of(row.name)
-    if incarnation is not None and queries.holds_back(state, incarnation):
+    if incarnation is not None and queries.has_pending_handover(state, incarnation):
         return None
     candidates = [
         vm
         for vm in remaining_vms(state, row.name)
         if tries.get(vm, 0) < state.config.drain_tries
-        and requirements.only_node(state, state.cache.vms[vm]) is None
+        and requirements.pinned_node(state, state.cache.vms[vm]) is None
     ]
     if not candidates:
         return None if preconditions.attempts_involving(state, row.name) else EndDrain(row.name)

@@ -141,7 +141,7 @@ class Estimator:
         vm = state.cache.vms[body.vm]
         target = body.target or default_target(state, vm)
         migration_options = options.apply_node_limits(
-            state, options.with_overrides(state.cache, body.travel), *_involved_nodes(vm, target)
+            state, options.with_overrides(state.cache, body.options), *_involved_nodes(vm, target)
         )
         policies = (body.policy,) if body.policy else ()
         path, consumer = (
@@ -314,7 +314,7 @@ def check_vm(state: CoreState, body: EstimateVm) -> Declined | None:
     vm = state.cache.vms.get(body.vm)
     if vm is None:
         return preconditions.unknown_vm(state, body.vm)
-    migration_options = options.with_overrides(state.cache, body.travel)
+    migration_options = options.with_overrides(state.cache, body.options)
     invalid = admission.check_policy(body.policy) or admission.check_options(migration_options)
     if invalid is not None:
         return invalid

@@ -95,9 +95,9 @@ def previous_write_samples(state: CoreState, vm: VmName, since: int = 0) -> tupl
         first, seen = row.rounds[0], row.predicted.windows
         if row.travel.marking is Marking.SENT or first.throttle:
             return seen  # the round's dirty count is too low in these modes
-        wrote = float(first.dirty_pages_at_end)
+        dirtied = float(first.dirty_pages_at_end)
         shorter = tuple(window for window in seen if window.seconds < first.seconds)
-        return (*shorter, Window(first.seconds, Spread(wrote, wrote, wrote)))
+        return (*shorter, Window(first.seconds, Spread(dirtied, dirtied, dirtied)))
     return ()
 
 

@@ -319,7 +319,7 @@ def _reconcile(state: Reconciling, timed_out: bool) -> tuple[State, tuple[Action
         return _abort("the coordinator restarted and the source has no record of the migration")
     if target is None:
         return _abort("the coordinator restarted and the target has no record of the migration")
-    if state.commit_requested or (source is not None and source.consented):
+    if state.commit_requested or (source is not None and source.commit_requested):
         if has_reached(target.step, Step.STORAGE):
             return Deciding(commit=True), (WriteCommit(),)
         return _abort("the coordinator restarted and the target has not received the whole VM")

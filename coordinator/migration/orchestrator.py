@@ -221,7 +221,7 @@ class Orchestrator:
             return
         is_undecided = isinstance(active.state, Transferring | Reconciling)
         if is_undecided and group_disks.rows_of(self._context.state, vm.spec):
-            self._context.writer.put(group_disks.HandOver(row.id), urgent=True)
+            self._context.writer.put(group_disks.HandOverDisks(row.id), urgent=True)
 
     def on_agent_connected(self, agent: Agent) -> None:
         """Pass a reconnected agent's reports to its attempts, and clean up its orphaned ones."""

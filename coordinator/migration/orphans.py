@@ -38,6 +38,6 @@ def cleanup_messages(
     # The source keeps its epoch, because no decision of this row has issued a higher one.
     epoch = report.epoch if report.is_source else Epoch(report.epoch + 1)
     ended = Decided(*head, report.attempt, report.vm, epoch, Decision.ABORTED, ORPHAN_REASON)
-    if report.is_source and report.consented:
+    if report.is_source and report.commit_requested:
         return StopVm(*head, report.vm, report.epoch), ended
     return (ended,)

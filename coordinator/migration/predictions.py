@@ -141,8 +141,8 @@ def _sent_ratio(row: AttemptRow, prediction: Prediction) -> float:
 
 def _dirtying_ratio(row: AttemptRow, prediction: Prediction) -> float:
     """Return measured / predicted pages dirtied in the first round."""
-    wrote, expected = row.rounds[0].dirty_pages_at_end, prediction.forecast.first_dirty_pages
-    return 1.0 if max(wrote, expected) < 1 else wrote / max(expected, 1.0)
+    dirtied, expected = row.rounds[0].dirty_pages_at_end, prediction.forecast.first_dirty_pages
+    return 1.0 if max(dirtied, expected) < 1 else dirtied / max(expected, 1.0)
 
 
 def _cpu_share(row: AttemptRow) -> float:

@@ -57,15 +57,15 @@ class NetworkMonitor:
         networks = {network: condition.network for network, condition in health.items()}
         for change in self._interfaces.update(interfaces, debounce_s, state.now):
             log_entry = interface_entry(*change.key, change.now)
-            came_back = (
+            has_recovered = (
                 change.before is InterfaceState.UNAVAILABLE and change.now is InterfaceState.UP
             )
-            if log_entry is not None and not came_back:
+            if log_entry is not None and not has_recovered:
                 yield log_entry
         for net in self._networks.update(networks, debounce_s, state.now):
             log_entry = network_entry(net.key, net.now)
-            came_back = net.before is NetworkState.UNAVAILABLE and net.now is NetworkState.UP
-            if log_entry is not None and not came_back:
+            has_recovered = net.before is NetworkState.UNAVAILABLE and net.now is NetworkState.UP
+            if log_entry is not None and not has_recovered:
                 yield log_entry
 
     def _link_entries(self) -> Iterator[LogEntry]:

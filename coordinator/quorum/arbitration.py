@@ -90,7 +90,7 @@ def have_quorum_with_witness(state: CoreState, nodes: Set[NodeName]) -> bool:
 class Arbitration:
     """Asks one node at a time to acquire the witness, moving on after a failure or timeout."""
 
-    asked: NodeName | None = None
+    current_candidate: NodeName | None = None
     asked_at: float = float("-inf")
     tried: set[NodeName] = field(default_factory=set)
 
@@ -101,7 +101,7 @@ class Arbitration:
         candidates = {agent.node: agent for agent in agents}
         since = now - self.asked_at
         timeout_s = delay_s if self._failed(candidates) else arbitration_max_s
-        if self.asked in candidates and since < timeout_s:
+        if self.current_candidate in candidates and since < timeout_s:
             return None
         untried = [agent for node, agent in candidates.items() if node not in self.tried]
         if not untried:
@@ -110,18 +110,18 @@ class Arbitration:
         if not untried:
             return None
         best = min(untried, key=lambda agent: (_is_witness_unreachable(agent), agent.node))
-        self.asked, self.asked_at = best.node, now
+        self.current_candidate, self.asked_at = best.node, now
         self.tried.add(best.node)
         return best
 
     def _failed(self, candidates: Mapping[NodeName, Agent]) -> bool:
         """Return whether the node that was asked reports the witness as unreachable."""
-        agent = None if self.asked is None else candidates.get(self.asked)
+        agent = None if self.current_candidate is None else candidates.get(self.current_candidate)
         return agent is not None and _is_witness_unreachable(agent)
 
     def reset(self) -> None:
         """Reset after the witness was acquired, so that all nodes are candidates next time."""
-        self.asked, self.asked_at = None, float("-inf")
+        self.current_candidate, self.asked_at = None, float("-inf")
         self.tried.clear()
 
 

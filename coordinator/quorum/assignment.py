@@ -104,9 +104,15 @@ def next_config(
     members = {m.node for m in row.view.members} if up is None else up
     alive = (members - {without}) if is_dynamic(state) else None
     tie_breaker = None if alive is None else _tie_breaker(state, all_weights, alive)
-    odd = _personality(state).has(Personality.R2012)
+    keeps_votes_odd = _personality(state).has(Personality.R2012)
     return assign_votes(
-        next_index(state), chosen, witness, all_weights, alive, tie_breaker, keeps_odd=odd
+        next_index(state),
+        chosen,
+        witness,
+        all_weights,
+        alive,
+        tie_breaker,
+        keeps_odd=keeps_votes_odd,
     )
 
 
@@ -221,10 +227,10 @@ def check_quorum_without(
             continue
         have = majority.count_votes(config, staying, has_witness)
         verb, number = ("evicted", " (5939)") if evict else ("stopped", "")
-        weightless = next_config(state, weights={leaving: 0})
+        without_vote = next_config(state, weights={leaving: 0})
         alternative = (
             ", or set its weight to 0,"
-            if check_vote_change(state, weightless, responsive) is None
+            if check_vote_change(state, without_vote, responsive) is None
             else ""
         )
         return Declined(

@@ -39,7 +39,7 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
     for node in body.nodes:
         if node not in state.cache.nodes:
             return preconditions.unknown_node(state, node)
-    if not body.oath:
+    if not body.confirmed:
         others = [node for node in sorted(state.cache.nodes) if node not in body.nodes]
         message = (
             f"Running on {', '.join(body.nodes)} without quorum is safe only if nothing runs "

@@ -51,7 +51,7 @@ class ChangeQuorum(RequestPlan):
         if refusal := check_mode(mode, witness):
             return refusal
         if witness is not None:
-            named = quorum_disk.found(core_state, witness)
+            named = quorum_disk.resolve_witness(core_state, witness)
             if isinstance(named, Declined):
                 return named
             witness = named

@@ -41,7 +41,7 @@ def check_location(
 ) -> Declined | None:
     """Decline an invalid witness path, or one on a shared volume or on one of `nodes`."""
     if witness.name and witness_disk(witness.path) is not None:
-        return quorum_disk.why_unfit(state, witness)
+        return quorum_disk.check_witness_disk(state, witness)
     parts = _parts(witness.path)
     if not witness.name or not parts or not witness.path.startswith(("/", "\\\\")):
         message = (

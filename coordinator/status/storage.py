@@ -28,7 +28,7 @@ Data = dict[str, Any]
 
 def disks_data(state: CoreState) -> tuple[Data, ...]:
     """Return the clustered disks by number, then the disks that could be added."""
-    clustered = [_disk(state, row) for row in queries.ordered(state)]
+    clustered = [_disk(state, row) for row in queries.sorted_disks(state)]
     more = [_available(state, status) for status in queries.available(state).values()]
     return (*clustered, *more)
 
@@ -50,7 +50,7 @@ def _disk(state: CoreState, row: DiskRow) -> Data:
         "paths": _paths(state, row.id),
         "registered": sorted(r.incarnation for r in row.registrants),
         "to_be_fenced": sorted(
-            incarnation.incarnation for incarnation in fencing.departed(state, row)
+            incarnation.incarnation for incarnation in fencing.pending_fences(state, row)
         ),
         "moving_to": row.move_to,
         "reason": row.reason,
@@ -97,7 +97,7 @@ def _paths(state: CoreState, disk: Any) -> list[Data]:
 
 
 def volumes_data(state: CoreState) -> tuple[Data, ...]:
-    return tuple(_volume(state, row) for row in queries.ordered(state) if queries.is_csv(row))
+    return tuple(_volume(state, row) for row in queries.sorted_disks(state) if queries.is_csv(row))
 
 
 def volume_state(state: CoreState, row: DiskRow) -> str:
@@ -110,10 +110,10 @@ def volume_state(state: CoreState, row: DiskRow) -> str:
 
 def _volume(state: CoreState, row: DiskRow) -> Data:
     owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
-    at_owner = queries.access_of(owner, row.id)
+    at_owner = queries.volume_status_of(owner, row.id)
     nodes = []
     for agent in queries.members(state):
-        access = queries.access_of(agent, row.id)
+        access = queries.volume_status_of(agent, row.id)
         current = access is not None and access.epoch == row.epoch
         nodes.append(
             {
@@ -135,7 +135,7 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
         "redirected": row.redirected,
         "maintenance": row.maintenance,
         "vms": list(queries.users_of(state, row.volume)),
-        "being_removed": [gone.name for gone in delete_cleanup.left_on(state, row.id)],
+        "being_removed": [gone.name for gone in delete_cleanup.deleted_vms_on(state, row.id)],
         "nodes": nodes,
         "moving_to": row.move_to,
         "reason": row.reason,

@@ -29,13 +29,13 @@ Value = int | str | tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Number:
-    """An integer setting. `also` is one extra value that is allowed outside the range."""
+    """An integer setting. `extra_value` is one extra value that is allowed outside the range."""
 
     default: int
-    least: int
-    most: int
+    minimum: int
+    maximum: int
     unit: str = ""
-    also: int | None = None
+    extra_value: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +57,8 @@ GROUP: Mapping[str, Kind] = {
     "AntiAffinityClassNames": Names(of_nodes=False),
     "AutoFailbackType": Number(0, 0, 1),
     "Description": Text(),
-    "FailbackWindowEnd": Number(NONE, 0, 23, "h", also=NONE),
-    "FailbackWindowStart": Number(NONE, 0, 23, "h", also=NONE),
+    "FailbackWindowEnd": Number(NONE, 0, 23, "h", extra_value=NONE),
+    "FailbackWindowStart": Number(NONE, 0, 23, "h", extra_value=NONE),
     "FailoverPeriod": Number(6, 0, 1193, "h"),
     "FailoverThreshold": Number(NONE, 0, NONE),
     "PersistentState": Number(1, 0, 1),
@@ -124,12 +124,12 @@ def _invalid_value(name: str, value: object, expected: str) -> Declined:
 
 def _validate_number(name: str, kind: Number, value: object) -> int | Declined:
     unit = f" {kind.unit}" if kind.unit else ""
-    expected = f"an integer from {kind.least} to {kind.most}{unit}"
-    if kind.also is not None:
-        expected += f", or {kind.also} for none"
+    expected = f"an integer from {kind.minimum} to {kind.maximum}{unit}"
+    if kind.extra_value is not None:
+        expected += f", or {kind.extra_value} for none"
     if isinstance(value, bool) or not isinstance(value, int):
         return _invalid_value(name, value, expected)
-    if kind.least <= value <= kind.most or value == kind.also:
+    if kind.minimum <= value <= kind.maximum or value == kind.extra_value:
         return value
     return _invalid_value(name, value, expected)
 

@@ -17,7 +17,7 @@ class OwnedGroups:
     """Groups by their AntiAffinityClassNames."""
 
 
-NOTHING = OwnedGroups()
+NO_GROUPS = OwnedGroups()
 
 
 class OwnershipIndex:
@@ -27,7 +27,7 @@ class OwnershipIndex:
 
     def owned_by(self, node: NodeName) -> OwnedGroups:
         """Return what `node` owns. The caller must not modify the result."""
-        return self._nodes.get(node, NOTHING)
+        return self._nodes.get(node, NO_GROUPS)
 
     def nodes(self) -> Iterable[NodeName]:
         return self._nodes.keys()

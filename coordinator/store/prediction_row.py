@@ -31,13 +31,13 @@ class Prediction:
     packed_share: float
 
     @classmethod
-    def from_report(cls, forecast_data: WritesForecast, way: PathEstimate) -> "Prediction | None":
+    def from_report(cls, forecast_data: WritesForecast, path: PathEstimate) -> "Prediction | None":
         """Build a prediction, or return None if there were no samples or the policy failed."""
         if not forecast_data.forecasts:
             return None
         return cls(
             forecast_data.forecasts[0],
-            way,
+            path,
             forecast_data.windows,
             forecast_data.zero_share,
             forecast_data.packed_share,
@@ -51,12 +51,14 @@ class Prediction:
     def read(data: Data | None) -> "Prediction | None":
         if data is None:
             return None
-        forecast_data, way = data["forecast"], data["way"]
+        forecast_data, path = data["forecast"], data["way"]
         figures = {name: Figure(**forecast_data[name]) for name in FIGURES}
-        spreads = {name: Spread(**way[name]) for name in SPREADS}
+        spreads = {name: Spread(**path[name]) for name in SPREADS}
         return Prediction(
             Forecast(**{**forecast_data, **figures}),
-            PathEstimate(**spreads, basis=way["basis"], savings=_read_savings(way.get("savings"))),
+            PathEstimate(
+                **spreads, basis=path["basis"], savings=_read_savings(path.get("savings"))
+            ),
             tuple(Window(item["seconds"], Spread(**item["pages"])) for item in data["windows"]),
             data["zero_share"],
             data["packed_share"],

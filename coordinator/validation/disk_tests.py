@@ -41,7 +41,7 @@ class Round:
     phase: Phase
     operations: tuple[Operation, ...]
 
-    def trials(self, disks: Sequence[DiskId]) -> dict[NodeName, tuple[DiskTest, ...]]:
+    def tests_by_node(self, disks: Sequence[DiskId]) -> dict[NodeName, tuple[DiskTest, ...]]:
         return {
             operation.node: tuple(
                 DiskTest(disk, operation.kind, operation.victim) for disk in disks
@@ -56,7 +56,7 @@ class OperationResult:
 
     phase: Phase
     operation: Operation
-    tried: DiskTestResult
+    test_result: DiskTestResult
 
     @property
     def is_expected(self) -> bool:
@@ -65,8 +65,8 @@ class OperationResult:
         In a contest this only means that there was no error.
         """
         if self.operation.expected is None:
-            return self.tried.outcome is not DiskTestOutcome.FAILED
-        return self.tried.outcome is self.operation.expected
+            return self.test_result.outcome is not DiskTestOutcome.FAILED
+        return self.test_result.outcome is self.operation.expected
 
 
 def rounds(nodes: Sequence[NodeName]) -> Iterator[Round]:
@@ -138,9 +138,9 @@ OPERATION_PHRASES = {
 
 def describe_failure(result: OperationResult) -> str:
     """Describe an unexpected result."""
-    operation, tried = result.operation, result.tried
-    what = f"{OPERATION_PHRASES[operation.kind]} disk {tried.disk}"
-    if tried.outcome is DiskTestOutcome.DONE:
-        return f"Node {operation.node} was able to {what} although another node had reserved it."
-    why = tried.reason or "An unexpected reservation blocked it."
-    return f"Node {operation.node} could not {what}: {why}"
+    operation, test_result = result.operation, result.test_result
+    subject = f"{OPERATION_PHRASES[operation.kind]} disk {test_result.disk}"
+    if test_result.outcome is DiskTestOutcome.DONE:
+        return f"Node {operation.node} was able to {subject} although another node had reserved it."
+    why = test_result.reason or "An unexpected reservation blocked it."
+    return f"Node {operation.node} could not {subject}: {why}"

@@ -54,7 +54,7 @@ def disks_in_use(state: CoreState) -> dict[DiskId, str]:
     others = state.neighbours.disks.items()
     return {
         **{disk: f"a disk of cluster {cluster}" for disk, cluster in others},
-        **{row.id: f"{row.name} ({row.role.value})" for row in queries.ordered(state)},
+        **{row.id: f"{row.name} ({row.role.value})" for row in queries.sorted_disks(state)},
     }
 
 

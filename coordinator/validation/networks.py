@@ -164,14 +164,14 @@ def communication(facts: Facts) -> Finding:
 
 
 def _row(node: NodeFacts, path: PathProbe) -> tuple[str, ...]:
-    there = f"{path.node} - {path.peer_network}"
+    peer_interface = f"{path.node} - {path.peer_network}"
     cross_network = "not reached (different networks)"
     unreached = "not reached" if path.network == path.peer_network else cross_network
     lost = f"{path.sent - path.received} of {path.sent}"
     delay = f"{path.delay_s * 1000:.2f} ms" if path.received else ""
     return (
         f"{node.name} - {path.network}",
-        there,
+        peer_interface,
         "reached" if path.received else unreached,
         delay,
         lost,

@@ -208,7 +208,7 @@ class ValidationRunner:
         run.deadline = state.now + step.timeout_s
         for node, task in sorted(step.tasks.items()):
             agent = state.agents.by_node(node)
-            if agent is None or (isinstance(task, RunDiskTests) and not task.trials):
+            if agent is None or (isinstance(task, RunDiskTests) and not task.tests):
                 continue
             self._last_request_id += 1
             run.pending[self._last_request_id] = (node, agent.incarnation)

@@ -88,18 +88,18 @@ def _disk_steps(facts: Facts) -> Steps:
     remaining = list(disks)
     for test_round in disk_tests.rounds(nodes):
         remaining = [disk for disk in remaining if disk not in facts.in_use]
-        tried = disks if test_round.phase is disk_tests.Phase.END else tuple(remaining)
-        if not tried:
+        tested_disks = disks if test_round.phase is disk_tests.Phase.END else tuple(remaining)
+        if not tested_disks:
             continue
         tasks: dict[NodeName, ValidationTask] = {
-            n: RunDiskTests(t) for n, t in test_round.trials(tried).items()
+            n: RunDiskTests(t) for n, t in test_round.tests_by_node(tested_disks).items()
         }
         description = f"{test_round.phase.value}."
         answers = yield Step(description, Stage.TRY, tasks, 15.0)
         results = {n: one.results for n, one in answers.items() if isinstance(one, DiskTestResults)}
-        done = list(disk_tests.round_results(test_round, tried, results))
+        done = list(disk_tests.round_results(test_round, tested_disks, results))
         facts.disk_results += done
-        failed = {one.tried.disk for one in done if not one.is_expected}
+        failed = {one.test_result.disk for one in done if not one.is_expected}
         remaining = [disk for disk in remaining if disk not in failed]
 
 
@@ -108,8 +108,8 @@ def cleanup_step(facts: Facts) -> Step:
     early.
     """
     disks = storage.testable_disks(facts)
-    by_node = disk_tests.cleanup_round([node.name for node in facts.measured]).trials(disks)
+    by_node = disk_tests.cleanup_round([node.name for node in facts.measured]).tests_by_node(disks)
     tasks: dict[NodeName, ValidationTask] = {
-        node: RunDiskTests(tried) for node, tried in by_node.items()
+        node: RunDiskTests(tested_disks) for node, tested_disks in by_node.items()
     }
     return Step("Removing test keys from the disks.", Stage.TRY, tasks, 0.0)

@@ -182,14 +182,26 @@ def latency(facts: Facts) -> Finding:
         return unmet
     result, rows = new_finding(facts), []
     for outcome in _results_in(facts, Phase.RESERVATION, Phase.FAILOVER):
-        tried, node = outcome.tried, outcome.operation.node
-        if tried.operation is not DiskTestOp.REWRITE or tried.outcome is not DiskTestOutcome.DONE:
+        test_result, node = outcome.test_result, outcome.operation.node
+        if (
+            test_result.operation is not DiskTestOp.REWRITE
+            or test_result.outcome is not DiskTestOutcome.DONE
+        ):
             continue
-        rows.append((tried.disk, node, f"{tried.read_s * 1000:.1f}", f"{tried.write_s * 1000:.1f}"))
-        slowest_s = max(tried.read_s, tried.write_s)
+        rows.append(
+            (
+                test_result.disk,
+                node,
+                f"{test_result.read_s * 1000:.1f}",
+                f"{test_result.write_s * 1000:.1f}",
+            )
+        )
+        slowest_s = max(test_result.read_s, test_result.write_s)
         if slowest_s > LATENCY_WARNING_S:
             report = result.fail if slowest_s > LATENCY_FAILURE_S else result.warn
-            report(f"Disk {tried.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}.")
+            report(
+                f"Disk {test_result.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}."
+            )
     if not rows:
         return canceled("No disk could be written to: see Validate SCSI-3 Persistent Reservation.")
     columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms")
@@ -217,9 +229,9 @@ def failover(facts: Facts) -> Finding:
     finding = _evaluate_multi_node(facts, Phase.FAILOVER, "fails over to every node")
     for disk in testable_disks(facts):
         digests = {
-            outcome.tried.digest
+            outcome.test_result.digest
             for outcome in _results_in(facts, Phase.RESERVATION, Phase.FAILOVER)
-            if outcome.tried.disk == disk and outcome.tried.digest
+            if outcome.test_result.disk == disk and outcome.test_result.digest
         }
         if len(digests) > 1:
             finding.fail(f"Disk {disk} does not return the same data to all nodes.")
@@ -240,14 +252,18 @@ def multiple_arbitration(facts: Facts) -> Finding:
     result = new_finding(facts)
     for disk in testable_disks(facts):
         outcomes = [
-            outcome for outcome in _results_in(facts, Phase.CONTEST) if outcome.tried.disk == disk
+            outcome
+            for outcome in _results_in(facts, Phase.CONTEST)
+            if outcome.test_result.disk == disk
         ]
         _report_failures(result, outcomes)
-        reached = [outcome for outcome in outcomes if outcome.tried.operation is DiskTestOp.RESERVE]
+        reached = [
+            outcome for outcome in outcomes if outcome.test_result.operation is DiskTestOp.RESERVE
+        ]
         owners = [
             outcome.operation.node
             for outcome in reached
-            if outcome.tried.outcome is DiskTestOutcome.DONE
+            if outcome.test_result.outcome is DiskTestOutcome.DONE
         ]
         if len(owners) == 1:
             result.ok(
@@ -280,7 +296,9 @@ def _require_multi_node(facts: Facts) -> Finding | None:
 def _evaluate_phase(facts: Facts, phase: Phase, success_text: str) -> Finding:
     result = new_finding(facts)
     for disk in testable_disks(facts):
-        outcomes = [outcome for outcome in _results_in(facts, phase) if outcome.tried.disk == disk]
+        outcomes = [
+            outcome for outcome in _results_in(facts, phase) if outcome.test_result.disk == disk
+        ]
         _report_failures(result, outcomes)
         if outcomes and all(outcome.is_expected for outcome in outcomes):
             result.ok(f"Disk {disk} {success_text}.")

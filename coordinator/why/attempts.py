@@ -41,8 +41,8 @@ def summarize(record: Record) -> str:
     if record["target"]:
         where += f" to {record['target']}"
     trigger = record["because"] or "an operator requested it"
-    what = f"Migration {record['attempt']} of {record['vm']} {where}"
-    return f"{what} {OUTCOME_PHRASES[record['outcome']]}; {trigger}."
+    subject = f"Migration {record['attempt']} of {record['vm']} {where}"
+    return f"{subject} {OUTCOME_PHRASES[record['outcome']]}; {trigger}."
 
 
 def explain_forecast(record: Record) -> Answer | None:

@@ -55,7 +55,7 @@ def _last_pages(record: Record, rounds: Rounds, seconds: float) -> Cause:
         evidence.append(as_sentence(record["reason"]))
     if rounds.live:
         before = rounds.live[-1]
-        wrote = format_size(before.dirty_pages_at_end * PAGE_BYTES)
-        evidence.append(f"The guest dirtied {wrote} during round {before.round}.")
+        dirtied = format_size(before.dirty_pages_at_end * PAGE_BYTES)
+        evidence.append(f"The guest dirtied {dirtied} during round {before.round}.")
     message = f"The remaining {left} were sent at {speed}."
     return Cause("last-pages", message, seconds, tuple(map(Evidence, evidence)))

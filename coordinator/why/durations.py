@@ -187,32 +187,39 @@ def _switchover_causes(record: Record, rounds: Rounds, log: Sequence[Record]) ->
     else:
         yield Cause("blackout", f"The guest was paused, then resumed on {target}.", blackout_s)
     pulled_s = 0.0
-    if rounds.pulled is not None:
-        pulled_s, fetched = rounds.pulled.seconds, format_size(rounds.pulled.pages * PAGE_BYTES)
+    if rounds.postcopy_round is not None:
+        pulled_s, fetched = (
+            rounds.postcopy_round.seconds,
+            format_size(rounds.postcopy_round.pages * PAGE_BYTES),
+        )
         message = f"Post-copy fetched {fetched} while the guest ran on {target}."
-        yield Cause("pull", message, pulled_s, _page_wait_evidence(rounds.pulled))
+        yield Cause("pull", message, pulled_s, _page_wait_evidence(rounds.postcopy_round))
     if decided_at is not None and record["ended_at"] is not None:
         begun_s = sum(record["blackout"].get(part, 0.0) for part in AFTER_DECISION)
         cleaned_s = record["ended_at"] - decided_at - begun_s - pulled_s
         yield Cause("cleaning", "Both nodes cleaned up.", cleaned_s)
 
 
-def _page_wait_evidence(pulled: RoundRecord) -> tuple[Evidence, ...]:
-    if not pulled.awaited_pages:
+def _page_wait_evidence(postcopy_round: RoundRecord) -> tuple[Evidence, ...]:
+    if not postcopy_round.awaited_pages:
         return ()
-    within = f"the median wait was {format_duration(pulled.median_wait_s)}"
-    return (Evidence(f"The guest waited for {plural(pulled.awaited_pages, 'page')}; {within}."),)
+    within = f"the median wait was {format_duration(postcopy_round.median_wait_s)}"
+    return (
+        Evidence(f"The guest waited for {plural(postcopy_round.awaited_pages, 'page')}; {within}."),
+    )
 
 
 def _unfinished_cause(record: Record, rounds: Rounds, decided_s: float) -> Cause:
     """Return the time from the last finished round or step until the abort."""
     steps, live = record["steps"], rounds.live
-    what = f"Round {live[-1].round + 1}" if live else Step(list(steps)[-1]).description.capitalize()
+    subject = (
+        f"Round {live[-1].round + 1}" if live else Step(list(steps)[-1]).description.capitalize()
+    )
     copied_s = sum(one.seconds + one.stood_s for one in live) + record["waited_s"]
     last_s = max(*steps.values(), steps.get(Step.FIRST_ROUND.value, 0.0) + copied_s)
     rest_s = decided_s - last_s - (record["blackout_s"] or 0.0)
     return Cause(
-        "unfinished", f"{what} was still in progress when the migration was aborted.", rest_s
+        "unfinished", f"{subject} was still in progress when the migration was aborted.", rest_s
     )
 
 

@@ -12,17 +12,19 @@ from protocol.names import PAGE_BYTES, Step
 
 @dataclass(frozen=True, slots=True)
 class Rounds:
-    """Rounds by phase: `live` in pre-copy, `last` with the guest paused, `pulled` in post-copy."""
+    """Rounds by phase: `live` in pre-copy, `last` with the guest paused, `postcopy_round` in
+    post-copy.
+    """
 
     live: tuple[RoundRecord, ...]
     last: RoundRecord | None = None
-    pulled: RoundRecord | None = None
+    postcopy_round: RoundRecord | None = None
 
 
 def split_rounds(record: Record) -> Rounds:
     rounds = tuple(RoundRecord(**one) for one in record["rounds"])
     if rounds and Step.PULL.value in record["steps"] and not rounds[-1].dirty_pages_at_end:
-        return Rounds(rounds[:-1], pulled=rounds[-1])
+        return Rounds(rounds[:-1], postcopy_round=rounds[-1])
     if not rounds or "last pages" not in record["blackout"]:
         return Rounds(rounds)
     return Rounds(rounds[:-1], last=rounds[-1])

@@ -137,7 +137,7 @@ class MigrationLab:
         await self.prepare(case.load)
         source = (await self.cluster.vm(VM))["node"]
         target = next(node for node in NODES if node != source)
-        if case.asked_before:
+        if case.estimate_first:
             body = {"to": target, "policy": case.policy, **case.travel}
             await self.cluster.api.post(f"/vms/{VM}/estimate", body)
         probe = Probe(self.cluster.lab, self.memory_bytes, source, target, case.load.writes)
@@ -212,7 +212,7 @@ class MigrationLabManager:
         self.memory_bytes = memory_bytes
         self._folder = folder
         self._programs = programs
-        self._kept = kept
+        self._image_cache = kept
         self._open = contextlib.AsyncExitStack()
         self._testbed: MigrationLab | None = None
 
@@ -225,7 +225,7 @@ class MigrationLabManager:
     async def testbed(self) -> MigrationLab:
         if self._testbed is None:
             memory = exact_size(self.memory_bytes + HEADROOM_BYTES)
-            kept = exact_size(self.memory_bytes) if self._kept else ""
+            kept = exact_size(self.memory_bytes) if self._image_cache else ""
             topology = make_topology(len(NODES), memory=memory, delay="1s", kept=kept)
             lab = running_cluster(topology, Home(self._folder / "home"), self._programs)
             self._testbed = MigrationLab(

@@ -37,7 +37,7 @@ class ChaosConfig:
     nodes: tuple[str, ...]
     mode: str
     lease_s: float
-    lasts_s: float
+    duration_s: float
     steps: tuple[str, ...]
     """The migration steps at which faults can be injected."""
 
@@ -112,13 +112,13 @@ class ChaosGenerator:
         more = (
             []
             if self._is_ending
-            else [self._next_fault_s, self._next_operation_s, self._config.lasts_s]
+            else [self._next_fault_s, self._next_operation_s, self._config.duration_s]
         )
         return min([*undo_times, *more, self._next_cleanup_s])
 
     def due_lines(self, at_s: float, snapshot: ClusterSnapshot) -> list[str]:
         """Return the lines that are due at `at_s`."""
-        if at_s >= self._config.lasts_s and not self._is_ending:
+        if at_s >= self._config.duration_s and not self._is_ending:
             self._wind_down(at_s)
         due = [one for one in self._pending_undos if one.at_s <= at_s]
         self._pending_undos = [one for one in self._pending_undos if one.at_s > at_s]
@@ -137,7 +137,7 @@ class ChaosGenerator:
             if at_s >= self._next_fault_s:
                 self._next_fault_s = self._random_time(FAULT_INTERVAL_LEASES, at_s)
                 commands += self._next_fault(at_s, snapshot)
-        return [f"{at_s:.3f} {words}" for words in commands]
+        return [f"{at_s:.3f} {command}" for command in commands]
 
     def step_lines(self, at_s: float, snapshot: ClusterSnapshot) -> list[str]:
         """Return the armed fault if the migration has reached its step.
@@ -155,7 +155,8 @@ class ChaosGenerator:
             armed.action, at_s, snapshot, self._choose_node(armed.role, migration)
         )
         return [
-            f"when attempt {migration.attempt} at {migration.step}: {words}" for words in commands
+            f"when attempt {migration.attempt} at {migration.step}: {command}"
+            for command in commands
         ]
 
     # ---- random choices
@@ -267,13 +268,13 @@ class ChaosGenerator:
     def _cleanup_commands(self, snapshot: ClusterSnapshot) -> Iterator[str]:
         """Yield commands that repeat refused undo commands and start VMs that are off."""
         pending = {one.command for one in self._pending_undos}
-        words = itertools.chain(
+        command = itertools.chain(
             (f"start-node {node}" for node in snapshot.stopped),
             (f"resume {node}" for node in snapshot.paused),
             (f"direct {volume}" for volume in snapshot.redirected),
             (f"start {vm}" for vm in snapshot.off if not self._is_ending),
         )
-        yield from (one for one in words if one not in pending)
+        yield from (one for one in command if one not in pending)
 
 
 def has_quorum(config: ChaosConfig, away: set[str], snapshot: ClusterSnapshot) -> bool:

@@ -27,16 +27,16 @@ DELETED = 9031
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """The zone of one value: the block held it by `came_s`, and still at `left_s` or later.
+    """The zone of one value: the block held it by `entered_s`, and still at `left_s` or later.
 
-    `came` and `left` are the accesses that show this. The value was being written from `since_s` to
-    `until_s`.
+    `entered` and `left` are the accesses that show this. The value was being written from `since_s`
+    to `until_s`.
     """
 
     value: str
-    came_s: float
+    entered_s: float
     left_s: float
-    came: Access
+    entered: Access
     left: Access
     since_s: float
     until_s: float
@@ -48,7 +48,7 @@ class Zone:
         """Whether the block certainly held the value for an interval, and not only for an
         instant.
         """
-        return self.came_s < self.left_s
+        return self.entered_s < self.left_s
 
 
 def check_linearizability(record: Record) -> Iterator[Counterexample]:
@@ -72,15 +72,15 @@ def check_linearizability(record: Record) -> Iterator[Counterexample]:
         checked += 1
         where = f"block {block} of {vm}"
         for one in zones:
-            if one.came_s < one.since_s:
+            if one.entered_s < one.since_s:
                 text = f"{where} held {one.value or 'zeros'} before that value was written"
-                yield counterexample(text, one.came, one.left)
+                yield counterexample(text, one.entered, one.left)
         for one, other in find_conflicts(zones):
             text = (
                 f"{where} holds {one.value or 'zeros'} again after it was overwritten with "
                 f"{other.value or 'zeros'}"
             )
-            yield counterexample(text, one.came, other.came, other.left, one.left)
+            yield counterexample(text, one.entered, other.entered, other.left, one.left)
     if not checked:
         raise NotCheckable("every block had an earlier value written to it again")
 
@@ -149,12 +149,12 @@ def find_zones(
             done = [replace(min(requested, key=_began), ended_s=max(ends_s))]
         if requested and not done:
             continue
-        came, left = min([*done, *seen], key=_ended), max([*done, *seen], key=_began)
+        entered, left = min([*done, *seen], key=_ended), max([*done, *seen], key=_began)
         yield Zone(
             value,
-            came_s=_ended(came) if done or not is_complete else -math.inf,
+            entered_s=_ended(entered) if done or not is_complete else -math.inf,
             left_s=left.began_s,
-            came=came,
+            entered=entered,
             left=left,
             since_s=min(map(_began, requested), default=-math.inf),
             until_s=max(ends_s, default=-math.inf),
@@ -180,14 +180,14 @@ def find_conflicts(zones: Sequence[Zone]) -> Iterator[tuple[Zone, Zone]]:
 
     The accesses are linearizable if there is no such pair.
     """
-    forward = sorted((zone for zone in zones if zone.is_forward), key=lambda zone: zone.came_s)
+    forward = sorted((zone for zone in zones if zone.is_forward), key=lambda zone: zone.entered_s)
     for before, after in pairwise(forward):
-        if after.came_s < before.left_s:
+        if after.entered_s < before.left_s:
             yield before, after
-    since_s = [zone.came_s for zone in forward]
+    since_s = [zone.entered_s for zone in forward]
     for zone in zones:
         at = 0 if zone.is_forward else bisect_left(since_s, zone.left_s)
-        if at and zone.came_s < forward[at - 1].left_s:
+        if at and zone.entered_s < forward[at - 1].left_s:
             yield forward[at - 1], zone
 
 

@@ -125,19 +125,19 @@ def check_ledger_entries(record: Record) -> Iterator[Counterexample]:
     if not ledger_lines:
         raise NotCheckable("the record has no ledger guests")
     highest: dict[str, Guest] = {}
-    begun = set[str]()
+    started = set[str]()
     for line in ledger_lines:
         entries, known = line.entries or 0, highest.get(line.vm)
         if not entries or line.does != "runs":
             continue  # it is still reading its disk, or its memory is still being transferred
         acknowledged = 0 if known is None else known.entries or 0
-        if known is not None and entries < acknowledged and line.copy not in begun:
+        if known is not None and entries < acknowledged and line.copy not in started:
             yield counterexample(
                 f"{line.vm} finds the ledger at entry {entries} on {line.node}, but entry "
                 f"{acknowledged} was acknowledged on {known.node}",
                 known,
                 line,
             )
-        begun.add(line.copy)
+        started.add(line.copy)
         if entries >= acknowledged:
             highest[line.vm] = line

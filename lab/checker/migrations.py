@@ -37,14 +37,14 @@ def find_migrations(record: Record) -> list[Migration]:
         if decided is None and line.decision != "open":
             decided = line
         found[line.attempt] = Migration(decided, line)
-    begun = [
+    started = [
         migration
         for migration in found.values()
         if migration.last.ended_s != migration.last.began_s
     ]
-    if not begun:
+    if not started:
         raise NotCheckable("the record has no migrations")
-    return begun
+    return started
 
 
 def copies_on(record: Record, vm: str, node: str) -> list[list[Guest]]:

@@ -63,7 +63,7 @@ def check_failover(record: Record) -> Iterator[Counterexample]:
     )
     for loss in _find_losses(record, VM_START_S + volumes_s):
         node, since = loss.outage.name, loss.outage.line
-        excused = {
+        exempt = {
             event.vm
             for event in record.lines_of(Event)
             if event.id in NO_RESTART_EVENTS
@@ -72,7 +72,7 @@ def check_failover(record: Record) -> Iterator[Counterexample]:
         for vm, copies in record.copies.items():
             before = [run for run in find_runs(copies) if run.began_s < since.at]
             was_there = before and before[-1].first.node == node
-            if not was_there or before[-1].ended_s < since.at - SAMPLING_SLACK_S or vm in excused:
+            if not was_there or before[-1].ended_s < since.at - SAMPLING_SLACK_S or vm in exempt:
                 continue
             if not any(since.at < copy[0].since_s <= loss.deadline_s for copy in copies):
                 waited_s = loss.deadline_s - since.at

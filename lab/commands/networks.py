@@ -68,7 +68,7 @@ def _show(rows: "list[LinkMeasurement]") -> None:
     console = rich.console.Console()
     title = f"Measured as {rows[0].kind.value} traffic (configured values in parentheses)"
     console.print(table(title, columns, cells))
-    if late := sorted({who for row in rows for who in row.late}):
+    if late := sorted({host for row in rows for host in row.late}):
         typer.echo(f"Not valid: the machine had too little CPU time for {' and '.join(late)}.")
 
 
@@ -78,7 +78,7 @@ def _cells(row: "LinkMeasurement") -> list[str]:
     verdict = f"{', '.join(mismatched)} not as configured" if mismatched else "as configured"
     counted = [size for size in (row.sent_bytes, row.received_bytes) if size is not None]
     return [
-        *(row.way.network, row.way.sender, row.way.receiver),
+        *(row.path.network, row.path.sender, row.path.receiver),
         _with_configured(_mbit(measured.rate_bytes_per_s), _mbit(configured.rate_bytes_per_s)),
         _with_configured(_ms(measured.delay_s), _ms(configured.delay_s)),
         _with_configured(

@@ -78,24 +78,24 @@ def play(
         from lab.scenarios.report import render_report
 
         reports.append((html, partial(render_report, Machine.current(), shlex.join(sys.argv))))
-    played = []
+    finished_runs = []
     with recording(record) as watched:
-        with contextlib.closing(run_scripts(scripts, fabric, seed, as_json, watched)) as playing:
-            for one in playing:
-                played.append(one)
+        with contextlib.closing(run_scripts(scripts, fabric, seed, as_json, watched)) as runs:
+            for one in runs:
+                finished_runs.append(one)
                 for (
                     file,
                     told,
                 ) in (
                     reports
                 ):  # after each scenario, so that an interrupted run leaves partial reports
-                    file.write_text(told(played), encoding="utf-8")
-    verdict = worst_verdict(one.verdict for one in played)
+                    file.write_text(told(finished_runs), encoding="utf-8")
+    verdict = worst_verdict(one.verdict for one in finished_runs)
     if as_json:
-        data = [one.to_json() for one in played]
+        data = [one.to_json() for one in finished_runs]
         print_json({"fabric": fabric, "verdict": verdict.value, "played": data})
     else:
-        typer.echo(summary(played))
+        typer.echo(summary(finished_runs))
     if (code := EXIT_CODES[verdict]) != EXIT_OK:
         raise typer.Exit(code)
 
@@ -144,24 +144,27 @@ def run_scripts(
                 reaper.register(name := playing.new_lab_name())
                 on_lab = playing.run_and_check_live(told, home(), backend, note, name)
                 one = run(cancel_on_signals(on_lab))
-            for judged in one.expectations:
-                note(f"{judged.verdict.value:>12} {judged.text}: {judged.observed}")
+            for checked in one.expectations:
+                note(f"{checked.verdict.value:>12} {checked.text}: {checked.observed}")
             note("")
             yield one
 
 
-def summary(played: "Sequence[ScenarioResult]") -> str:
+def summary(finished_runs: "Sequence[ScenarioResult]") -> str:
     """Return a line for each unmet expectation, then the totals by verdict."""
     failures = [
-        f"{judged.verdict.value}: {one.name}: {judged.text}: {judged.observed}"
-        for one in played
-        for judged in one.expectations
-        if judged.is_unmet
+        f"{checked.verdict.value}: {one.name}: {checked.text}: {checked.observed}"
+        for one in finished_runs
+        for checked in one.expectations
+        if checked.is_unmet
     ]
-    counts = Counter(one.verdict.value for one in played)
+    counts = Counter(one.verdict.value for one in finished_runs)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.items())
     return "\n".join(
-        [*failures, f"{plural(len(played), 'scenario')} on {played[0].fabric}: {told}"]
+        [
+            *failures,
+            f"{plural(len(finished_runs), 'scenario')} on {finished_runs[0].fabric}: {told}",
+        ]
     )
 
 

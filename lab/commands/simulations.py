@@ -85,8 +85,8 @@ def sim(
     kind = "storage" if storage else "rare" if rare else ""
     passed = _run_seeds(seed, seeds, kind, record, console) and exhaustive_ok
     if as_json:
-        played = seeds or (DEFAULT_SEEDS if seed is None else 1)
-        print_json({"first": seed or 0, "seeds": played, "ok": passed})
+        seed_count = seeds or (DEFAULT_SEEDS if seed is None else 1)
+        print_json({"first": seed or 0, "seeds": seed_count, "ok": passed})
     raise typer.Exit(EXIT_OK if passed else EXIT_FAILED)
 
 
@@ -101,16 +101,16 @@ def _run_seeds(
     from lab.recording.simulated import recording
     from lab.simulation.runners import rare_seeds, seeds, storage_seeds
 
-    played = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, seeds)
+    seed_count = {"storage": storage_seeds, "rare": rare_seeds}.get(kind, seeds)
     if seed is not None and count is None:
         with recording(record) as watched:
-            return bool(played.replay(seed, console, watched))
+            return bool(seed_count.replay(seed, console, watched))
     first, total = seed or 0, count or DEFAULT_SEEDS
-    return bool(played.simulate(range(first, first + total), console=console))
+    return bool(seed_count.simulate(range(first, first + total), console=console))
 
 
 def _run_exhaustive(console: rich.console.Console) -> bool:
-    from lab.matrix.running import all_passed, run_matrix
+    from lab.matrix.runner import all_passed, run_matrix
     from lab.simulation.runners.tables import run_partitions
 
     return all([run_partitions(2, console), all_passed(run_matrix(console=console))])
@@ -121,16 +121,16 @@ def _run_matrix(seed: int | None, html: Path | None, as_json: bool) -> bool:
     check_folders(html)
     from lab.bench.report import Machine
     from lab.matrix import report
-    from lab.matrix.running import all_passed, run_matrix
+    from lab.matrix.runner import all_passed, run_matrix
 
     machine, began = Machine.current(), time.monotonic()
-    played = run_matrix(seed, console=rich.console.Console(stderr=as_json))
+    seed_count = run_matrix(seed, console=rich.console.Console(stderr=as_json))
     if html is not None:
-        page = report.html(machine, shlex.join(sys.argv), played, time.monotonic() - began)
+        page = report.html(machine, shlex.join(sys.argv), seed_count, time.monotonic() - began)
         html.write_text(page, encoding="utf-8")
     if as_json:
-        print_json(report.to_json(played))
-    return all_passed(played)
+        print_json(report.to_json(seed_count))
+    return all_passed(seed_count)
 
 
 def add_to(app: typer.Typer) -> None:

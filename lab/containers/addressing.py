@@ -30,13 +30,13 @@ def unsupported_links(topology: Topology) -> tuple[str, ...]:
     It supports rates and traffic classes, but not delay, jitter, loss, half duplex or WAN links.
     """
 
-    def asks(network: str) -> bool:
+    def needs_netem(network: str) -> bool:
         nics = (nic(topology, host, network) for host in hosts_on(topology, network))
         half = topology.networks[network].duplex == "half"
         return half or any(one.delay or one.jitter or one.loss for one in nics)
 
     wan_sites = (name for name, site in topology.sites.items() if site.wan != Wire())
-    return (*filter(asks, topology.networks), *wan_sites)
+    return (*filter(needs_netem, topology.networks), *wan_sites)
 
 
 def gateway(topology: Topology, network: str) -> IPv4Address:

@@ -75,14 +75,14 @@ async def hvlab(url: str, *args: str) -> Data:
 async def _wait_until_online(api: Client, exclude_node: str = "", steps: int = 0) -> Data:
     """Wait until the guest is running on a node other than `exclude_node`; return the VM."""
 
-    async def look() -> Data | None:
+    async def poll_vm() -> Data | None:
         row: Data = await api.get(f"/vms/{VM}")
         is_running = (
             row["state"] == "Online" and row["node"] != exclude_node and row["steps"] > steps
         )
         return row if is_running else None
 
-    return await until(f"{VM} did not start running", look, TIMEOUT_S)
+    return await until(f"{VM} did not start running", poll_vm, TIMEOUT_S)
 
 
 async def _other_node(api: Client, node: str) -> str:

@@ -58,7 +58,7 @@ async def _container_command(record: LabRecord, command: str, target: str) -> tu
 
 
 def _with_process(record: LabRecord, name: str, process: Process) -> LabRecord:
-    def lives(old: tuple[Program, ...]) -> tuple[Program, ...]:
+    def update_programs(old: tuple[Program, ...]) -> tuple[Program, ...]:
         def new(one: Program) -> Program:
             return dataclasses.replace(one, pid=process.pid, start_time=process.start_time)
 
@@ -66,10 +66,10 @@ def _with_process(record: LabRecord, name: str, process: Process) -> LabRecord:
 
     return dataclasses.replace(
         record,
-        nodes=lives(record.nodes),
-        coordinators=lives(record.coordinators),
-        stores=lives(record.stores),
-        sans=lives(record.sans),
+        nodes=update_programs(record.nodes),
+        coordinators=update_programs(record.coordinators),
+        stores=update_programs(record.stores),
+        sans=update_programs(record.sans),
     )
 
 

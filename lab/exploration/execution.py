@@ -175,9 +175,9 @@ def _apply_guest_change(world: World, machine: Machine, item: Item) -> None:
         return
     if item.kind == "made":
         guest.is_created = True
-        made = isinstance(order, agent_actions.CreateVm)
-        done = agent_events.VmCreated if made else agent_events.ReserveDone
-        feed(world, machine, done(order.vm if made else order.attempt))
+        is_create = isinstance(order, agent_actions.CreateVm)
+        done = agent_events.VmCreated if is_create else agent_events.ReserveDone
+        feed(world, machine, done(order.vm if is_create else order.attempt))
         return
     previous, guest.holds, guest.epoch = guest.holds, order.holds, order.epoch
     if order.holds and not previous:
@@ -218,8 +218,8 @@ def _on_peer_message(world: World, machine: Machine, item: Item) -> None:
         for guest in machine.guests.by_vm.values():
             if guest.attempt == attempt:
                 guest.memory = memory
-        landed = agent_events.RoundArrived(attempt, message.round, message.pages)
-        feed(world, machine, landed)
+        arrived = agent_events.RoundArrived(attempt, message.round, message.pages)
+        feed(world, machine, arrived)
     else:
         feed(world, machine, agent_events.PeerMessageReceived(attempt, message))
 

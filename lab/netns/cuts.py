@@ -62,8 +62,8 @@ class Cut:
 class Rule:
     """A filter rule that drops or marks a share of the packets that match all its set fields."""
 
-    comes_from: str = ""
-    goes_to: str = ""
+    in_port: str = ""
+    out_port: str = ""
     transport: int = 0
     source_port: int = 0
     target_port: int = 0
@@ -90,15 +90,15 @@ def rules(cuts: Iterable[Cut], ports: Ports, port_of: PortLookup) -> tuple[Rule,
 def _rules(cut: Cut, ports: Ports, port_of: PortLookup) -> Iterator[Rule]:
     host_port = port_of(cut.host, cut.network)
     peer_port = port_of(cut.peer, cut.network) if cut.peer else ""
-    for way, start, end in (("out", host_port, peer_port), ("in", peer_port, host_port)):
-        if cut.way not in ("both", way):
+    for direction, start, end in (("out", host_port, peer_port), ("in", peer_port, host_port)):
+        if cut.way not in ("both", direction):
             continue
         for transport, port in _endpoints(cut, ports):
             ends = [(port, 0), (0, port)] if port else [(0, 0)]
             for source, target in ends:
                 yield Rule(
-                    comes_from=start,
-                    goes_to=end,
+                    in_port=start,
+                    out_port=end,
                     transport=transport,
                     source_port=source,
                     target_port=target,

@@ -89,7 +89,7 @@ class NetnsFabric:
             return layout
         return replace(
             layout,
-            relayed=tuple(dict.fromkeys(way.network for way in initial.detours)),
+            relayed=tuple(dict.fromkeys(path.network for path in initial.detours)),
             namespaces={**layout.namespaces, RELAY: wanted.switch},
         )
 

@@ -149,7 +149,7 @@ def _batch_delimiter(kind: int) -> Any:
 def _expressions(rule: Rule) -> list[Any]:
     """Return a rule's nftables expressions: a load and a compare per field, then the action."""
     items: list[Any] = []
-    for key, name in ((META_INPUT_NAME, rule.comes_from), (META_OUTPUT_NAME, rule.goes_to)):
+    for key, name in ((META_INPUT_NAME, rule.in_port), (META_OUTPUT_NAME, rule.out_port)):
         if name:
             items += _meta(key, EQUAL, name.encode().ljust(NAME_BYTES, b"\0"))
     if rule.transport:

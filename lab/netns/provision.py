@@ -227,7 +227,7 @@ def is_ours(namespace: str, mark: str) -> bool:
 def used_interfaces_and_routes() -> tuple[frozenset[str], tuple[str, ...]]:
     """Return the current namespace's interface names and routed subnets."""
 
-    def look() -> tuple[frozenset[str], tuple[str, ...]]:
+    def read_kernel_state() -> tuple[frozenset[str], tuple[str, ...]]:
         with IPRoute() as kernel:
             links = frozenset(str(link.get_attr("IFLA_IFNAME")) for link in kernel.get_links())
             routes = [
@@ -237,4 +237,4 @@ def used_interfaces_and_routes() -> tuple[frozenset[str], tuple[str, ...]]:
             ]
         return links, tuple(routes)
 
-    return run_in_namespace("", look)
+    return run_in_namespace("", read_kernel_state)

@@ -69,36 +69,36 @@ def relayed_paths(topology: Topology, cuts: Iterable[Cut], ports: Ports) -> tupl
     wires = NetworkModel(relay_topology(topology))
     wires.set_faults(faults(filter(is_relayed, cuts), ports), 0.0)
     return tuple(
-        way for way in wires.paths() if not all(link.is_clean for link in wires.links(way))
+        path for path in wires.paths() if not all(link.is_clean for link in wires.links(path))
     )
 
 
-def mark(topology: Topology, way: NetworkPath) -> int:
+def mark(topology: Topology, path: NetworkPath) -> int:
     """Return a path's non-zero 32-bit mark, made of its source and destination port indexes."""
     start, end = (
-        port_index(port_of(topology, host, way.network)) for host in (way.sender, way.receiver)
+        port_index(port_of(topology, host, path.network)) for host in (path.sender, path.receiver)
     )
     return start << SENDER_SHIFT | end
 
 
-def rules(topology: Topology, ways: Iterable[NetworkPath]) -> tuple[Rule, ...]:
+def rules(topology: Topology, paths: Iterable[NetworkPath]) -> tuple[Rule, ...]:
     """Return the switch rules that mark the frames on these paths."""
     return tuple(
         Rule(
-            comes_from=port_of(topology, way.sender, way.network),
-            goes_to=port_of(topology, way.receiver, way.network),
-            mark=mark(topology, way),
+            in_port=port_of(topology, path.sender, path.network),
+            out_port=port_of(topology, path.receiver, path.network),
+            mark=mark(topology, path),
         )
-        for way in ways
+        for path in paths
     )
 
 
 def rate_warnings(topology: Topology) -> tuple[str, ...]:
     """Return a warning for each network that is faster than the relay can forward."""
     found = []
-    ways = relayed_paths(topology, (), DEFAULT_PORTS)
-    for network in dict.fromkeys(way.network for way in ways):
-        senders = {way.sender for way in ways if way.network == network}
+    paths = relayed_paths(topology, (), DEFAULT_PORTS)
+    for network in dict.fromkeys(path.network for path in paths):
+        senders = {path.sender for path in paths if path.network == network}
         wans = [site.wan.rate for site in topology.sites.values()]
         rates = [nic(topology, sender, network).rate for sender in senders]
         fastest = max(rate or 0 for rate in (*rates, *wans))

@@ -62,7 +62,7 @@ def _start_relay(record: LabRecord, switch: str, new: LinkConfig) -> LabRecord:
     """
     argv, log = relay_argv(PROGRAMS.relay, record), record.log_path(RELAY)
     started = spawn(RELAY, argv, log, namespace=switch)
-    relay = relay_record(started, argv, (way.network for way in new.detours), switch)
+    relay = relay_record(started, argv, (path.network for path in new.detours), switch)
     updated = update_record(record, lambda now: dataclasses.replace(now, relays=(relay,)))
     try:
         run_in_thread(lambda: asyncio.run(wait_until_ready(started, READY_TIMEOUT_S)))

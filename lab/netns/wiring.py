@@ -71,11 +71,12 @@ def _shapes(
     throttles = [cut for cut in cuts if cut.slowdown == "rate" and not is_relayed(cut)]
     for nic in net_plan.nics:
         ends = {"out": LinkEnd(nic.namespace, nic.name), "in": LinkEnd(net_plan.switch, nic.port)}
-        for way, end in ends.items():
+        for direction, end in ends.items():
             matching = [
                 cut
                 for cut in throttles
-                if (cut.host, cut.network) == (nic.host, nic.network) and cut.way in ("both", way)
+                if (cut.host, cut.network) == (nic.host, nic.network)
+                and cut.way in ("both", direction)
             ]
             yield end, _throttled_shape(topology, nic, matching, ports) if matching else nic.shape
 

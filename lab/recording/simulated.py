@@ -67,7 +67,7 @@ class SimRecorder:
         self._ended: dict[int, float] = {}
         timing = cluster.config.timing
         write(Lab(at=0.0, name="simulated", delay_s=timing.delay_s, threshold=timing.threshold))
-        truth = cluster.store
+        store = cluster.store
         for prefix, handler in (
             ("term", self._on_term),
             ("view", self._on_view),
@@ -76,7 +76,7 @@ class SimRecorder:
             ("attempt/", self._on_attempt),
             ("event/", self._on_event),
         ):
-            truth.on_change(prefix, handler)
+            store.on_change(prefix, handler)
         if cluster.san is not None:
             self._previous_on_accepted = cluster.san.on_accepted
             cluster.san.on_accepted = self._on_write_accepted

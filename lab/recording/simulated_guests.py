@@ -21,7 +21,7 @@ class Copy:
     worker: SimWorker
     since_s: float
     ran_s: float | None = None
-    told: tuple[object, ...] = ()
+    last_written: tuple[object, ...] = ()
 
 
 class SimGuestRecorder:
@@ -60,13 +60,13 @@ class SimGuestRecorder:
         state: GuestState = "runs" if runs else "stands" if worker.alive else "gone"
         held = bool(worker.holds & Hold.ATTEMPT)
         fields = (state, worker.epoch, held, worker.throttle, until_s if runs else 0.0)
-        if fields == copy.told:
+        if fields == copy.last_written:
             return
-        if not copy.told or state != copy.told[0]:
+        if not copy.last_written or state != copy.last_written[0]:
             copy.since_s = now
             if runs:
                 copy.ran_s = now
-        copy.told = fields
+        copy.last_written = fields
         ledger = self._cluster.find_ledger(worker)
         guest = Guest(
             at=now,

@@ -33,7 +33,7 @@ class Copy:
     changed_s: float = 0.0
     beat_s: float = 0.0
     ran_s: float | None = None
-    told: tuple[object, ...] = ()
+    last_written: tuple[object, ...] = ()
     written_s: float = 0.0
 
 
@@ -107,9 +107,9 @@ class WorkerRecorder:
         worker, control = copy.worker, copy.worker.control
         held, slowed = bool(control.command.holds & Hold.ATTEMPT), control.throttle
         fields = (state, since_s if state != "gone" else 0.0, control.epoch, held, slowed)
-        if fields == copy.told and now_s < copy.written_s + REFRESH_INTERVAL_S:
+        if fields == copy.last_written and now_s < copy.written_s + REFRESH_INTERVAL_S:
             return
-        copy.told, copy.written_s = fields, now_s
+        copy.last_written, copy.written_s = fields, now_s
         lease = self._leases.get(self._agents.get(worker.node, worker.process))
         guest = Guest(
             at=now_s + self._wall_s,

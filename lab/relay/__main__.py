@@ -51,11 +51,11 @@ def main() -> int:
         resource.RLIMIT_NOFILE, (hard_limit, hard_limit)
     )  # each connection uses six descriptors
     try:
-        doors = None
+        listeners = None
         if not args.switch:
-            doors = plan.load(json.loads(args.doors.read_text(encoding="utf-8")))
+            listeners = plan.load(json.loads(args.doors.read_text(encoding="utf-8")))
         vms = [plan.VmNetwork(**json.loads(text)) for text in args.vms]
-        run(load_topology(args.topology), doors, vms, args.socket, args.ready_fd)
+        run(load_topology(args.topology), listeners, vms, args.socket, args.ready_fd)
     except (LabError, OSError, ValueError, KeyError, TypeError) as error:
         sys.stderr.write(f"relay: {error}\n")
         return 1

@@ -42,19 +42,19 @@ class Fault:
 class PathImpairment:
     """The combined effect of all faults on one path."""
 
-    whole: Impairment = CLEAN
+    all_classes: Impairment = CLEAN
     by_class: Mapping[TrafficClass, Impairment] = field(default_factory=dict)
 
 
-def classes_of(cut: Cut, doors: Iterable[Listener]) -> tuple[TrafficClass, ...]:
+def classes_of(cut: Cut, listeners: Iterable[Listener]) -> tuple[TrafficClass, ...]:
     """Return the traffic classes that match the cut's port and class; either may be unset."""
-    by_port = {door.kind for door in doors if cut.port in (0, door.port)}
+    by_port = {listener.kind for listener in listeners if cut.port in (0, listener.port)}
     return tuple(kind for kind in TrafficClass if kind in by_port and cut.kind in ("", kind.value))
 
 
-def faults_of(cut: Cut, doors: Iterable[Listener]) -> Iterator[Fault]:
+def faults_of(cut: Cut, listeners: Iterable[Listener]) -> Iterator[Fault]:
     """Yield one fault for each direction of the cut."""
-    kinds = classes_of(cut, doors) if cut.port or cut.kind else ()
+    kinds = classes_of(cut, listeners) if cut.port or cut.kind else ()
     if not kinds and (cut.port or cut.kind):
         return  # no class matches, and empty `kinds` would mean all of them
     if cut.rate_bytes_per_s or cut.delay_s:
@@ -77,14 +77,14 @@ def impairments_by_path(
         matching = [fault for fault in faults if fault.matches(path)]
         if not matching:
             continue
-        whole = CLEAN
+        all_classes = CLEAN
         for fault in matching:
-            whole = whole if fault.kinds else whole.combine(fault.impairment)
+            all_classes = all_classes if fault.kinds else all_classes.combine(fault.impairment)
         by_class: dict[TrafficClass, Impairment] = {}
         for fault in matching:
             for kind in fault.kinds:
-                by_class[kind] = by_class.get(kind, whole).combine(fault.impairment)
-        found[path] = PathImpairment(whole, by_class)
+                by_class[kind] = by_class.get(kind, all_classes).combine(fault.impairment)
+        found[path] = PathImpairment(all_classes, by_class)
     return found
 
 

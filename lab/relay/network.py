@@ -163,10 +163,10 @@ class NetworkModel:
                     continue
                 following, packet = Hop(hop.links[1:], content, hop.to), delivery.packet
                 self._busy.add(hop.links[0])
-                onward = Packet(
+                forwarded = Packet(
                     following, packet.size_bytes, packet.kind, packet.flow, packet.is_stream
                 )
-                hop.links[0].offer(onward, delivery.at_s)
+                hop.links[0].offer(forwarded, delivery.at_s)
         self._busy = {link for link in self._busy if link.due_s() is not None}
 
     # ---- faults and counters
@@ -188,8 +188,8 @@ class NetworkModel:
                 names = f"{path.network}/{path.sender}/{path.receiver}"
                 self._fault_links[path] = Link(seed=f"{self._seed}/{names}")
             link = self._fault_links[path]
-            if before.whole != after.whole:
-                link.impair(after.whole, now)
+            if before.all_classes != after.all_classes:
+                link.impair(after.all_classes, now)
             for kind in before.by_class.keys() - after.by_class.keys():
                 link.heal(now, kind)
             for kind, impairment in after.by_class.items():

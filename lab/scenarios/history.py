@@ -134,8 +134,8 @@ def compute_metrics(history: History) -> dict[str, float]:
     }
     samples = {"blackout": blackouts, "rounds": rounds, "failover": restarts}
     metrics |= {name: float(max(found)) for name, found in samples.items() if found}
-    if history.end.rows is not None:
-        metrics["members"] = float(len(history.end.rows.members))
+    if history.end.stored is not None:
+        metrics["members"] = float(len(history.end.stored.members))
     return metrics
 
 

@@ -44,7 +44,7 @@ class LabState:
     witness_holder: str = ""
     """The node that holds the witness, if the witness has a vote."""
 
-    rows: StoredState | None = None
+    stored: StoredState | None = None
     """None while no coordinator answers."""
 
     def mask_placement(self, vms: Set[str]) -> "LabState":
@@ -52,15 +52,20 @@ class LabState:
         runs it.
         """
 
-        def blurred(places: Placement) -> Placement:
-            return {vm: ("?",) * len(nodes) if vm in vms else nodes for vm, nodes in places.items()}
+        def anonymized(placement: Placement) -> Placement:
+            return {
+                vm: ("?",) * len(nodes) if vm in vms else nodes for vm, nodes in placement.items()
+            }
 
-        rows = self.rows
+        rows = self.stored
         if rows is not None:
             runs = {vm for vm in vms if rows.owners.get(vm) in self.running_on.get(vm, ())}
             rows = replace(rows, owners={**rows.owners, **dict.fromkeys(runs, "?")})
         return replace(
-            self, running_on=blurred(self.running_on), copies=blurred(self.copies), rows=rows
+            self,
+            running_on=anonymized(self.running_on),
+            copies=anonymized(self.copies),
+            stored=rows,
         )
 
     def matches(self, other: "LabState") -> bool:
@@ -74,7 +79,7 @@ class LabState:
             return False
         if other.witness_holder and not self.witness_holder:
             return False
-        live, simulated = self.rows, other.rows
+        live, simulated = self.stored, other.stored
         if live is None or simulated is None:
             return True
         if not self.running_on:

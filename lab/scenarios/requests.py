@@ -119,5 +119,5 @@ def _build_cluster_request(tokens: Sequence[str], context: RequestContext) -> Re
         case ["evict", node]:
             return EvictNode(NodeName(node))
         case ["force-quorum", node]:
-            return ForceQuorum((NodeName(node),), oath=True)
+            return ForceQuorum((NodeName(node),), confirmed=True)
     return None

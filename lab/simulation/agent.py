@@ -272,9 +272,9 @@ class SimAgent:
         def on_answer(answer: ReadResult | Failed) -> None:
             match answer:
                 case ReadResult(version, record):
-                    self.feed(events.WitnessRead(version, record, action.begun_at))
+                    self.feed(events.WitnessRead(version, record, action.started_at))
                 case Failed(reason):
-                    self.feed(events.WitnessFailed(reason, action.begun_at))
+                    self.feed(events.WitnessFailed(reason, action.started_at))
 
         witness = self.cluster.witnesses[action.witness.path]
         witness.read(self.node, lambda answer: self.call_soon(on_answer, answer))
@@ -282,9 +282,9 @@ class SimAgent:
     def _write_witness(self, action: actions.WriteWitness) -> None:
         def on_answer(answer: bool | Failed) -> None:
             if isinstance(answer, Failed):
-                self.feed(events.WitnessFailed(answer.reason, action.begun_at))
+                self.feed(events.WitnessFailed(answer.reason, action.started_at))
             else:
-                self.feed(events.WitnessWritten(action.version, answer, action.begun_at))
+                self.feed(events.WitnessWritten(action.version, answer, action.started_at))
 
         witness = self.cluster.witnesses[action.witness.path]
         witness.write_if(

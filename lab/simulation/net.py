@@ -51,7 +51,7 @@ class Network:
         Faults use it to confirm that they took effect.
         """
 
-        self.disturbed: collections.Counter[str] = collections.Counter()
+        self.disruption_counts: collections.Counter[str] = collections.Counter()
         self.extra_delay_s: dict[NetPath, float] = {}
         """Extra delay on slowed paths."""
 
@@ -99,7 +99,7 @@ class Network:
         """
         if not self.extra_delay_s or path not in self.extra_delay_s:
             return 0.0
-        self.disturbed["slowed"] += 1
+        self.disruption_counts["slowed"] += 1
         return self.extra_delay_s[path]
 
     # ---- datagrams
@@ -114,14 +114,14 @@ class Network:
         delay_s += self.delay_for((network, sender, receiver))
         chance = random.random()
         if chance < noise.loss:
-            self.disturbed["lost"] += 1
+            self.disruption_counts["lost"] += 1
             return
         chance -= noise.loss
         if chance < noise.late:
-            self.disturbed["late"] += 1
+            self.disruption_counts["late"] += 1
             delay_s += noise.late_s * random.random()
         elif chance < noise.late + noise.duplicates:
-            self.disturbed["twice"] += 1
+            self.disruption_counts["twice"] += 1
             duplicate_delay_s = delay_s + noise.late_s * random.random()
             self.world.after(duplicate_delay_s, self._arrive, network, sender, receiver, message)
         self.world.after(delay_s, self._arrive, network, sender, receiver, message)

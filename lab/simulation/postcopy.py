@@ -80,7 +80,7 @@ class SimPostcopy:
         source.worker.advance()
         source.round = action.round
         self._agent.cluster.checker.on_last_pages_sent(action.attempt, source.worker)
-        source.send_late(action.most_pages)
+        source.send_late(action.pages_max)
 
     def _serve(self, action: ServePages) -> None:
         source = self._ends.get(action.attempt)

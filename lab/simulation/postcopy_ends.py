@@ -138,14 +138,14 @@ class PostcopySource(PostcopyEnd):
         drawn = DiscardBitmapReady(self.attempt, wire.discard_messages(self.attempt, missing))
         self.agent.call_later(0.001, self.agent.feed, drawn)
 
-    def send_late(self, most_pages: int) -> None:
+    def send_late(self, pages_max: int) -> None:
         """Send the pages dirtied since the last discard bitmap.
 
-        If there are more than `most_pages`, send only the registers and list the others as missing.
+        If there are more than `pages_max`, send only the registers and list the others as missing.
         """
         late = take_dirty(self.worker) & ~self.discarded
         to_send = set_bits(late)
-        if len(to_send) > most_pages:
+        if len(to_send) > pages_max:
             to_send = set_bits(late & ALWAYS_SENT)
         pages = tuple((page, self.worker.pages[page]) for page in to_send)
         absent = late & ~sum(1 << page for page in to_send)

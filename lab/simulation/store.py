@@ -220,9 +220,9 @@ class SimStore:
         assert self._outages > 0, "no outage is in progress"
         self._outages -= 1
 
-    def outage(self, lasting_s: float) -> None:
+    def outage(self, duration_s: float) -> None:
         self.begin_outage()
-        self._after(lasting_s, self.end_outage)
+        self._after(duration_s, self.end_outage)
 
     def _send(
         self,

@@ -73,12 +73,12 @@ def check_machine(topology: "Topology", memory_bytes: int) -> str | None:
 
 
 def _check_counts(topology: "Topology") -> Iterator[Problem]:
-    for key, count, most in (
+    for key, count, maximum in (
         ("networks", len(topology.networks), NETWORKS_MAX),
         ("nodes", len(topology.nodes), NODES_MAX),
     ):
-        if not 1 <= count <= most:
-            yield (key,), f"there are {count} {key}: a lab needs 1 to {most}"
+        if not 1 <= count <= maximum:
+            yield (key,), f"there are {count} {key}: a lab needs 1 to {maximum}"
 
 
 def _check_names(topology: "Topology") -> Iterator[Problem]:
@@ -105,16 +105,18 @@ def _check_names(topology: "Topology") -> Iterator[Problem]:
 
 
 def _check_nics(topology: "Topology") -> Iterator[Problem]:
-    places: list[tuple[KeyPath, str, Collection[str] | None]] = [
+    locations: list[tuple[KeyPath, str, Collection[str] | None]] = [
         (("nodes", name, "networks"), f"node {name!r}", node.networks)
         for name, node in topology.nodes.items()
     ]
-    places += [
+    locations += [
         (("coordinators", name, "networks"), f"coordinator {name!r}", one.networks)
         for name, one in topology.coordinators.items()
     ]
-    places.append((("coordinator", "networks"), "the coordinator", topology.coordinator.networks))
-    for place, subject, networks in places:
+    locations.append(
+        (("coordinator", "networks"), "the coordinator", topology.coordinator.networks)
+    )
+    for place, subject, networks in locations:
         if networks is None:
             continue
         if not networks:

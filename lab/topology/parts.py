@@ -113,14 +113,14 @@ def check_property(name: str, value: Any, personality: str) -> str:
     if entry is None:
         return f"unknown property {name!r}: {did_you_mean(name, PROPERTIES)}"
     if not entry.writable:
-        return f"{name} is read-only ({entry.meaning})"
+        return f"{name} is read-only ({entry.description})"
     if not Personality(personality).has(entry.personality):
         since = entry.personality.value
         return f"{name} requires {since} or later: set personality: {since}, or remove the property"
     if entry.choices and str(value).lower() not in entry.choices:
         return f"invalid {name} {value!r}: {did_you_mean(str(value), entry.choices)}"
     size = len(value) if entry.is_text and isinstance(value, str) else value
-    least, most = entry.least or 0, entry.most or 0
+    least, most = entry.minimum or 0, entry.maximum or 0
     if isinstance(size, bool) or not isinstance(size, int) or not least <= size <= most:
         unit = f" {entry.unit}" if entry.unit else " characters" if entry.is_text else ""
         return f"invalid {name} {value!r}: expected {least} to {most}{unit}"

@@ -104,15 +104,15 @@ def _check_addresses(topology: "Topology") -> Iterator[Problem]:
 
 def _check_link_values(topology: "Topology") -> Iterator[Problem]:
     """Jitter must not exceed the delay, and half duplex needs a rate."""
-    places: list[tuple[KeyPath, Wire]] = [
+    locations: list[tuple[KeyPath, Wire]] = [
         (("networks", name), network) for name, network in topology.networks.items()
     ]
-    places += [
+    locations += [
         (place, nic(topology, node, network))
         for place, node, network, _ in _configured_nics(topology)
     ]
-    places += [(("sites", name, "wan"), site.wan) for name, site in topology.sites.items()]
-    for place, wire in places:
+    locations += [(("sites", name, "wan"), site.wan) for name, site in topology.sites.items()]
+    for place, wire in locations:
         if (wire.jitter or 0) > (wire.delay or 0):
             yield (
                 (*place, "jitter"),
@@ -203,18 +203,18 @@ def _check_minimums(topology: "Topology", name: str) -> Iterator[Problem]:
 
 def _check_sites(topology: "Topology") -> Iterator[Problem]:
     used = set()
-    places: list[tuple[KeyPath, str, str | None]] = [
+    locations: list[tuple[KeyPath, str, str | None]] = [
         (("nodes", name, "site"), f"node {name!r}", node.site)
         for name, node in topology.nodes.items()
     ]
-    places.append((("coordinator", "site"), "the coordinator", topology.coordinator.site))
-    places += [
+    locations.append((("coordinator", "site"), "the coordinator", topology.coordinator.site))
+    locations += [
         (("coordinators", name, "site"), f"coordinator {name!r}", one.site)
         for name, one in topology.coordinators.items()
     ]
     if topology.san is not None:
-        places.append((("san", "site"), "the SAN", topology.san.site))
-    for place, subject, site in places:
+        locations.append((("san", "site"), "the SAN", topology.san.site))
+    for place, subject, site in locations:
         used.add(site)
         if site is not None and site not in topology.sites:
             hint = did_you_mean(site, topology.sites)
@@ -235,19 +235,19 @@ def _check_heartbeat_rates(topology: "Topology") -> Iterator[Problem]:
             continue
         peers = sum(name in topology.networks_of(node) for node in topology.nodes) - 1
         needed = round(peers * beats)
-        places: list[tuple[KeyPath, str, int | None]] = [
+        locations: list[tuple[KeyPath, str, int | None]] = [
             (("networks", name, "rate"), f"network {name!r}", network.rate)
         ]
-        places += [
+        locations += [
             ((*place, "rate"), f"the NIC of {node!r} on {name!r}", overrides.rate)
             for place, node, on, overrides in _configured_nics(topology)
             if on == name
         ]
         if "heartbeat" in network.classes:
-            most = network.classes["heartbeat"].maximum
+            maximum = network.classes["heartbeat"].maximum
             place: KeyPath = ("networks", name, "classes", "heartbeat", "maximum")
-            places.append((place, f"the heartbeat class of {name!r}", most))
-        for place, subject, rate in places:
+            locations.append((place, f"the heartbeat class of {name!r}", maximum))
+        for place, subject, rate in locations:
             if rate is not None and rate < needed:
                 yield place, _too_slow(subject, rate, needed)
     for name, site in topology.sites.items():
@@ -312,9 +312,9 @@ def _check_heartbeat_delays(topology: "Topology") -> Iterator[Problem]:
 
 def _delay_s(topology: "Topology", network: str, sender: str, receiver: str) -> float:
     wires: list[Wire] = [nic(topology, sender, network)]
-    places = site_of(topology, sender), site_of(topology, receiver)
-    if places[0] is not places[1]:
-        wires += [site.wan for site in places if site is not None]
+    locations = site_of(topology, sender), site_of(topology, receiver)
+    if locations[0] is not locations[1]:
+        wires += [site.wan for site in locations if site is not None]
     return sum((wire.delay or 0) + (wire.jitter or 0) for wire in wires)
 
 

@@ -203,12 +203,12 @@ def _lock_path(record: LabRecord) -> Path:
 def describe_cut(one: Cut) -> str:
     """Describe a cut, as in `node1 to all hosts on migration, class heartbeat`."""
     direction = {"both": "with", "out": "to", "in": "from"}[one.way]
-    what = (f", class {one.kind}" if one.kind else "") + (f", port {one.port}" if one.port else "")
+    scope = (f", class {one.kind}" if one.kind else "") + (f", port {one.port}" if one.port else "")
     share = "" if one.share >= 1.0 else f", {one.share * 100:g}% of packets"
     rate = f", limited to {exact_bit_rate(one.rate_bytes_per_s)}" if one.rate_bytes_per_s else ""
     delay = f", delayed by {one.delay_s * 1000:g} ms" if one.delay_s else ""
     where = f"{one.host} {direction} {one.peer or 'all hosts'} on {one.network}"
-    return f"{where}{what}{share}{rate}{delay}"
+    return f"{where}{scope}{share}{rate}{delay}"
 
 
 def cuts_as_data(active: tuple[Cut, ...]) -> list[dict[str, object]]:

@@ -32,7 +32,7 @@ RELAY = "the relay"
 class LinkMeasurement:
     """The measurement of one direction of a link, and which of its values match the settings."""
 
-    way: NetworkPath
+    path: NetworkPath
     kind: TrafficClass
     probe: Probe
     measured: Measured
@@ -51,7 +51,7 @@ class LinkMeasurement:
 
     def as_data(self) -> dict[str, Any]:
         return {
-            **asdict(self.way),
+            **asdict(self.path),
             "class": self.kind.value,
             "set": asdict(self.probe.impairment),
             "measured": {**asdict(self.measured), "loss": self.measured.loss},
@@ -82,23 +82,23 @@ def select_probes(
     wires = NetworkModel(topology)
     wires.set_faults(network_faults.link_faults(record, records.cuts(record.state_dir)), 0.0)
     found = []
-    for way in wires.paths():
-        impairment = wires.path_impairment(way, kind)
-        if not {way.sender, way.receiver} <= topology.nodes.keys():
+    for path in wires.paths():
+        impairment = wires.path_impairment(path, kind)
+        if not {path.sender, path.receiver} <= topology.nodes.keys():
             continue
-        if way.network == network or (network is None and impairment != CLEAN):
+        if path.network == network or (network is None and impairment != CLEAN):
             ends = (
-                _endpoint(record, way.sender, way.network),
-                _endpoint(record, way.receiver, way.network),
+                _endpoint(record, path.sender, path.network),
+                _endpoint(record, path.receiver, path.network),
             )
-            found.append((way, kind, Probe(*ends, PROBES[kind], impairment)))
+            found.append((path, kind, Probe(*ends, PROBES[kind], impairment)))
     return found
 
 
 def _endpoint(record: LabRecord, node: str, network: str) -> Endpoint:
     one = record.node(node)
     address = one.addresses[network]
-    behind = {door.address: door.behind for door in network_faults.listeners(record)}
+    behind = {listener.address: listener.behind for listener in network_faults.listeners(record)}
     return Endpoint(address, behind.get(address, address), one.namespace)
 
 
@@ -109,32 +109,32 @@ def measure(
 
     Retry one that was short of CPU time.
     """
-    for way, kind, probe in chosen:
-        row = _measure_once(record, way, kind, probe)
+    for path, kind, probe in chosen:
+        row = _measure_once(record, path, kind, probe)
         for _ in range(MAX_TRIES - 1):
             if row.late:
-                row = _measure_once(record, way, kind, probe)
+                row = _measure_once(record, path, kind, probe)
         yield row
 
 
 def _measure_once(
-    record: LabRecord, way: NetworkPath, kind: TrafficClass, probe: Probe
+    record: LabRecord, path: NetworkPath, kind: TrafficClass, probe: Probe
 ) -> LinkMeasurement:
     pids = {"hvlab": os.getpid()}
     if record.relays:
         pids[RELAY] = record.relays[0].pid
-    begun_s, before = time.monotonic(), _relay_counters(record, way, kind)
+    begun_s, before = time.monotonic(), _relay_counters(record, path, kind)
     waited = {name: run_queue_wait_s(pid) for name, pid in pids.items()}
     measured = probe.measure()
     waited = {name: run_queue_wait_s(pid) - waited[name] for name, pid in pids.items()}
-    elapsed_s, after = time.monotonic() - begun_s, _relay_counters(record, way, kind)
+    elapsed_s, after = time.monotonic() - begun_s, _relay_counters(record, path, kind)
     passed = {name: after[name] - before[name] for name in after}
     timers = {"hvlab": (probe.timers.late, probe.timers.count)}
     if passed:
         timers[RELAY] = passed["late"], passed["delivered"]
     found = compare_with_settings(probe.impairment, measured)
     return LinkMeasurement(
-        way=way,
+        path=path,
         kind=kind,
         probe=probe,
         measured=measured,
@@ -145,17 +145,17 @@ def _measure_once(
     )
 
 
-def _relay_counters(record: LabRecord, way: NetworkPath, kind: TrafficClass) -> dict[str, int]:
+def _relay_counters(record: LabRecord, path: NetworkPath, kind: TrafficClass) -> dict[str, int]:
     """Return the relay's counters for a class at both ends of a link; empty without a relay."""
     if not record.relays:
         return {}
     reply = request_relay(record, {"do": "counters"})
     found = {"late": reply["late"], "delivered": reply["delivered"]}
-    if record.fabric == network_faults.NETNS or way.network not in record.relays[0].networks:
+    if record.fabric == network_faults.NETNS or path.network not in record.relays[0].networks:
         return found
     found.update({"out": 0, "in": 0})
     for row in reply["wires"]:
-        end = way.sender if row["way"] == "out" else way.receiver
-        if (row["network"], row["host"], row["kind"]) == (way.network, end, kind.value):
+        end = path.sender if row["way"] == "out" else path.receiver
+        if (row["network"], row["host"], row["kind"]) == (path.network, end, kind.value):
             found[row["way"]] = row["delivered_bytes"]
     return found

@@ -47,10 +47,10 @@ class Endpoint:
     namespace: str = ""
 
     def socket(self, kind: socket.SocketKind, port: int = 0) -> socket.socket:
-        def made() -> socket.socket:
+        def make_socket() -> socket.socket:
             return socket.socket(socket.AF_INET, kind)
 
-        sock = run_in_namespace(self.namespace, made) if self.namespace else made()
+        sock = run_in_namespace(self.namespace, make_socket) if self.namespace else make_socket()
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind((self.address, port))
         sock.settimeout(TIMEOUT_S)

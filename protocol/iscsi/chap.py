@@ -37,7 +37,7 @@ def hexadecimal(value: bytes) -> str:
     return "0x" + value.hex()
 
 
-def read_binary(key: str, text: str, most: int) -> bytes:
+def read_binary(key: str, text: str, max_bytes: int) -> bytes:
     """Decode a binary value, given as 0x and hex or as 0b and base64. Raises `BadChap`."""
     try:
         if text[:2] in ("0x", "0X"):
@@ -49,8 +49,8 @@ def read_binary(key: str, text: str, most: int) -> bytes:
             raise ValueError(text)
     except (ValueError, binascii.Error):
         raise BadChap(f"{key} is neither 0x and hexadecimal digits nor 0b and base64") from None
-    if not 0 < len(value) <= most:
-        raise BadChap(f"{key} has {len(value)} bytes, expected 1 to {most}")
+    if not 0 < len(value) <= max_bytes:
+        raise BadChap(f"{key} has {len(value)} bytes, expected 1 to {max_bytes}")
     return value
 
 
@@ -70,11 +70,11 @@ def compute_response(challenge: Challenge, secret: bytes) -> bytes:
     return hashlib.md5(payload, usedforsecurity=False).digest()
 
 
-def prove(challenge: Challenge, mine: Credentials) -> list[tuple[str, str]]:
+def prove(challenge: Challenge, credentials: Credentials) -> list[tuple[str, str]]:
     """Return the CHAP_N and CHAP_R pairs that answer `challenge`."""
     return [
-        ("CHAP_N", mine.name),
-        ("CHAP_R", hexadecimal(compute_response(challenge, mine.secret))),
+        ("CHAP_N", credentials.name),
+        ("CHAP_R", hexadecimal(compute_response(challenge, credentials.secret))),
     ]
 
 

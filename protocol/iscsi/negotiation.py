@@ -31,8 +31,8 @@ class Rule(enum.Enum):
 class Key:
     rule: Rule
     default: str
-    least: int = 0
-    most: int = 0
+    minimum: int = 0
+    maximum: int = 0
 
 
 KEYS: Mapping[str, Key] = {
@@ -131,18 +131,18 @@ class Negotiation:
     """One side of a negotiation. `take` raises `BadNegotiation` or `BadText`."""
 
     preferences: Preferences
-    _mine: dict[str, str] = field(init=False)
+    _local: dict[str, str] = field(init=False)
     _offered: set[str] = field(default_factory=set)
     _settled: dict[str, str] = field(default_factory=dict)
-    _theirs: dict[str, str] = field(default_factory=dict)
+    _remote: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._mine = self.preferences.values()
+        self._local = self.preferences.values()
 
     def offer(self) -> list[tuple[str, str]]:
         """Return all preferences as an offer. Send it only once."""
-        self._offered = set(self._mine)
-        return list(self._mine.items())
+        self._offered = set(self._local)
+        return list(self._local.items())
 
     def declare(self) -> list[tuple[str, str]]:
         """Return this side's declarations, unless they were already sent."""
@@ -150,7 +150,7 @@ class Negotiation:
         if key in self._offered:
             return []
         self._offered.add(key)
-        return [(key, self._mine[key])]
+        return [(key, self._local[key])]
 
     def take(self, pairs: list[tuple[str, str]]) -> list[tuple[str, str]]:
         """Process the peer's offers and answers, and return the replies to send."""
@@ -162,10 +162,10 @@ class Negotiation:
             if key is None:
                 if value not in _ANSWERS:
                     replies.append((name, "NotUnderstood"))
-            elif name in self._theirs:
+            elif name in self._remote:
                 raise BadNegotiation(f"{name} was negotiated twice")
             else:
-                self._theirs[name] = value
+                self._remote[name] = value
                 reply = self._settle(name, key, value)
                 if reply is not None:
                     replies.append((name, reply))
@@ -175,18 +175,18 @@ class Negotiation:
     def awaited(self) -> frozenset[str]:
         """Keys that were offered but not yet answered."""
         declared = {"MaxRecvDataSegmentLength"}
-        return frozenset(self._offered - self._theirs.keys() - declared)
+        return frozenset(self._offered - self._remote.keys() - declared)
 
     @property
     def agreed(self) -> SessionParameters:
         burst = int(self._value("MaxBurstLength"))
-        theirs = self._theirs.get("MaxRecvDataSegmentLength", "8192")
+        remote = self._remote.get("MaxRecvDataSegmentLength", "8192")
         return SessionParameters(
             header_digest=self._value("HeaderDigest") == "CRC32C",
             data_digest=self._value("DataDigest") == "CRC32C",
             initial_r2t=self._value("InitialR2T") == "Yes",
             immediate_data=self._value("ImmediateData") == "Yes",
-            send_bytes_max=read_number("MaxRecvDataSegmentLength", theirs, 0, SEGMENT_BYTES_MAX),
+            send_bytes_max=read_number("MaxRecvDataSegmentLength", remote, 0, SEGMENT_BYTES_MAX),
             receive_bytes_max=self.preferences.receive_bytes_max,
             burst_bytes_max=burst,
             first_burst_bytes_max=min(burst, int(self._value("FirstBurstLength"))),
@@ -201,19 +201,21 @@ class Negotiation:
     def _settle(self, name: str, key: Key, value: str) -> str | None:
         """Process one value. Return the reply if it was an offer."""
         if key.rule is Rule.DECLARED:
-            read_number(name, value, key.least, key.most)
+            read_number(name, value, key.minimum, key.maximum)
             return None
         if name in self._offered and value in _ANSWERS:
             if value == "Reject" and name in _REQUIRED_KEYS:
-                raise BadNegotiation(f"the peer rejected {name}={self._mine[name]}")
+                raise BadNegotiation(f"the peer rejected {name}={self._local[name]}")
             return None  # the default applies
-        result = combine_values(name, key, value, self._mine.get(name, key.default))
+        result = combine_values(name, key, value, self._local.get(name, key.default))
         if name not in self._offered:
             if result is not None:
                 self._settled[name] = result
             return result or "Reject"
         if result is None or result != _canonical(name, key, value):
-            raise BadNegotiation(f"{name}={value[:40]} is not a valid answer to {self._mine[name]}")
+            raise BadNegotiation(
+                f"{name}={value[:40]} is not a valid answer to {self._local[name]}"
+            )
         self._settled[name] = result
         return None
 
@@ -221,24 +223,24 @@ class Negotiation:
 _REQUIRED_KEYS = {"HeaderDigest", "DataDigest"}
 
 
-def combine_values(name: str, key: Key, theirs: str, mine: str) -> str | None:
+def combine_values(name: str, key: Key, remote: str, local: str) -> str | None:
     """Apply the key's result function. Return None if there is no common value."""
     if key.rule is Rule.LIST:
-        own = mine.split(",")
-        return next((choice for choice in theirs.split(",") if choice in own), None)
+        own = local.split(",")
+        return next((choice for choice in remote.split(",") if choice in own), None)
     if key.rule in (Rule.AND, Rule.OR):
-        if theirs not in ("Yes", "No"):
-            raise BadText(f"{name}={theirs[:40]} is neither Yes nor No")
-        flags = (theirs == "Yes", mine == "Yes")
+        if remote not in ("Yes", "No"):
+            raise BadText(f"{name}={remote[:40]} is neither Yes nor No")
+        flags = (remote == "Yes", local == "Yes")
         return _yes_no(all(flags) if key.rule is Rule.AND else any(flags))
-    number = read_number(name, theirs, key.least, key.most)
+    number = read_number(name, remote, key.minimum, key.maximum)
     choose = min if key.rule is Rule.LEAST else max
-    return str(choose(number, int(mine)))
+    return str(choose(number, int(local)))
 
 
 def _canonical(name: str, key: Key, value: str) -> str:
     if key.rule in (Rule.LEAST, Rule.MOST):
-        return str(read_number(name, value, key.least, key.most))
+        return str(read_number(name, value, key.minimum, key.maximum))
     return value
 
 

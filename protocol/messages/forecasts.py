@@ -70,9 +70,9 @@ class SampleWrites:
     vm: VmName
     epoch: Epoch
     policies: tuple[str, ...]
-    way: PathEstimate
+    path: PathEstimate
     longest_s: float
-    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
+    options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     known: tuple[Window, ...] = ()
 
 

@@ -9,8 +9,8 @@ from protocol.names import ClusterId, Incarnation, NodeName, ViewNumber
 class Heartbeat:
     """A liveness probe and lease request.
 
-    `hears` is true if the sender receives heartbeats from `to` on this network, so that the route
-    can count as up.
+    `hears_peer` is true if the sender receives heartbeats from `to` on this network, so that the
+    route can count as up.
     """
 
     cluster: ClusterId
@@ -18,7 +18,7 @@ class Heartbeat:
     incarnation: Incarnation
     to: NodeName
     seq: int
-    hears: bool
+    hears_peer: bool
     view: ViewNumber
 
 
@@ -26,7 +26,7 @@ class Heartbeat:
 class HeartbeatAnswer:
     """The reply to heartbeat `seq` of `to_incarnation`.
 
-    `support_s` > 0 is a lease grant of that duration. `witness_s` > 0 also grants the witness vote,
+    `grant_s` > 0 is a lease grant of that duration. `witness_s` > 0 also grants the witness vote,
     which the sender holds. The receiver counts both from the time at which it sent the heartbeat
     (see docs/concepts/protocol.md).
     """
@@ -39,5 +39,5 @@ class HeartbeatAnswer:
     seq: int
     view: ViewNumber
     votes_index: int
-    support_s: float
+    grant_s: float
     witness_s: float = 0.0

@@ -19,7 +19,7 @@ class ChangeInstallation:
     incarnation: Incarnation
     request: int
     clustering: bool | None = None
-    ways: tuple[tuple[Management, bool], ...] = ()
+    management: tuple[tuple[Management, bool], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

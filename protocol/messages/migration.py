@@ -16,8 +16,8 @@ from protocol.names import (
 class StreamHello:
     """The handshake: the first frame on each migration connection.
 
-    Stream 0 is the control stream; streams 1 to n carry pages. `turn` is the connection generation,
-    which counts the source's reconnects. After a reconnect the rest of `round` follows.
+    Stream 0 is the control stream; streams 1 to n carry pages. `generation` is the connection
+    generation, which counts the source's reconnects. After a reconnect the rest of `round` follows.
     """
 
     wire_tag: ClassVar[str] = "Greeting"
@@ -31,7 +31,7 @@ class StreamHello:
     token: str
     stream: int
     streams: int
-    turn: int
+    generation: int
     capabilities: tuple[str, ...]
     round: int = 0
 
@@ -40,8 +40,8 @@ class StreamHello:
 class StreamAccepted:
     """The target accepts the connection. `capabilities` are those that both sides support.
 
-    In connection generation `turn` this stream delivered `rounds` complete rounds and `batches`
-    batches of the next one, all of which are in the target's memory.
+    In connection generation `generation` this stream delivered `rounds` complete rounds and
+    `batches` batches of the next one, all of which are in the target's memory.
     """
 
     wire_tag: ClassVar[str] = "Greeted"
@@ -49,7 +49,7 @@ class StreamAccepted:
     attempt: AttemptId
     stream: int
     capabilities: tuple[str, ...]
-    turn: int = 0
+    generation: int = 0
     rounds: int = 0
     batches: int = 0
 

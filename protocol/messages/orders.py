@@ -175,8 +175,9 @@ class DropState:
 class Reserve:
     """To the target: reserve memory (S3) and wait for a source that presents `token`.
 
-    `at_once` is the node's limit of concurrent migrations (1 in 2008 R2). `source_certificate` is
-    the TLS certificate that the source must present; empty without encryption.
+    `max_concurrent` is the node's limit of concurrent migrations (1 in 2008 R2).
+    `source_certificate` is the TLS certificate that the source must present; empty without
+    encryption.
     """
 
     cluster: ClusterId
@@ -197,8 +198,8 @@ class Reserve:
 class Migrate:
     """To the source: connect to the target (S4) and migrate, trying `networks` in order.
 
-    `rates` are per-network limits in bytes per second. `at_once` is as in `Reserve`. An encrypted
-    migration sends nothing without `target_certificate`.
+    `rates` are per-network limits in bytes per second. `max_concurrent` is as in `Reserve`. An
+    encrypted migration sends nothing without `target_certificate`.
     """
 
     cluster: ClusterId
@@ -212,14 +213,14 @@ class Migrate:
     token: str
     verify: Verify
     policy: str
-    travel: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
+    options: MigrationOptions = DEFAULT_MIGRATION_OPTIONS
     rates: tuple[tuple[NetworkName, int], ...] = ()
     max_concurrent: int = 1
     target_certificate: bytes = b""
 
     def rate_on(self, network: NetworkName) -> int:
         """Return the rate limit for all streams together on `network`, or 0 for none."""
-        limits = (self.travel.rate_bytes_per_s, dict(self.rates).get(network, 0))
+        limits = (self.options.rate_bytes_per_s, dict(self.rates).get(network, 0))
         return min((limit for limit in limits if limit), default=0)
 
 

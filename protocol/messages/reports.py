@@ -48,7 +48,8 @@ class CachedImage:
 class AttemptReport:
     """A migration attempt that the agent takes part in.
 
-    `consented` is true once the source has requested the commit and can no longer abort by itself.
+    `commit_requested` is true once the source has requested the commit and can no longer abort by
+    itself.
     """
 
     attempt: AttemptId
@@ -56,7 +57,7 @@ class AttemptReport:
     epoch: Epoch
     is_source: bool
     step: Step
-    consented: bool
+    commit_requested: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +126,7 @@ class Pong:
     routes: tuple[RouteReport, ...]
     vms: tuple[VmReport, ...]
     witness: WitnessStatus | None = None
-    kept: tuple[CachedImage, ...] = ()
+    cached_images: tuple[CachedImage, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

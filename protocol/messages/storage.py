@@ -52,13 +52,13 @@ class GrantDisk:
 
 @dataclass(frozen=True, slots=True)
 class FenceDisk:
-    """Remove all keys of `lives` with PREEMPT AND ABORT, and reply `DiskFenced`."""
+    """Remove all keys of `targets` with PREEMPT AND ABORT, and reply `DiskFenced`."""
 
     cluster: ClusterId
     term: Term
     incarnation: Incarnation
     disk: DiskId
-    lives: tuple[FenceTarget, ...]
+    targets: tuple[FenceTarget, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,12 +181,12 @@ class DiskReport:
     """The current volume root folder on this node; empty if there is none."""
 
     root_problem: RootFolderProblem = RootFolderProblem.NONE
-    trouble_text: str = ""
+    root_problem_text: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class DiskFenced:
-    """No key of `lives` remains, and none of their commands is in flight.
+    """No key of `targets` remains, and none of their commands is in flight.
 
     If `reason` is set, this could not be confirmed.
     """
@@ -195,7 +195,7 @@ class DiskFenced:
     term: Term
     incarnation: Incarnation
     disk: DiskId
-    lives: tuple[FenceTarget, ...]
+    targets: tuple[FenceTarget, ...]
     reason: str = ""
 
 

@@ -9,7 +9,7 @@ from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName, VmSpec
 class TransferFiles:
     """Export the VM's files to a new subfolder of `folder`.
 
-    If `inwards` is set, import them instead, from the VM's exported folder to the location in
+    If `is_import` is set, import them instead, from the VM's exported folder to the location in
     `spec`.
     """
 
@@ -21,7 +21,7 @@ class TransferFiles:
     transfer: int
     spec: VmSpec
     folder: str
-    inwards: bool
+    is_import: bool
 
 
 @dataclass(frozen=True, slots=True)

@@ -93,11 +93,11 @@ class DiskTest:
 
 @dataclass(frozen=True, slots=True)
 class RunDiskTests:
-    """Run all `trials` concurrently. Disks that this node uses for the cluster are refused."""
+    """Run all `tests` concurrently. Disks that this node uses for the cluster are refused."""
 
     wire_tag: ClassVar[str] = "TryDisks"
 
-    trials: tuple[DiskTest, ...]
+    tests: tuple[DiskTest, ...]
 
 
 ValidationTask = CollectInventory | ProbePeers | RunDiskTests

@@ -159,11 +159,11 @@ class ListFolder:
 
 @dataclass(frozen=True, slots=True)
 class FolderListed:
-    """A page of a folder listing. `is_whole` marks the last one."""
+    """A page of a folder listing. `is_last` marks the last one."""
 
     request: int
     entries: tuple[FolderEntry, ...]
-    is_whole: bool
+    is_last: bool
 
 
 @dataclass(frozen=True, slots=True)

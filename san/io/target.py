@@ -126,13 +126,13 @@ class Target:
 
     def _run_operation(self, action: RunOperation) -> None:
         medium = self._media[action.lun]
-        if isinstance(action.deed, ReadMedium):
+        if isinstance(action.operation, ReadMedium):
             connection = self.connections.get(action.connection)
             if connection is not None and connection.is_full:
                 connection.deferred_reads.append(lambda: self._submit(medium, action))
                 return
             if not self.delay_s:
-                found = medium.try_read_cached(action.deed)
+                found = medium.try_read_cached(action.operation)
                 if found is not None:
                     self.handle(OperationDone(action.work, found))
                     return
@@ -149,7 +149,7 @@ class Target:
         if self.delay_s:
             time.sleep(self.delay_s)
         try:
-            event = OperationDone(action.work, medium.execute(action.deed, action.nexus))
+            event = OperationDone(action.work, medium.execute(action.operation, action.nexus))
         except MediumFailed as error:
             self._log.warning("medium-failed", lun=action.lun, reason=error.message)
             event = OperationFailed(action.work, error.failure, error.block)

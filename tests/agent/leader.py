@@ -56,7 +56,7 @@ def support_in(actions: list[object]) -> float:
     (send,) = actions
     assert isinstance(send, SendHeartbeat)
     assert isinstance(send.message, HeartbeatAnswer)
-    return send.message.support_s
+    return send.message.grant_s
 
 
 def start(core: AgentCore, epoch: int = 1) -> StartVm:

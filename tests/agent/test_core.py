@@ -178,7 +178,7 @@ def test_a_pong_tells_what_is_kept_of_vms_that_left() -> None:
 
     (pong,) = said(told(core, Ping(CLUSTER, TERM, 3), 1.0))
     assert isinstance(pong, Pong)
-    assert pong.kept == images
+    assert pong.cached_images == images
 
 
 def test_a_ping_is_answered_with_what_there_is_to_report() -> None:

@@ -308,7 +308,7 @@ class Scripted:
         self.highest_view, self.votes = ViewNumber(0), None
 
     def set_up(self, order: ChangeInstallation) -> None:
-        self.installation = self.installation.with_changes(order.clustering, dict(order.ways))
+        self.installation = self.installation.with_changes(order.clustering, dict(order.management))
         if self.answers:
             head = (self.known, self.term, self.incarnation, order.request)
             self.say(InstallationChanged(*head, self.installation))

@@ -101,7 +101,7 @@ REQUESTS: list[Request] = [
     EstimateDrain(A),
     ValidateNodes((A,), ("Network",)),
     CancelValidation(1),
-    ForceQuorum((A,), oath=True),
+    ForceQuorum((A,), confirmed=True),
     SetProperty("SameSubnetDelay", 1000),
     SetProperties((("SameSubnetDelay", 1000),)),
     EvictNode(C),
@@ -120,7 +120,7 @@ REQUESTS: list[Request] = [
     RenameSharedVolume("Volume1", "Data"),
     RedirectVolume("Volume1", True),
     CheckSharedVolume("Volume1"),
-    ForceDisk("Cluster Disk 1", oath=True),
+    ForceDisk("Cluster Disk 1", confirmed=True),
     MoveVmStorage(SQL, "Volume2"),
     CancelStorageMove(SQL),
 ]

@@ -69,7 +69,7 @@ class Drill:
         """The medium does the first of what it has to do."""
         one = self.works.pop(0)
         data = None
-        match one.deed:
+        match one.operation:
             case ReadMedium(lba, blocks):
                 data = bytes(self.blocks[lba * BLOCK : (lba + blocks) * BLOCK])
             case WriteMedium(lba, blocks, buffers):

@@ -41,7 +41,7 @@ def fenced_pair(drill: Drill) -> tuple[Initiator, Initiator]:
 
 def end_writes(drill: Drill) -> None:
     """The medium ends what it writes, and nothing else."""
-    writes = [work for work in drill.works if isinstance(work.deed, WriteMedium)]
+    writes = [work for work in drill.works if isinstance(work.operation, WriteMedium)]
     for work in writes:
         drill.works.remove(work)
         drill.works.insert(0, work)
@@ -55,7 +55,7 @@ def test_a_preempt_and_abort_waits_for_a_write_in_flight() -> None:
 
     out(one, OutAction.PREEMPT_AND_ABORT, ONE, OTHER)
     assert status_of(drill, one) is None
-    assert all(isinstance(work.deed, WriteMedium) for work in drill.works)
+    assert all(isinstance(work.operation, WriteMedium) for work in drill.works)
     end_writes(drill)
     drill.work_all()
 
@@ -112,7 +112,7 @@ def test_a_key_is_given_up_after_the_writes_that_were_made_with_it() -> None:
     one.write(0, b"a" * BLOCK)
 
     out(one, OutAction.REGISTER, ONE, 0)
-    assert [type(work.deed) for work in drill.works] == [WriteMedium]
+    assert [type(work.operation) for work in drill.works] == [WriteMedium]
     drill.work_all()
 
     assert status_of(drill, one) == Status.GOOD

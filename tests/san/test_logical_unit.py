@@ -90,7 +90,7 @@ def said(outcome: CommandResult | Work) -> bytes:
 def deeds(outcome: CommandResult | Work) -> tuple[object, ...]:
     assert isinstance(outcome, Work)
     assert outcome.answer.status is Status.GOOD
-    return outcome.deeds
+    return outcome.operations
 
 
 # ---- the medium

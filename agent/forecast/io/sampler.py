@@ -69,7 +69,7 @@ class Sampler:
             finally:
                 handle.finished.set()
                 vm.samplers.discard(handle)
-            sample = await self._probe(vm, scans, order.travel)
+            sample = await self._probe(vm, scans, order.options)
             reply = await asyncio.to_thread(sampling.forecast_reply, action, sample, scans.cost_s)
         except ClusterError as error:
             reply = sampling.refusal_reply(order, error.message)
@@ -86,8 +86,8 @@ class Sampler:
         job = asyncio.create_task(asyncio.to_thread(probe_pages, memory, options))
         vm.use(job)
         zero_share, packed_share, speed = await asyncio.shield(job)
-        places = scans.write_positions(memory.pages)
-        return Sample(windows, memory.pages, zero_share, packed_share, speed, places)
+        write_positions = scans.write_positions(memory.pages)
+        return Sample(windows, memory.pages, zero_share, packed_share, speed, write_positions)
 
 
 async def sample_writes(vm: VmInstance, longest_s: float, stop: asyncio.Event) -> ScanResults:

@@ -101,7 +101,7 @@ class IncomingMigration:
             self.resume_point = ResumePoint(broken.generation, streams)
         broken.receivers.clear()
 
-    def start_generation(self, greeting: StreamHello) -> None:
+    def start_generation(self, hello: StreamHello) -> None:
         """Switch to the greeting's generation.
 
         The previous one is torn down or was never established.
@@ -109,29 +109,27 @@ class IncomingMigration:
         if not self.current.is_closed:
             self.current.close_control()
             self.current.reset()
-        self.current = AcceptedStreams(greeting.turn, greeting.round)
+        self.current = AcceptedStreams(hello.generation, hello.round)
 
 
-def build_greeting_reply(
-    greeting: StreamHello | PostcopyHello, incoming: IncomingMigration
+def build_hello_reply(
+    hello: StreamHello | PostcopyHello, incoming: IncomingMigration
 ) -> StreamAccepted:
-    if isinstance(greeting, PostcopyHello):
-        return StreamAccepted(greeting.attempt, 0, ())
-    more = (kept_pages.KEPT_PAGES,) if offers_cached_pages(greeting, incoming.vm) else ()
-    common = (*handshake.common_capabilities(greeting.capabilities), *more)
-    if greeting.turn == 0 or incoming.resume_point is None:
-        return StreamAccepted(greeting.attempt, greeting.stream, common)
-    rounds, batches = incoming.resume_point.streams.get(greeting.stream, (0, 0))
+    if isinstance(hello, PostcopyHello):
+        return StreamAccepted(hello.attempt, 0, ())
+    more = (kept_pages.KEPT_PAGES,) if offers_cached_pages(hello, incoming.vm) else ()
+    common = (*handshake.common_capabilities(hello.capabilities), *more)
+    if hello.generation == 0 or incoming.resume_point is None:
+        return StreamAccepted(hello.attempt, hello.stream, common)
+    rounds, batches = incoming.resume_point.streams.get(hello.stream, (0, 0))
     return StreamAccepted(
-        greeting.attempt, greeting.stream, common, incoming.resume_point.generation, rounds, batches
+        hello.attempt, hello.stream, common, incoming.resume_point.generation, rounds, batches
     )
 
 
-def offers_cached_pages(greeting: StreamHello, vm: VmInstance) -> bool:
+def offers_cached_pages(hello: StreamHello, vm: VmInstance) -> bool:
     return (
-        greeting.stream == 1
-        and vm.image is not None
-        and kept_pages.KEPT_PAGES in greeting.capabilities
+        hello.stream == 1 and vm.image is not None and kept_pages.KEPT_PAGES in hello.capabilities
     )
 
 
@@ -145,19 +143,17 @@ def check_certificate(sock: socket.socket, incoming: IncomingMigration) -> str |
     return "the certificate is not that of the attempt's source"
 
 
-def check_identity(
-    greeting: StreamHello | PostcopyHello, incoming: IncomingMigration
-) -> str | None:
+def check_identity(hello: StreamHello | PostcopyHello, incoming: IncomingMigration) -> str | None:
     """Return why the greeting is not from the expected source, or None."""
     order = incoming.order
-    if not hmac.compare_digest(greeting.token.encode(), order.token.encode()):
+    if not hmac.compare_digest(hello.token.encode(), order.token.encode()):
         return "wrong token for this attempt"
     claimed = (
-        greeting.cluster,
-        greeting.vm,
-        greeting.epoch,
-        greeting.source_incarnation,
-        greeting.target_incarnation,
+        hello.cluster,
+        hello.vm,
+        hello.epoch,
+        hello.source_incarnation,
+        hello.target_incarnation,
     )
     expected = (
         order.cluster,
@@ -173,42 +169,33 @@ def check_identity(
     return None
 
 
-def check_greeting(
-    greeting: StreamHello | PostcopyHello, incoming: IncomingMigration
-) -> str | None:
+def check_hello(hello: StreamHello | PostcopyHello, incoming: IncomingMigration) -> str | None:
     """Return why this connection cannot be accepted now, or None."""
-    if (unknown := check_identity(greeting, incoming)) is not None:
+    if (unknown := check_identity(hello, incoming)) is not None:
         return unknown
     current = incoming.current
-    if isinstance(greeting, PostcopyHello):
+    if isinstance(hello, PostcopyHello):
         return None if current.is_established else "the page streams are not connected yet"
-    if not 1 <= greeting.streams <= STREAMS_MAX or not 0 <= greeting.stream <= greeting.streams:
+    if not 1 <= hello.streams <= STREAMS_MAX or not 0 <= hello.stream <= hello.streams:
         return (
-            f"invalid stream {greeting.stream} of {greeting.streams}: expected 1 to {STREAMS_MAX} "
-            "streams"
+            f"invalid stream {hello.stream} of {hello.streams}: expected 1 to {STREAMS_MAX} streams"
         )
-    if greeting.turn != current.generation or current.is_closed:
-        return f"connection generation {greeting.turn} is stale"
-    if current.streams not in (0, greeting.streams):
+    if hello.generation != current.generation or current.is_closed:
+        return f"connection generation {hello.generation} is stale"
+    if current.streams not in (0, hello.streams):
         return "the stream count differs from that of earlier connections"
-    if greeting.turn and (reason := _check_resume(greeting, incoming)) is not None:
+    if hello.generation and (reason := _check_resume(hello, incoming)) is not None:
         return reason
-    taken = (
-        current.control is not None
-        if greeting.stream == 0
-        else greeting.stream in current.receivers
-    )
-    return f"stream {greeting.stream} is already connected" if taken else None
+    taken = current.control is not None if hello.stream == 0 else hello.stream in current.receivers
+    return f"stream {hello.stream} is already connected" if taken else None
 
 
-def _check_resume(greeting: StreamHello, incoming: IncomingMigration) -> str | None:
+def _check_resume(hello: StreamHello, incoming: IncomingMigration) -> str | None:
     """Return why a reconnecting source cannot resume the interrupted round, or None."""
     resume_point = incoming.resume_point
-    if resume_point is None or len(resume_point.streams) != greeting.streams:
+    if resume_point is None or len(resume_point.streams) != hello.streams:
         return "the stream count changed on reconnecting"
     rounds = [rounds for rounds, _ in resume_point.streams.values()]
-    if greeting.round != incoming.current.round or not max(rounds) - 1 <= greeting.round <= min(
-        rounds
-    ):
-        return f"round {greeting.round} is not the interrupted round"
+    if hello.round != incoming.current.round or not max(rounds) - 1 <= hello.round <= min(rounds):
+        return f"round {hello.round} is not the interrupted round"
     return None

@@ -129,8 +129,8 @@ async def open_streams(
             failures.append(_describe_failure(network, error))
         except (ClusterError, TimeoutError) as error:
             failures.append(_describe_failure(network, error))
-    tried = "; ".join(failures) or "no network to try"
-    raise PeerUnreachable(f"cannot connect to {order.target.node} ({tried}).")
+    details = "; ".join(failures) or "no network to try"
+    raise PeerUnreachable(f"cannot connect to {order.target.node} ({details}).")
 
 
 class _StreamDialer:
@@ -167,13 +167,13 @@ class _StreamDialer:
     async def open_rest(self, networks: list[NetworkName]) -> list[str]:
         """Spread the streams after the first over the reachable networks; return the failures."""
         rest = range(2, self._order.options.streams + 1)
-        tried = list(zip(networks[1:], rest, strict=False))
+        details = list(zip(networks[1:], rest, strict=False))
         results = await asyncio.gather(
-            *(self._open_with_timeout(network, stream) for network, stream in tried),
+            *(self._open_with_timeout(network, stream) for network, stream in details),
             return_exceptions=True,
         )
         usable, skipped = [networks[0]], []
-        for (network, _), error in zip(tried, results, strict=True):
+        for (network, _), error in zip(details, results, strict=True):
             if error is None:
                 usable.append(network)
             elif isinstance(error, ClusterError | TimeoutError):
@@ -193,13 +193,13 @@ class _StreamDialer:
     async def _connect(self, network: NetworkName, stream: int) -> socket.socket:
         order = self._order
         remote = (self._remote_addresses[network], order.target.endpoint.migration_port)
-        greeting = _build_greeting(order, stream, self._generation)
+        hello = _build_hello(order, stream, self._generation)
         local, node = self._local_addresses[network], order.target.node
-        sock, answer = await handshake.connect(local, node, remote, greeting, tls=self._tls)
+        sock, answer = await handshake.connect(local, node, remote, hello, tls=self._tls)
         self._opened.enter_context(sock)
         if stream == 0:
             handshake.enable_keepalive(sock)
-        self._positions[stream] = StreamPosition(answer.turn, answer.rounds, answer.batches)
+        self._positions[stream] = StreamPosition(answer.generation, answer.rounds, answer.batches)
         if stream == 1:
             self.has_cached_pages = order.options.kept and KEPT_PAGES in answer.capabilities
         return sock
@@ -209,7 +209,7 @@ def _describe_failure(network: NetworkName, error: BaseException) -> str:
     return f"{network}: {str(error) or 'timed out'}"
 
 
-def _build_greeting(order: Connect, stream: int, generation: Generation) -> StreamHello:
+def _build_hello(order: Connect, stream: int, generation: Generation) -> StreamHello:
     # Only the first generation asks for cached pages: received pages overwrite the cached image.
     wants_cached = order.options.kept and generation == FIRST_GENERATION
     return StreamHello(

@@ -22,7 +22,7 @@ from protocol.errors import BadFrame, FrameTooBig, PeerUnreachable
 from protocol.io.link import TCP_USER_TIMEOUT_S, Link, translate_link_errors
 from protocol.messages import Abandoned, Message, StreamAccepted
 
-GREETING_BYTES_MAX = min(16 * 1024, FRAME_BYTES_MAX)
+HELLO_BYTES_MAX = min(16 * 1024, FRAME_BYTES_MAX)
 CAPABILITIES = ("zero-pages",)
 
 Expected = TypeVar("Expected")
@@ -43,10 +43,8 @@ async def receive_message(sock: socket.socket, prefix: bytes = b"") -> Message:
     Raises `ProtocolError` for an invalid frame.
     """
     (size,) = LENGTH.unpack(prefix or await read_exactly(sock, LENGTH.size))
-    if size > GREETING_BYTES_MAX:
-        raise FrameTooBig(
-            f"handshake frame of {size} bytes exceeds the limit of {GREETING_BYTES_MAX}"
-        )
+    if size > HELLO_BYTES_MAX:
+        raise FrameTooBig(f"handshake frame of {size} bytes exceeds the limit of {HELLO_BYTES_MAX}")
     return decode(await read_exactly(sock, size))
 
 

@@ -80,7 +80,7 @@ class OutgoingMigration:
     """The local addresses of the page streams."""
 
     generation: int = 0
-    pass_s: float = 0.0
+    round_s: float = 0.0
     interrupted: InterruptedRound | None = None
     parts: list[PartSent] = field(default_factory=list)
 
@@ -113,9 +113,9 @@ class Source:
         return attempt in self._attempts
 
     def send(self, attempt: AttemptId, message: MigrationMessage) -> None:
-        talk = self._attempts[attempt].control
-        if talk is not None:
-            talk.send(message)
+        control = self._attempts[attempt].control
+        if control is not None:
+            control.send(message)
 
     # ---- Connecting (S4)
 
@@ -218,7 +218,7 @@ class Source:
             if previous_job is not None:
                 await asyncio.gather(previous_job, return_exceptions=True)
             if sender.round_no == reconnect.round:
-                outgoing.interrupted = InterruptedRound(broken_generation, sender, outgoing.pass_s)
+                outgoing.interrupted = InterruptedRound(broken_generation, sender, outgoing.round_s)
             outgoing.sender = None
         try:
             streams = await reopen_streams(
@@ -352,7 +352,7 @@ class Source:
         vm = self._vms.get(outgoing.vm)
         if vm is None or vm.is_ending or outgoing.postcopy is None or outgoing.dirty is None:
             return  # the VM's loss is reported separately
-        scan = FinalScan(order.round, outgoing.dirty, vm.spec, outgoing.discarded, order.most_pages)
+        scan = FinalScan(order.round, outgoing.dirty, vm.spec, outgoing.discarded, order.pages_max)
         outgoing.postcopy.send_late_pages(scan, outgoing.thread)
 
     def digest(self, order: DigestMemory) -> None:
@@ -418,7 +418,7 @@ class Source:
                     self._forward(
                         outgoing, generation, RoundProgressed(attempt, outgoing.sender.moved_pages)
                     )
-            outgoing.pass_s = boottime() - began_s
+            outgoing.round_s = boottime() - began_s
             record = job.result()
             return record if outgoing.generation == generation else None
         except PeerUnreachable as error:

@@ -26,9 +26,9 @@ from agent.migration.io.acceptor import (
     STREAMS_MAX,
     AcceptedStreams,
     IncomingMigration,
-    build_greeting_reply,
+    build_hello_reply,
     check_certificate,
-    check_greeting,
+    check_hello,
     check_identity,
     offers_cached_pages,
 )
@@ -87,9 +87,9 @@ class Target:
         return attempt in self._attempts
 
     def send(self, attempt: AttemptId, message: MigrationMessage) -> None:
-        talk = self._attempts[attempt].current.control
-        if talk is not None:
-            talk.send(message)
+        control = self._attempts[attempt].current.control
+        if control is not None:
+            control.send(message)
 
     # ---- Accepting connections
 
@@ -142,17 +142,15 @@ class Target:
                 refusal = "unknown attempt" if incoming is None else None
                 if incoming is not None:
                     await self._advance_generation(greeting, incoming)
-                    refusal = check_certificate(sock, incoming) or check_greeting(
-                        greeting, incoming
-                    )
+                    refusal = check_certificate(sock, incoming) or check_hello(greeting, incoming)
                 if incoming is None or refusal is not None:
                     self._log.warning("stream-refused", peer=peer, reason=refusal)
                     await handshake.send_message(sock, Abandoned(greeting.attempt, refusal or ""))
                     return
-                await handshake.send_message(sock, build_greeting_reply(greeting, incoming))
+                await handshake.send_message(sock, build_hello_reply(greeting, incoming))
             # Meanwhile another connection may have replaced this one, or the attempt may have
             # ended.
-            if self._attempts.get(greeting.attempt) is incoming and not check_greeting(
+            if self._attempts.get(greeting.attempt) is incoming and not check_hello(
                 greeting, incoming
             ):
                 await self._attach_stream(sock, greeting, incoming)
@@ -176,7 +174,10 @@ class Target:
         self, greeting: StreamHello | PostcopyHello, incoming: IncomingMigration
     ) -> None:
         """Replace the old streams when the source reconnects, if the attempt can be resumed."""
-        if isinstance(greeting, PostcopyHello) or greeting.turn <= incoming.current.generation:
+        if (
+            isinstance(greeting, PostcopyHello)
+            or greeting.generation <= incoming.current.generation
+        ):
             return
         if check_identity(greeting, incoming) is not None:
             return
@@ -185,7 +186,7 @@ class Target:
             self._feed(ConnectionBroken(greeting.attempt, "the source reconnected"))
         if incoming.teardown is not None:
             await asyncio.shield(incoming.teardown)
-            if greeting.turn > incoming.current.generation:
+            if greeting.generation > incoming.current.generation:
                 incoming.start_generation(greeting)
 
     async def _attach_stream(
@@ -241,9 +242,7 @@ class Target:
         image, incoming.vm.image = incoming.vm.image, None
         assert image is not None, "the image was offered in the handshake"
         await kept_pages.send_hashes(sock, image)
-        if self._attempts.get(greeting.attempt) is not incoming or check_greeting(
-            greeting, incoming
-        ):
+        if self._attempts.get(greeting.attempt) is not incoming or check_hello(greeting, incoming):
             raise ConnectionAbortedError("the attempt has ended or already has this stream")
 
     def await_source(self, attempt: AttemptId) -> None:

@@ -41,7 +41,7 @@ class SendLatePages:
 
     attempt: AttemptId
     round: int
-    most_pages: int
+    pages_max: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +127,7 @@ class PagesDiscarded:
     attempt: AttemptId
     pages: int
     reason: str = ""
-    is_whole: bool = False
+    is_intact: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -66,9 +66,11 @@ class PageScheduler:
         return numbers
 
     def _next_faulted(self) -> Pages:
-        asked = distinct(np.array(self._demanded[: wire.PAGES_MAX], np.int64))
+        requested = distinct(np.array(self._demanded[: wire.PAGES_MAX], np.int64))
         del self._demanded[: wire.PAGES_MAX]
-        wanted: Pages = asked[self._missing[asked]]  # pages sent earlier are already in flight
+        wanted: Pages = requested[
+            self._missing[requested]
+        ]  # pages sent earlier are already in flight
         return wanted
 
     def _next_background(self) -> Pages:

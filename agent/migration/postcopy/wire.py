@@ -241,7 +241,7 @@ def apply_bitmap(missing: PageMap, first: int, bitmap: bytes) -> Pages:
 
 def check_page_numbers(requested: Iterable[int], vm_pages: int) -> Sequence[int]:
     """Return the requested pages as a list. Raises `BadBatch` for pages outside the VM."""
-    asked = list(requested)
-    if any(not 0 <= page < vm_pages for page in asked):
+    requested_pages = list(requested)
+    if any(not 0 <= page < vm_pages for page in requested_pages):
         raise BadBatch(f"a requested page is outside the VM's {plural(vm_pages, 'page')}")
-    return asked
+    return requested_pages

@@ -21,8 +21,8 @@ class TokenBucket:
     def spend(self, now: float, sent_bytes: int) -> None:
         """Charge bytes that were just sent."""
         if self._rate_bytes_per_s:
-            begun = max(self._paid_at, now - CATCH_UP_MAX_S)
-            self._paid_at = begun + sent_bytes / self._rate_bytes_per_s
+            start_at = max(self._paid_at, now - CATCH_UP_MAX_S)
+            self._paid_at = start_at + sent_bytes / self._rate_bytes_per_s
 
     def wait_s(self, now: float) -> float:
         """Return the time until the debt is paid off."""

@@ -26,11 +26,13 @@ _RECEIVE_BYTES = 256 * 1024
 
 @dataclass(frozen=True, slots=True)
 class TunnelConfig:
-    """The tunnel for VMs in `subnet`: from this node's address `here` to the relay at `there`."""
+    """The tunnel for VMs in `subnet`: from this node's address `local_address` to the relay at
+    `relay_address`.
+    """
 
     subnet: str
-    here: str
-    there: str
+    local_address: str
+    relay_address: str
     port: int
 
 
@@ -132,9 +134,9 @@ class ProxiedAdapter:
         tunnel = socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         try:
             tunnel.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            tunnel.bind((self._config.here, 0))
+            tunnel.bind((self._config.local_address, 0))
             with contextlib.suppress(BlockingIOError):  # output is buffered until it is connected
-                tunnel.connect((self._config.there, self._config.port))
+                tunnel.connect((self._config.relay_address, self._config.port))
         except OSError:
             tunnel.close()
             return

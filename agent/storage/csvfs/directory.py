@@ -124,7 +124,7 @@ class Metadata:
                 self._set_extents(node, node.size_bytes, with_written(node.extents, first, blocks))
             case journal_records.Granted():
                 self._grant(change)
-            case journal_records.Returned(grant):
+            case journal_records.GrantReturned(grant):
                 if grant not in self.grants:
                     raise Damaged(f"the journal returns unknown grant {grant}")
                 return self._return_grants([grant])

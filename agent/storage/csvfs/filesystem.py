@@ -124,15 +124,15 @@ class Filesystem:
         self.committer.change(journal_records.FileCreated(file, parent, name, size_bytes, extents))
         return file
 
-    def delete(self, path: str, even_open: bool = False) -> None:
+    def delete(self, path: str, allow_open: bool = False) -> None:
         """Delete a file or an empty folder.
 
-        An open file needs `even_open`, and its blocks are quarantined until it is closed.
+        An open file needs `allow_open`, and its blocks are quarantined until it is closed.
         """
         node = self._find(path)
         if node.id == ROOT:
             raise WrongKind("cannot delete /, the root of the volume")
-        self._refuse_if_open(path, node, even_open)
+        self._refuse_if_open(path, node, allow_open)
         if self.metadata.children.get(node.id):
             raise FolderNotEmpty(f"folder {path} is not empty: delete its contents first")
         self.committer.change(journal_records.Deleted(node.id))
@@ -208,9 +208,9 @@ class Filesystem:
             raise FileExists("/ is the root of the volume and always exists")
         return self._walk(path, names[:-1], wants_folder=True), names[-1]
 
-    def _refuse_if_open(self, path: str, node: Node, even_open: bool) -> None:
+    def _refuse_if_open(self, path: str, node: Node, allow_open: bool) -> None:
         held = sorted(self.metadata.grants_of.get(node.id, ()))
-        if held and not even_open:
+        if held and not allow_open:
             holder = self.metadata.grants[held[0]].holder
             raise FileInUse(f"{path} is open on {holder}: close it there first")
 
@@ -256,9 +256,9 @@ class Filesystem:
         """Return a grant, even one with a stale epoch. The holder must have stopped writing."""
         self._grant(grant)
         if self.committer.read_only_reason is not None:
-            self.metadata.apply(journal_records.Returned(grant))
+            self.metadata.apply(journal_records.GrantReturned(grant))
         else:
-            self.committer.change(journal_records.Returned(grant))
+            self.committer.change(journal_records.GrantReturned(grant))
 
     def fence(self, holder: str) -> int:
         """Revoke all grants of a holder that can no longer write, and return their number."""

@@ -20,7 +20,7 @@ GROWTH_BYTES = 256
 
 NEVER_REFUSED = (
     journal_records.Deleted,
-    journal_records.Returned,
+    journal_records.GrantReturned,
     journal_records.Fenced,
     journal_records.LeaksRepaired,
 )

@@ -85,7 +85,7 @@ class Granted:
 
 
 @dataclass(frozen=True, slots=True)
-class Returned:
+class GrantReturned:
     grant: int
 
 
@@ -110,14 +110,14 @@ Change = (
     | Truncated
     | MarkedWritten
     | Granted
-    | Returned
+    | GrantReturned
     | Fenced
     | LeaksRepaired
 )
 
 KINDS: tuple[type[Any], ...] = (
     *(FolderCreated, FileCreated, Deleted, Moved, Grown, Truncated, MarkedWritten),
-    *(Granted, Returned, Fenced, LeaksRepaired),
+    *(Granted, GrantReturned, Fenced, LeaksRepaired),
 )
 """A type's index is its number on disk. Append new types; never reorder."""
 

@@ -23,5 +23,5 @@ def remove_folder(filesystem: Filesystem, path: str, vm: VmName, vm_epoch: Epoch
         if entry.is_folder:
             remove_folder(filesystem, inner, vm, vm_epoch)
         else:
-            filesystem.delete(inner, even_open=True)
+            filesystem.delete(inner, allow_open=True)
     filesystem.delete(path)

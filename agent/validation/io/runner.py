@@ -63,8 +63,8 @@ class MeasurementRunner:
         return HostInventory((*machine, action.services, self._disks.listing()), disks)
 
     async def _test_disks(self, action: RunMeasurement, task: RunDiskTests) -> DiskTestResults:
-        refusals = [answers.refuse_if_in_use(action, trial) for trial in task.trials]
-        allowed = [t for t, refusal in zip(task.trials, refusals, strict=True) if refusal is None]
+        refusals = [answers.refuse_if_in_use(action, trial) for trial in task.tests]
+        allowed = [t for t, refusal in zip(task.tests, refusals, strict=True) if refusal is None]
         results = () if self._disks is None else await self._disks.run_tests(action.node, allowed)
         return DiskTestResults(
             (*results, *(refusal for refusal in refusals if refusal is not None))

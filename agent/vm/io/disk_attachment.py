@@ -66,7 +66,7 @@ class DiskAttachment:
         self._server = DiskServer(
             self._vm,
             worker.ring,
-            worker.asked_fd,
+            worker.doorbell_fd,
             worker.command_fd,
             on_error=self._forward_status,
             on_refused=self._forward_refusal,

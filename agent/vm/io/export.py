@@ -52,7 +52,7 @@ class TransferRunner:
         vm, transfer = copy.order.vm, copy.order.transfer
         reason = ""
         try:
-            await (copy.run_import() if copy.order.inwards else copy.run_export())
+            await (copy.run_import() if copy.order.is_import else copy.run_export())
         except (ClusterError, OSError, ValueError) as error:  # ValueError: invalid path
             reason = str(error)
         del self._copies[vm, transfer]

@@ -157,8 +157,8 @@ class ForkServer:
                 self._fail_next_spawn(f"Cannot start a VM worker: {reason}.")
             case {"exited": int(pid), "status": int(status)}:
                 code = os.waitstatus_to_exitcode(status)
-                how = f"exited with status {code}" if code >= 0 else _describe_signal(-code)
-                self._exit_callbacks.pop(pid)(how, code if code >= 0 else None)
+                description = f"exited with status {code}" if code >= 0 else _describe_signal(-code)
+                self._exit_callbacks.pop(pid)(description, code if code >= 0 else None)
 
     def _fail_next_spawn(self, reason: str) -> None:
         result, _ = self._pending_spawns.popleft()
@@ -180,7 +180,7 @@ class ForkServer:
             exited("was killed because the fork server exited", None)
 
 
-def _ignore_exit(how: str, status: int | None) -> None:
+def _ignore_exit(description: str, status: int | None) -> None:
     """Ignore the exit of a worker that is no longer needed."""
 
 
@@ -303,7 +303,7 @@ def _run_worker(config: WorkerConfig, fds: list[int], agent_fd: int) -> int:
         agent_fd=agent_fd,
         marks=DirtyMap(others[0], config.spec.pages) if others else None,
         ring=Ring(disk_fds[1]) if disk_fds else None,
-        asked_fd=disk_fds[0] if disk_fds else -1,
+        doorbell_fd=disk_fds[0] if disk_fds else -1,
         watch_fd=watch_fd,
     )
     try:

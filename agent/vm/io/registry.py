@@ -157,10 +157,10 @@ class VmManager:
 
     async def _allocate_memory(self, name: VmName, vm: VmInstance) -> VmMemory:
         """Return the VM's cached memory image, or new zero-filled memory."""
-        kept = self._image_cache.take(name, vm.spec.memory_bytes)
-        vm.has_cached_image = kept is not None
-        if kept is not None:
-            return kept
+        image_cache = self._image_cache.take(name, vm.spec.memory_bytes)
+        vm.has_cached_image = image_cache is not None
+        if image_cache is not None:
+            return image_cache
         await self._image_cache.make_room(vm.spec.memory_bytes, self._memory_of_others(vm))
         return VmMemory.create(name, vm.spec.memory_bytes)
 

@@ -78,7 +78,7 @@ class SharedResources:
     agent_fd: int
     marks: DirtyMap | None
     ring: Ring | None = None
-    asked_fd: int = -1
+    doorbell_fd: int = -1
     watch_fd: int = -1
 
 
@@ -108,7 +108,7 @@ class Worker:
         self._units_per_s = rate_bytes_per_s(workload) / self._unit_bytes
         self._disk: DiskDevice | None = None
         if shared.ring is not None:
-            queue_args = (DiskQueue(memory, marks), shared.ring, shared.asked_fd)
+            queue_args = (DiskQueue(memory, marks), shared.ring, shared.doorbell_fd)
             self._disk = DiskDevice(*queue_args, config.disk_bytes, block_bytes(workload))
         self._poll, self._poll_open = select.poll(), select.poll()
         for poll in (self._poll, self._poll_open):

@@ -61,7 +61,7 @@ class VmWorker:
         marked = config.tracker == MAP and not self._idle
         self._marks = DirtyMap.create("vm", memory.pages) if marked else None
         self.ring = Ring.create("vm") if config.disk_bytes else None
-        self.asked_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC) if self.ring else -1
+        self.doorbell_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC) if self.ring else -1
         pair = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET) if config.may_miss else ()
         self._uffd_sockets: tuple[socket.socket, ...] = pair
         self._command_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
@@ -104,7 +104,7 @@ class VmWorker:
         if self._marks:
             fds.append(self._marks.fd)
         if self.ring:
-            fds += [self.ring.fd, self.asked_fd]
+            fds += [self.ring.fd, self.doorbell_fd]
         return [*fds, self._uffd_sockets[1].fileno()] if self._uffd_sockets else fds
 
     @property
@@ -270,10 +270,10 @@ class VmWorker:
         os.eventfd_read(self._reply_fd)
         self._changed.set()
 
-    def _on_exit(self, how: str, status: int | None) -> None:
+    def _on_exit(self, description: str, status: int | None) -> None:
         self._is_emulated = self._idle and status == EXIT_DONE
         reason = "" if self._is_emulated else self._control.reason
-        self._exit_reason = f"{how}: {reason.rstrip('.')}" if reason else how
+        self._exit_reason = f"{description}: {reason.rstrip('.')}" if reason else description
         self._changed.set()
         if not self._is_emulated and not self._is_kill_requested:
             self._on_died(f"The VM's worker {self.pid} {self._exit_reason}.")
@@ -288,7 +288,7 @@ class VmWorker:
         self._command_fd = -1
         self._control.close()
         if self.ring:
-            os.close(self.asked_fd)
+            os.close(self.doorbell_fd)
             self.ring.close()
         if self._marks:
             self._marks.close()

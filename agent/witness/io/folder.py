@@ -165,7 +165,7 @@ class WitnessRunner(BlockingRunner[ReadWitness | WriteWitness, WitnessEvent]):
             call_later,
             call_soon,
             lambda operation: _execute(operation, port(Path(operation.witness.path))),
-            lambda action, reason: WitnessFailed(reason, action.begun_at),
+            lambda action, reason: WitnessFailed(reason, action.started_at),
             OPERATION_TIMEOUT_S,
             "witness",
         )
@@ -175,9 +175,9 @@ def _execute(action: ReadWitness | WriteWitness, store: WitnessStore) -> Witness
     try:
         match action:
             case ReadWitness():
-                return WitnessRead(*store.read(), action.begun_at)
+                return WitnessRead(*store.read(), action.started_at)
             case WriteWitness(_, version, record):
-                return WitnessWritten(version, store.write_if(version, record), action.begun_at)
+                return WitnessWritten(version, store.write_if(version, record), action.started_at)
     except Exception as error:  # report any error as a failure: the caller waits for a result
         reason = str(error) if isinstance(error, ClusterError) else repr(error)
-        return WitnessFailed(reason, action.begun_at)
+        return WitnessFailed(reason, action.started_at)

@@ -133,9 +133,9 @@ class WitnessLun:
         )
 
     async def _run_exchange(
-        self, turn: asyncio.Lock, make_exchange: Callable[[WitnessRegister], Exchange[T]]
+        self, lock: asyncio.Lock, make_exchange: Callable[[WitnessRegister], Exchange[T]]
     ) -> T:
-        async with turn:
+        async with lock:
             session = await self._ensure_session()
             if self._register is None:
                 self._register = WitnessRegister(self._me, session.block_bytes)
@@ -152,8 +152,8 @@ class WitnessLun:
 
     async def _login(self) -> SessionDisk:
         last_error: SessionBroken | LoginRefused | None = None
-        for turn in range(len(self._portals)):
-            number = (self._first_portal + turn) % len(self._portals)
+        for lock in range(len(self._portals)):
+            number = (self._first_portal + lock) % len(self._portals)
             try:
                 connection = await connect(
                     self._portals[number],

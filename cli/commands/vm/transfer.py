@@ -63,8 +63,8 @@ async def _follow_transfer(session: Session, name: str, number: int, kind: str) 
 
 def _format_outcome(name: str, row: Data) -> str:
     if row["outcome"] == "completed":
-        how = "exported to" if row["kind"] == "export" else "imported from"
-        return f"{name} was {how} {row['folder']} in {row['seconds']:.1f} s."
+        verb = "exported to" if row["kind"] == "export" else "imported from"
+        return f"{name} was {verb} {row['folder']} in {row['seconds']:.1f} s."
     return f"The {row['kind']} of {name} {row['outcome']}: {row['reason'].rstrip('.')}."
 
 

@@ -123,7 +123,7 @@ class ClusterHost(SlotHost):
                 return slot.routes, slot.feed
         return None
 
-    def pictures(self) -> Sequence[StatusSnapshot]:
+    def snapshots(self) -> Sequence[StatusSnapshot]:
         return [slot.backend.snapshot() for slot in self._slots]
 
     def status_for(self, slot: ClusterSlot) -> StatusSnapshot:
@@ -131,8 +131,8 @@ class ClusterHost(SlotHost):
         own = slot.backend.snapshot()
         if len(self._slots) == 1:
             return own
-        free = {node["name"]: node for one in self.pictures() for node in one.available}
-        installations = {row["node"]: row for one in self.pictures() for row in one.installations}
+        free = {node["name"]: node for one in self.snapshots() for node in one.available}
+        installations = {row["node"]: row for one in self.snapshots() for row in one.installations}
         return replace(
             own,
             available=tuple(free[name] for name in sorted(free)),

@@ -10,7 +10,7 @@ from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
 from protocol.names import NodeName, NodeState, Personality
 
-PAUSE_S = 30.0
+MOVE_INTERVAL_S = 30.0
 """Minimum time between moves, because each briefly stalls the I/O of the volume's guests."""
 
 
@@ -21,7 +21,7 @@ def next_move(state: CoreState) -> MoveDisk | None:
     Returns None unless every disk is Online, no fence is pending and no migration is open.
     """
     cluster = state.cache.cluster
-    rows = [row for row in queries.ordered(state) if row.role is not DiskRole.VM]
+    rows = [row for row in queries.sorted_disks(state) if row.role is not DiskRole.VM]
     if cluster is None or cluster.personality is not Personality.R2012 or state.cache.unclosed:
         return None
     if any(r.state is not DiskState.ONLINE or not fencing.may_move(state, r) for r in rows):
@@ -35,11 +35,11 @@ def next_move(state: CoreState) -> MoveDisk | None:
     if len(owned[most]) - len(owned[fewest]) < 2:
         return None
     for row in owned[most]:
-        if _could_own(state, row.id, fewest):
+        if _can_own(state, row.id, fewest):
             return MoveDisk(None, row.id, fewest)
     return None
 
 
-def _could_own(state: CoreState, disk: str, node: NodeName) -> bool:
+def _can_own(state: CoreState, disk: str, node: NodeName) -> bool:
     row = queries.by_name(state, disk)
     return row is not None and any(n == node for _, _, n in queries.candidates(state, row))

@@ -20,7 +20,7 @@ from protocol.names import Incarnation
 
 
 @dataclass(frozen=True, slots=True)
-class Exempt(RequestPlan):
+class OverrideFence(RequestPlan):
     """Drop registrants outside the committed view without fencing them.
 
     Members must still be fenced.
@@ -28,45 +28,47 @@ class Exempt(RequestPlan):
 
     request: RequestId
     disk: str
-    oath: bool
+    confirmed: bool
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = queries.by_name(core_state, self.disk)
         if row is None:
             return queries.unknown_disk(core_state, self.disk)
-        dead = _dead(core_state, row)
+        dead = _unfenced_non_members(core_state, row)
         if not dead:
             return _nothing_to_force(core_state, row)
-        if not self.oath:
+        if not self.confirmed:
             message = (
                 f"The keys of {', '.join(dead)} have not been removed from {row.name}. If their "
                 "nodes can still write, forcing corrupts data. Make sure that they are powered "
                 "off and stay off until they rejoin, then pass --confirm."
             )
             return Declined(409, "oath-missing", message)
-        kept = tuple(r for r in row.registrants if r.incarnation not in dead)
-        freed = replace(row, registrants=kept)
+        remaining = tuple(r for r in row.registrants if r.incarnation not in dead)
+        updated = replace(row, registrants=remaining)
         log_entry = entries.fencing_overridden(row.name, row.volume, dead)
         return WriteSet(
-            read_set=(VIEW,), puts=((disk_key(row.id), freed.data()),), log_entries=(log_entry,)
+            read_set=(VIEW,), puts=((disk_key(row.id), updated.data()),), log_entries=(log_entry,)
         )
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"disk": self.disk, "forced": True}
 
 
-def _dead(state: CoreState, row: DiskRow) -> tuple[Incarnation, ...]:
+def _unfenced_non_members(state: CoreState, row: DiskRow) -> tuple[Incarnation, ...]:
     """Return the incarnations that await fencing and are not in the committed view."""
-    inside = fencing.members(state)
-    lives = [incarnation.incarnation for incarnation in fencing.departed(state, row)]
-    return tuple(sorted(incarnation for incarnation in lives if incarnation not in inside))
+    members = fencing.members(state)
+    incarnations = [incarnation.incarnation for incarnation in fencing.pending_fences(state, row)]
+    return tuple(sorted(incarnation for incarnation in incarnations if incarnation not in members))
 
 
 def _nothing_to_force(state: CoreState, row: DiskRow) -> Declined:
-    if lives := [incarnation.incarnation for incarnation in fencing.departed(state, row)]:
+    if incarnations := [
+        incarnation.incarnation for incarnation in fencing.pending_fences(state, row)
+    ]:
         message = (
-            f"The keys of {', '.join(lives)} must be removed from {row.name}, but the fence of a "
-            "running cluster member cannot be overridden: stop its node first."
+            f"The keys of {', '.join(incarnations)} must be removed from {row.name}, but the "
+            "fence of a running cluster member cannot be overridden: stop its node first."
         )
         return Declined(409, "node-lives", message)
     message = f"No departed node can still write to {row.name}: there is nothing to force."

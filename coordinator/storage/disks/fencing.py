@@ -12,7 +12,7 @@ from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import GENERATION_LAST, DiskId, FenceTarget
 from protocol.names import Incarnation
 
-STRANGERS_MAX = 64
+RECENT_DEPARTURES_MAX = 64
 """How many recently departed incarnations are also fenced, as they may have registered without a
 grant.
 """
@@ -25,7 +25,7 @@ def members(state: CoreState) -> frozenset[Incarnation]:
     )
 
 
-def departed(state: CoreState, row: DiskRow) -> list[FenceTarget]:
+def pending_fences(state: CoreState, row: DiskRow) -> list[FenceTarget]:
     """Return the registrants to fence: those outside the committed view and those marked for
     fencing.
 
@@ -34,9 +34,9 @@ def departed(state: CoreState, row: DiskRow) -> list[FenceTarget]:
     """
     if state.committed_view is None:
         return []
-    inside, found = members(state), []
+    current_members, found = members(state), []
     for registrant in row.registrants:
-        if registrant.incarnation not in inside:
+        if registrant.incarnation not in current_members:
             found.append(FenceTarget(registrant.incarnation, GENERATION_LAST))
         elif registrant.fenced_to:
             found.append(FenceTarget(registrant.incarnation, registrant.fenced_to))
@@ -47,29 +47,29 @@ def may_move(state: CoreState, row: DiskRow) -> bool:
     """Return whether the disk and its VMs may change owner: a view is committed and no fence is
     pending.
     """
-    return state.committed_view is not None and not departed(state, row)
+    return state.committed_view is not None and not pending_fences(state, row)
 
 
-def order_for(state: CoreState, row: DiskRow) -> tuple[FenceTarget, ...]:
+def fence_targets(state: CoreState, row: DiskRow) -> tuple[FenceTarget, ...]:
     """Return the targets of a fence request: the pending fences plus recently departed
     incarnations.
     """
-    wanted = departed(state, row)
-    if not wanted:
+    pending = pending_fences(state, row)
+    if not pending:
         return ()
-    named = {incarnation.incarnation for incarnation in wanted}
-    left = () if state.cache.view is None else state.cache.view.left[-STRANGERS_MAX:]
-    inside = members(state)
+    named = {incarnation.incarnation for incarnation in pending}
+    left = () if state.cache.view is None else state.cache.view.left[-RECENT_DEPARTURES_MAX:]
+    current_members = members(state)
     more = [
         FenceTarget(incarnation)
         for incarnation in left
-        if incarnation not in named and incarnation not in inside
+        if incarnation not in named and incarnation not in current_members
     ]
-    return (*wanted, *more)
+    return (*pending, *more)
 
 
-def fencer(
-    state: CoreState, row: DiskRow, lives: tuple[FenceTarget, ...], turn: int = 0
+def choose_fencer(
+    state: CoreState, row: DiskRow, targets: tuple[FenceTarget, ...], turn: int = 0
 ) -> Agent | None:
     """Choose the member that performs the fence. It needs a path to the disk and a valid key.
 
@@ -77,8 +77,8 @@ def fencer(
     targets. If it does not respond, the caller increments `turn` to try the others. That is safe
     because a file opened under a newer epoch rejects older ones.
     """
-    out = {incarnation.incarnation: incarnation.generation for incarnation in lives}
-    able = []
+    to_fence = {incarnation.incarnation: incarnation.generation for incarnation in targets}
+    eligible = []
     for agent in queries.members(state):
         status = queries.status_of(agent, row.id)
         if status is None or not status.paths_up or not status.key or status.is_lost:
@@ -86,16 +86,16 @@ def fencer(
         owns = row.is_served and agent.incarnation == row.owner_incarnation
         # A node that gave up a key may already hold its next one, and may be the only node able to
         # remove the first.
-        if status.key[-1] <= out.get(agent.incarnation, 0):
+        if status.key[-1] <= to_fence.get(agent.incarnation, 0):
             continue
         if owns or state.may_own(agent.node, agent.incarnation):
-            able.append((not owns, agent.incarnation in out, agent.node, agent))
-    able.sort(key=lambda one: one[:3])
-    return able[turn % len(able)][3] if able else None
+            eligible.append((not owns, agent.incarnation in to_fence, agent.node, agent))
+    eligible.sort(key=lambda one: one[:3])
+    return eligible[turn % len(eligible)][3] if eligible else None
 
 
 @dataclass(frozen=True, slots=True)
-class Admit(InternalPlan):
+class RecordRegistration(InternalPlan):
     """Record a member's registration before it is granted the disk.
 
     The transaction is guarded by the term and the view, so neither a removed node nor a deposed
@@ -110,8 +110,10 @@ class Admit(InternalPlan):
         row = core_state.cache.disks.get(self.disk)
         if row is None or not self._is_member(core_state):
             return None
-        known = row.registrant(self.incarnation)
-        if known is not None and (known.fenced_to or known.registrations >= self.registrations):
+        registrant = row.registrant(self.incarnation)
+        if registrant is not None and (
+            registrant.fenced_to or registrant.registrations >= self.registrations
+        ):
             return None
         others = tuple(r for r in row.registrants if r.incarnation != self.incarnation)
         admitted = replace(
@@ -129,42 +131,44 @@ class Admit(InternalPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class TakeFenced(InternalPlan):
+class RecordFence(InternalPlan):
     """Record a completed fence: a member has verified that the keys of `targets` are gone."""
 
     disk: DiskId
-    lives: tuple[FenceTarget, ...]
+    targets: tuple[FenceTarget, ...]
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
         if row is None:
             return None
-        done = {incarnation.incarnation: incarnation.generation for incarnation in self.lives}
-        out = departed(core_state, row)
-        gone = [
-            wanted.incarnation
-            for wanted in out
-            if done.get(wanted.incarnation, 0) >= wanted.generation
+        done = {incarnation.incarnation: incarnation.generation for incarnation in self.targets}
+        to_fence = pending_fences(core_state, row)
+        fenced_incarnations = [
+            pending.incarnation
+            for pending in to_fence
+            if done.get(pending.incarnation, 0) >= pending.generation
         ]
-        if not gone:
+        if not fenced_incarnations:
             return None
         # A live incarnation may already hold its next key, so it stays a registrant and is fenced
         # if it leaves.
-        alive = {wanted.incarnation for wanted in out if wanted.generation < GENERATION_LAST}
-        kept = tuple(
-            replace(r, fenced_to=0) if r.incarnation in gone else r
+        alive = {
+            pending.incarnation for pending in to_fence if pending.generation < GENERATION_LAST
+        }
+        remaining = tuple(
+            replace(r, fenced_to=0) if r.incarnation in fenced_incarnations else r
             for r in row.registrants
-            if r.incarnation not in gone or r.incarnation in alive
+            if r.incarnation not in fenced_incarnations or r.incarnation in alive
         )
-        log_entry = entries.disk_fenced(row.name, tuple(gone))
-        fenced = replace(row, registrants=kept)
+        log_entry = entries.disk_fenced(row.name, tuple(fenced_incarnations))
+        fenced = replace(row, registrants=remaining)
         return WriteSet(
             read_set=(VIEW,), puts=((disk_key(row.id), fenced.data()),), log_entries=(log_entry,)
         )
 
 
 @dataclass(frozen=True, slots=True)
-class Banish(InternalPlan):
+class MarkForFencing(InternalPlan):
     """Mark all keys of a member for fencing after it reports that the target rejected its key."""
 
     disk: DiskId
@@ -172,14 +176,14 @@ class Banish(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        known = None if row is None else row.registrant(self.incarnation)
-        if row is None or known is None or known.fenced_to >= GENERATION_LAST:
+        registrant = None if row is None else row.registrant(self.incarnation)
+        if row is None or registrant is None or registrant.fenced_to >= GENERATION_LAST:
             return None
-        marked = marked_row(row, self.incarnation, GENERATION_LAST)
+        marked = mark_for_fencing(row, self.incarnation, GENERATION_LAST)
         return WriteSet(puts=((disk_key(row.id), marked.data()),))
 
 
-def marked_row(row: DiskRow, incarnation: Incarnation, generation: int) -> DiskRow:
+def mark_for_fencing(row: DiskRow, incarnation: Incarnation, generation: int) -> DiskRow:
     """Return `row` with the keys of `incarnation` up to `generation` marked for fencing."""
     registrants = tuple(
         replace(r, fenced_to=max(r.fenced_to, generation)) if r.incarnation == incarnation else r

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.disks.states import as_available, moved, owned_at
+from coordinator.storage.disks.states import as_available, is_owned_at, transition
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import (
     DiskRow,
@@ -25,19 +25,19 @@ from protocol.disks import GENERATION_LAST, DiskId
 from protocol.names import Epoch, Incarnation, NodeName
 
 
-def given(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | None:
+def with_new_owner(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow | None:
     """Return `row` assigned to the best node under the next epoch, or None if no node may own
     it.
     """
     if not fencing.may_move(state, row):
         return None
-    found = [node for _, _, node in queries.candidates(state, row, avoid)]
-    if not found:
+    candidates = [node for _, _, node in queries.candidates(state, row, avoid)]
+    if not candidates:
         return None
-    node: NodeName | None = row.move_to if row.move_to in found else found[0]
-    if group_disks.is_private(row):
-        node = group_disks.place(state, row, found)
-    pending = moved(row, "give")
+    node: NodeName | None = row.move_to if row.move_to in candidates else candidates[0]
+    if group_disks.is_dedicated(row):
+        node = group_disks.choose_owner(state, row, candidates)
+    pending = transition(row, "give")
     agent = None if node is None else state.agents.by_node(node)
     if agent is None or pending is None:
         return None
@@ -45,14 +45,14 @@ def given(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -> DiskRow
         pending,
         owner=node,
         owner_incarnation=agent.incarnation,
-        epoch=Epoch(queries.epoch_seen(state, row) + 1),
+        epoch=Epoch(queries.highest_epoch(state, row) + 1),
         move_to=None,
         reason="",
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Own(InternalPlan):
+class AssignOwner(InternalPlan):
     """Assign an unowned disk to the best node that is not in `avoid`."""
 
     disk: DiskId
@@ -62,7 +62,7 @@ class Own(InternalPlan):
         row = core_state.cache.disks.get(self.disk)
         if row is None or row.is_served:
             return None
-        owned = given(core_state, row, self.avoid)
+        owned = with_new_owner(core_state, row, self.avoid)
         if owned is None or owned.owner is None:
             return None
         log_entry = entries.disk_pending(owned.name, owned.owner, owned.epoch)
@@ -72,7 +72,7 @@ class Own(InternalPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class TakeOwned(InternalPlan):
+class RecordOwned(InternalPlan):
     """Record that the owner brought the disk online or, if `reason` is set, that it failed to."""
 
     disk: DiskId
@@ -82,24 +82,24 @@ class TakeOwned(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        if row is None or not owned_at(row, self.incarnation, self.epoch):
+        if row is None or not is_owned_at(row, self.incarnation, self.epoch):
             return None
         if not self.reason and row.format_as:
             return None
-        then = moved(row, "not-owned" if self.reason else "owned")
-        if then is None or row.owner is None:
+        updated = transition(row, "not-owned" if self.reason else "owned")
+        if updated is None or row.owner is None:
             return None
         # Assignment clears the reason, so one that is already set explains why formatting failed.
-        then = replace(then, reason=self.reason or row.reason)
+        updated = replace(updated, reason=self.reason or row.reason)
         if self.reason:
             log_entry = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
         else:
             log_entry = entries.disk_online(row.name, row.volume, row.owner, row.epoch)
-        return WriteSet(puts=((disk_key(row.id), then.data()),), log_entries=(log_entry,))
+        return WriteSet(puts=((disk_key(row.id), updated.data()),), log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
-class TakeFormatted(InternalPlan):
+class RecordFormatted(InternalPlan):
     """Record that the disk was formatted and can be mounted.
 
     If `reason` is set, formatting failed and the disk returns to Available Storage.
@@ -113,7 +113,7 @@ class TakeFormatted(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        if row is None or not owned_at(row, self.incarnation, self.epoch) or row.owner is None:
+        if row is None or not is_owned_at(row, self.incarnation, self.epoch) or row.owner is None:
             return None
         if not row.format_as or row.format_as != self.label:
             return None
@@ -124,12 +124,12 @@ class TakeFormatted(InternalPlan):
             return None
         # The content is untouched, so the operator can retry (with force).
         log_entry = entries.disk_failed(row.name, row.volume, row.owner, self.reason)
-        kept = replace(as_available(row), reason=self.reason)
-        return WriteSet(puts=((disk_key(row.id), kept.data()),), log_entries=(log_entry,))
+        reverted = replace(as_available(row), reason=self.reason)
+        return WriteSet(puts=((disk_key(row.id), reverted.data()),), log_entries=(log_entry,))
 
 
 @dataclass(frozen=True, slots=True)
-class TakeReleased(InternalPlan):
+class RecordReleased(InternalPlan):
     """Record that the owner released the disk.
 
     After an unclean release it is fenced before reassignment.
@@ -144,21 +144,23 @@ class TakeReleased(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        if row is None or not owned_at(row, self.incarnation, self.epoch) or row.owner is None:
+        if row is None or not is_owned_at(row, self.incarnation, self.epoch) or row.owner is None:
             return None
         if row.leaving and row.state is DiskState.RELEASING:
-            return removed(row, cleared=self.is_clean)
-        free = moved(row, "released")
+            return removal_writes(row, cleared=self.is_clean)
+        free = transition(row, "released")
         if free is None:
             return None
         free = replace(free, reason=self.reason)
         log_entries = []
         if not self.is_clean:
-            free = fencing.marked_row(free, self.incarnation, self.generation)
+            free = fencing.mark_for_fencing(free, self.incarnation, self.generation)
             log_entries.append(entries.owner_gave_up(row.name, row.volume, row.owner, self.reason))
-        elif (next_one := given(core_state, free, frozenset())) is not None and next_one.owner:
-            log_entries.append(entries.disk_pending(row.name, next_one.owner, next_one.epoch))
-            free = next_one
+        elif (
+            reassigned := with_new_owner(core_state, free, frozenset())
+        ) is not None and reassigned.owner:
+            log_entries.append(entries.disk_pending(row.name, reassigned.owner, reassigned.epoch))
+            free = reassigned
         return WriteSet(
             read_set=(VIEW,),
             puts=((disk_key(row.id), free.data()),),
@@ -167,7 +169,7 @@ class TakeReleased(InternalPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class LoseOwner(InternalPlan):
+class RevokeOwner(InternalPlan):
     """Revoke ownership from an incarnation that left the committed view.
 
     Reassignment waits for the fence.
@@ -184,7 +186,7 @@ class LoseOwner(InternalPlan):
             row.owner, self.incarnation
         ):
             return None
-        free = moved(row, "lost")
+        free = transition(row, "lost")
         if free is None or row.owner is None:
             return None
         reason = f"its owner, node {row.owner}, was removed from the cluster"
@@ -195,15 +197,15 @@ class LoseOwner(InternalPlan):
         )
 
 
-def removed(row: DiskRow, cleared: bool) -> WriteSet:
+def removal_writes(row: DiskRow, cleared: bool) -> WriteSet:
     """Return the writes that replace the disk's row with a tombstone.
 
     Unless the owner `cleared` the keys, the tombstone keeps the registrants, so that they are
     fenced if the disk is added again.
     """
-    gone = DiskTombstone(row.id, row.epoch, () if cleared else row.registrants)
+    tombstone = DiskTombstone(row.id, row.epoch, () if cleared else row.registrants)
     return WriteSet(
-        puts=((disk_tombstone_key(row.id), gone.data()),),
+        puts=((disk_tombstone_key(row.id), tombstone.data()),),
         deletes=(disk_key(row.id),),
         log_entries=(entries.disk_removed(row.name),),
     )

@@ -8,8 +8,8 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries, quorum_disk
-from coordinator.storage.disks.owners import removed
-from coordinator.storage.disks.states import moved
+from coordinator.storage.disks.owners import removal_writes
+from coordinator.storage.disks.states import transition
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key, disk_tombstone_key
 from coordinator.store.rows import CLUSTER, vm_key
@@ -37,7 +37,7 @@ class AddDisk(RequestPlan):
         if self.disk in cache.disks:
             message = f"The disk is already in the cluster as {cache.disks[self.disk].name}."
             return Declined(409, "disk-exists", message)
-        if refusal := queries.why_elsewhere(core_state, self.disk):
+        if refusal := queries.check_not_in_other_cluster(core_state, self.disk):
             return refusal
         if quorum_disk.is_witness(core_state, self.disk):
             message = (
@@ -51,11 +51,11 @@ class AddDisk(RequestPlan):
             message = f"A cluster can have at most {DISKS_MAX} disks, and each needs a valid id."
             return Declined(409, "too-many-disks", message)
         row = queries.new_row(core_state, found)
-        gone = (disk_tombstone_key(self.disk),) if self.disk in cache.gone_disks else ()
+        tombstones = (disk_tombstone_key(self.disk),) if self.disk in cache.gone_disks else ()
         return WriteSet(
             read_set=(CLUSTER,),
             puts=((disk_key(row.id), row.data()),),
-            deletes=gone,
+            deletes=tombstones,
             log_entries=(entries.disk_added(row.name, row.size_bytes),),
         )
 
@@ -93,10 +93,10 @@ class RemoveDisk(RequestPlan):
         if row.role is not DiskRole.AVAILABLE:
             return not_available_storage(row)
         if row.state is DiskState.OFFLINE:
-            return removed(row, cleared=False)
-        leaving = moved(row, "move")
+            return removal_writes(row, cleared=False)
+        leaving = transition(row, "move")
         if leaving is None or row.owner is None:
-            return busy(row)
+            return disk_busy(row)
         leaving = replace(leaving, leaving=True)
         log_entry = entries.disk_moving(
             row.name, row.volume, row.owner, "it is being removed from the cluster"
@@ -117,7 +117,7 @@ class MoveDisk(RequestPlan):
     volumes_only: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined | None:
-        row = _wanted(core_state, self.disk, self.volumes_only)
+        row = _find_disk(core_state, self.disk, self.volumes_only)
         if isinstance(row, Declined):
             return row if self.request is not None else None
         if self.request is not None and queries.is_csv(row) and not self.volumes_only:
@@ -126,28 +126,30 @@ class MoveDisk(RequestPlan):
                 f"{row.volume}`."
             )
             return Declined(409, "use-csv", message)
-        if group_disks.is_private(row):
+        if group_disks.is_dedicated(row):
             return _moves_with_group(core_state, row) if self.request is not None else None
         target = self._target(core_state, row)
         if isinstance(target, Declined):
             return target if self.request is not None else None
-        leaving = moved(row, "move")
+        leaving = transition(row, "move")
         if leaving is None or row.owner is None:
-            return busy(row) if self.request is not None else None
-        why = (
+            return disk_busy(row) if self.request is not None else None
+        reason = (
             f"it is moving to node {target}"
             if self.request
             else f"node {row.owner} is handing it over"
         )
-        log_entry = entries.disk_moving(row.name, row.volume, row.owner, why)
+        log_entry = entries.disk_moving(row.name, row.volume, row.owner, reason)
         leaving = replace(leaving, move_to=target)
         return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
 
     def _target(self, state: CoreState, row: DiskRow) -> NodeName | Declined:
-        able = [node for _, _, node in queries.candidates(state, row, {row.owner or NodeName("")})]
+        eligible = [
+            node for _, _, node in queries.candidates(state, row, {row.owner or NodeName("")})
+        ]
         if self.node is None:
-            if able:
-                return able[0]
+            if eligible:
+                return eligible[0]
             message = f"No other node can own {row.name}: none is Up and has a path to it."
             return Declined(409, "no-other-owner", message)
         if self.node not in state.cache.nodes:
@@ -155,7 +157,7 @@ class MoveDisk(RequestPlan):
         if self.node == row.owner and row.is_served:
             message = f"Node {self.node} already owns {row.name}: choose another node."
             return Declined(409, "same-node", message)
-        if self.node not in able:
+        if self.node not in eligible:
             message = (
                 f"Node {self.node} cannot own {row.name} now: it must be Up, have a path to the "
                 "disk and be registered with it."
@@ -170,7 +172,7 @@ class MoveDisk(RequestPlan):
 
 
 @dataclass(frozen=True, slots=True)
-class Release(InternalPlan):
+class ResumeRemoval(InternalPlan):
     """Resume the removal of a disk whose owner died: the new owner releases it and clears the
     keys.
     """
@@ -179,7 +181,7 @@ class Release(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        leaving = None if row is None or not row.leaving else moved(row, "move")
+        leaving = None if row is None or not row.leaving else transition(row, "move")
         if leaving is None:
             return None
         return WriteSet(puts=((disk_key(leaving.id), leaving.data()),))
@@ -198,7 +200,7 @@ class SetMaintenance(RequestPlan):
     volumes_only: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _wanted(core_state, self.disk, self.volumes_only)
+        row = _find_disk(core_state, self.disk, self.volumes_only)
         if isinstance(row, Declined):
             return row
         if row.role is DiskRole.WITNESS:
@@ -220,19 +222,19 @@ class SetMaintenance(RequestPlan):
         return {"disk": self.disk, "maintenance": self.on}
 
 
-def _wanted(state: CoreState, word: str, volumes_only: bool) -> DiskRow | Declined:
-    row = queries.by_name(state, word)
+def _find_disk(state: CoreState, name: str, volumes_only: bool) -> DiskRow | Declined:
+    row = queries.by_name(state, name)
     if volumes_only:
         return (
-            row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, word)
+            row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, name)
         )
-    return queries.unknown_disk(state, word) if row is None else row
+    return queries.unknown_disk(state, name) if row is None else row
 
 
 def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:
     vm = group_disks.vm_of(state, row)
     if vm is None:
-        return busy(row)
+        return disk_busy(row)
     message = (
         f"{row.name} belongs to group {vm.name} and moves with it: move the group (`group move "
         f"{vm.name}`), or live migrate the VM."
@@ -241,7 +243,7 @@ def _moves_with_group(state: CoreState, row: DiskRow) -> Declined:
 
 
 def not_available_storage(row: DiskRow) -> Declined:
-    back = (
+    remedy = (
         f"first remove the shared volume {row.volume} (`csv remove {row.volume}`)"
         if row.role is DiskRole.CSV
         else "first delete the VM that it belongs to"
@@ -251,12 +253,12 @@ def not_available_storage(row: DiskRow) -> Declined:
         else "first remove whatever uses it"
     )
     message = (
-        f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: {back}."
+        f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: {remedy}."
     )
     return Declined(409, "not-available-storage", message)
 
 
-def busy(row: DiskRow) -> Declined:
+def disk_busy(row: DiskRow) -> Declined:
     message = (
         f"{row.name} is {row.state.value}: wait until it is Online"
         f"{f' ({row.reason})' if row.reason else ''}."

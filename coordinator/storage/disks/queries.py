@@ -24,19 +24,19 @@ EPOCH_MAX = 2**40
 # ---- lookup
 
 
-def by_name(state: CoreState, word: str) -> DiskRow | None:
+def by_name(state: CoreState, name: str) -> DiskRow | None:
     """Find a clustered disk by its name (case-insensitive), id or volume name."""
-    for row in ordered(state):
-        if word in (row.id, row.volume) or word.lower() == row.name.lower():
+    for row in sorted_disks(state):
+        if name in (row.id, row.volume) or name.lower() == row.name.lower():
             return row
     return None
 
 
 def volume_row(state: CoreState, volume: VolumeName) -> DiskRow | None:
-    return next((r for r in ordered(state) if r.volume and r.volume == volume), None)
+    return next((r for r in sorted_disks(state) if r.volume and r.volume == volume), None)
 
 
-def ordered(state: CoreState) -> list[DiskRow]:
+def sorted_disks(state: CoreState) -> list[DiskRow]:
     """Return all clustered disks, sorted by number."""
     return sorted(state.cache.disks.values(), key=lambda row: row.number)
 
@@ -49,21 +49,21 @@ def new_row(state: CoreState, found: DiskStatus, role: DiskRole = DiskRole.AVAIL
     taken = {row.number for row in state.cache.disks.values()}
     number = next(n for n in range(1, len(taken) + 2) if n not in taken)
     row = DiskRow(found.disk, number, found.size_bytes, role)
-    gone = state.cache.gone_disks.get(found.disk)
-    if gone is None:
+    tombstone = state.cache.gone_disks.get(found.disk)
+    if tombstone is None:
         return row
-    return replace(row, epoch=gone.epoch, registrants=gone.registrants)
+    return replace(row, epoch=tombstone.epoch, registrants=tombstone.registrants)
 
 
-def unknown_disk(state: CoreState, word: str) -> Declined:
-    known = [row.name for row in ordered(state)]
-    message = unknown_name_message("clustered disk", word, known, "name one that `disk list` shows")
+def unknown_disk(state: CoreState, name: str) -> Declined:
+    known = [row.name for row in sorted_disks(state)]
+    message = unknown_name_message("clustered disk", name, known, "name one that `disk list` shows")
     return Declined(404, "unknown-disk", message)
 
 
-def unknown_volume(state: CoreState, word: str) -> Declined:
-    known = [row.volume for row in ordered(state) if is_csv(row)]
-    message = unknown_name_message("shared volume", word, known, "name one that `csv show` lists")
+def unknown_volume(state: CoreState, name: str) -> Declined:
+    known = [row.volume for row in sorted_disks(state) if is_csv(row)]
+    message = unknown_name_message("shared volume", name, known, "name one that `csv show` lists")
     return Declined(404, "unknown-volume", message)
 
 
@@ -83,7 +83,7 @@ def status_of(agent: Agent | None, disk: DiskId) -> DiskStatus | None:
     return next((status for status in disks if status.disk == disk), None)
 
 
-def access_of(agent: Agent | None, disk: DiskId) -> VolumeStatus | None:
+def volume_status_of(agent: Agent | None, disk: DiskId) -> VolumeStatus | None:
     report = None if agent is None else agent.storage
     volumes = () if report is None else report.volumes
     return next((status for status in volumes if status.disk == disk), None)
@@ -97,18 +97,20 @@ def seen_by(state: CoreState, disk: DiskId) -> dict[NodeName, DiskStatus]:
 
 def available(state: CoreState) -> dict[DiskId, DiskStatus]:
     """Return the disks that all members see and that belong to no cluster."""
-    here = members(state)
-    if not here or any(agent.storage is None for agent in here):
+    agents = members(state)
+    if not agents or any(agent.storage is None for agent in agents):
         return {}
-    common = {status.disk: status for status in (here[0].storage.disks if here[0].storage else ())}
-    for agent in here[1:]:
+    common = {
+        status.disk: status for status in (agents[0].storage.disks if agents[0].storage else ())
+    }
+    for agent in agents[1:]:
         known = {status.disk for status in (agent.storage.disks if agent.storage else ())}
         common = {disk: status for disk, status in common.items() if disk in known}
     taken = state.cache.disks.keys() | state.neighbours.disks.keys()
     return {disk: common[disk] for disk in sorted(common.keys() - taken)}
 
 
-def why_elsewhere(state: CoreState, disk: DiskId) -> Declined | None:
+def check_not_in_other_cluster(state: CoreState, disk: DiskId) -> Declined | None:
     """Return a refusal if the disk belongs to another cluster, regardless of what nodes report."""
     if (cluster := state.neighbours.disks.get(disk)) is None:
         return None
@@ -116,23 +118,23 @@ def why_elsewhere(state: CoreState, disk: DiskId) -> Declined | None:
     return Declined(409, "disk-in-use", message)
 
 
-def epoch_seen(state: CoreState, row: DiskRow) -> Epoch:
+def highest_epoch(state: CoreState, row: DiskRow) -> Epoch:
     """Return the highest epoch in the disk's row, its tombstone or any reported superblock."""
-    gone = state.cache.gone_disks.get(row.id)
-    told = [status.epoch for status in seen_by(state, row.id).values()]
-    known = [row.epoch, Epoch(0) if gone is None else gone.epoch]
-    return Epoch(max(*known, *(epoch for epoch in told if epoch <= EPOCH_MAX), 0))
+    tombstone = state.cache.gone_disks.get(row.id)
+    reported = [status.epoch for status in seen_by(state, row.id).values()]
+    known = [row.epoch, Epoch(0) if tombstone is None else tombstone.epoch]
+    return Epoch(max(*known, *(epoch for epoch in reported if epoch <= EPOCH_MAX), 0))
 
 
 # ---- ownership
 
 
-def served_by(state: CoreState, incarnation: Incarnation) -> list[DiskRow]:
+def owned_by(state: CoreState, incarnation: Incarnation) -> list[DiskRow]:
     """Return the disks that `incarnation` owns."""
-    return [r for r in ordered(state) if r.is_served and r.owner_incarnation == incarnation]
+    return [r for r in sorted_disks(state) if r.is_served and r.owner_incarnation == incarnation]
 
 
-def reaches(agent: Agent, row: DiskRow) -> bool:
+def has_direct_access(agent: Agent, row: DiskRow) -> bool:
     """Return whether the agent has a path, a registered key and an acknowledged grant for the
     disk.
     """
@@ -153,7 +155,7 @@ def awaits_grants(state: CoreState, row: DiskRow) -> bool:
     for agent in members(state):
         status = status_of(agent, row.id)
         could = status is not None and status.paths_up > 0 and not status.is_lost
-        if could and not reaches(agent, row):
+        if could and not has_direct_access(agent, row):
             return True
     return False
 
@@ -167,22 +169,22 @@ def candidates(
     A candidate must have acknowledged the committed view, because an owner preempts the reservation
     of any node outside the view that it knows.
     """
-    shunned, found = set(avoid), []
+    excluded, found = set(avoid), []
     for agent in members(state):
         if state.committed_view is None or agent.acked < state.committed_view.number:
             continue
         node = state.cache.nodes.get(agent.node)
-        if node is None or agent.node in shunned or node.stopped:
+        if node is None or agent.node in excluded or node.stopped:
             continue
-        if not state.may_own(agent.node, agent.incarnation) or not reaches(agent, row):
+        if not state.may_own(agent.node, agent.incarnation) or not has_direct_access(agent, row):
             continue
         paused = state.node_state(agent.node) is NodeState.PAUSED
-        owned = [r for r in served_by(state, agent.incarnation) if r.id != row.id]
+        owned = [r for r in owned_by(state, agent.incarnation) if r.id != row.id]
         found.append((1000 * paused + len(owned), node.id, agent.node))
     return sorted(found)
 
 
-def must_leave(state: CoreState, row: DiskRow) -> bool:
+def needs_handover(state: CoreState, row: DiskRow) -> bool:
     """Return whether the owner is paused, drained or stopped and another node can take the disk.
 
     A VM's dedicated disk is excluded: it moves with the VM.
@@ -196,11 +198,11 @@ def must_leave(state: CoreState, row: DiskRow) -> bool:
     return bool(others) and (others[0][0] < 1000 or node.stopped)
 
 
-def holds_back(state: CoreState, incarnation: Incarnation) -> bool:
+def has_pending_handover(state: CoreState, incarnation: Incarnation) -> bool:
     """Return whether a departing node must wait because it still has a disk to hand over."""
     return any(
-        row.state is DiskState.RELEASING or must_leave(state, row)
-        for row in served_by(state, incarnation)
+        row.state is DiskState.RELEASING or needs_handover(state, row)
+        for row in owned_by(state, incarnation)
     )
 
 

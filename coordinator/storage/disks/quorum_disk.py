@@ -24,7 +24,7 @@ from protocol.disks import (
 )
 from protocol.names import NO_VOLUME, Epoch, Witness, WitnessKind
 
-NAMELESS = "Witness"
+DEFAULT_WITNESS_NAME = "Witness"
 """Name of a witness for which the operator gave none."""
 
 
@@ -32,28 +32,28 @@ def is_folder(path: str) -> bool:
     return path.startswith(("/", "\\\\"))
 
 
-def found(state: CoreState, witness: Witness) -> Witness | Declined:
+def resolve_witness(state: CoreState, witness: Witness) -> Witness | Declined:
     """Return `witness` with a disk name or id resolved to that disk's witness path."""
     path = witness.path
     if witness.kind is not WitnessKind.DISK or not path.strip() or is_folder(path):
         return witness
-    word = witness_disk(path) or DiskId(path)
-    row = queries.by_name(state, word)
-    if row is None and witness_disk(path) is None and word not in queries.available(state):
+    name_or_id = witness_disk(path) or DiskId(path)
+    row = queries.by_name(state, name_or_id)
+    if row is None and witness_disk(path) is None and name_or_id not in queries.available(state):
         message = (
             f"There is no disk {path!r} to use as a witness: name one that `disk list` shows, or "
             "give the full path of a folder."
         )
         return Declined(404, "unknown-disk", message)
-    disk = word if row is None else row.id
-    now = None if state.cache.view is None else state.cache.view.view.votes.witness
-    if now is not None and now.path == witness_path(disk):
-        return now  # already the witness, possibly under another name
-    name = row.name if row is not None and witness.name == NAMELESS else witness.name
+    disk = name_or_id if row is None else row.id
+    current = None if state.cache.view is None else state.cache.view.view.votes.witness
+    if current is not None and current.path == witness_path(disk):
+        return current  # already the witness, possibly under another name
+    name = row.name if row is not None and witness.name == DEFAULT_WITNESS_NAME else witness.name
     return replace(witness, name=name, path=witness_path(disk))
 
 
-def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
+def check_witness_disk(state: CoreState, witness: Witness) -> Declined | None:
     """Return a refusal if the disk cannot be the witness.
 
     Nodes that have not reported yet are ignored.
@@ -64,13 +64,13 @@ def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
     if witness.kind is not WitnessKind.DISK:
         message = f"{witness.path} is a disk: a file share witness needs the path of a folder."
         return Declined(422, "bad-witness", message)
-    if refusal := queries.why_elsewhere(state, disk):
+    if refusal := queries.check_not_in_other_cluster(state, disk):
         return refusal
     row, seen = state.cache.disks.get(disk), queries.seen_by(state, disk)
     name = disk if row is None else row.name
     if row is not None and row.role is DiskRole.WITNESS:
         return None
-    if row is not None and (refusal := _why_used(row)):
+    if row is not None and (refusal := _check_unused(row)):
         return refusal
     reported = [a for a in queries.members(state) if a.storage is not None]
     if missing := sorted(a.node for a in reported if a.node not in seen):
@@ -79,10 +79,12 @@ def why_unfit(state: CoreState, witness: Witness) -> Declined | None:
             "from all nodes (5957)."
         )
         return Declined(409, "disk-not-shared", message)
-    return next((no for s in seen.values() if (no := _why_content_unfit(name, s))), None)
+    return next(
+        (problem for s in seen.values() if (problem := _check_size_and_content(name, s))), None
+    )
 
 
-def _why_used(row: DiskRow) -> Declined | None:
+def _check_unused(row: DiskRow) -> Declined | None:
     if row.role is not DiskRole.AVAILABLE:
         message = (
             f"{row.name} is not in Available Storage (5965); its role is {row.role.value}: a "
@@ -98,7 +100,7 @@ def _why_used(row: DiskRow) -> Declined | None:
     return None
 
 
-def _why_content_unfit(name: str, status: DiskStatus) -> Declined | None:
+def _check_size_and_content(name: str, status: DiskStatus) -> Declined | None:
     if status.size_bytes < WITNESS_BYTES_MIN:
         message = (
             f"Disk {name} has {status.size_bytes} bytes, but a witness needs {WITNESS_BYTES_MIN}: "
@@ -114,7 +116,7 @@ def _why_content_unfit(name: str, status: DiskStatus) -> Declined | None:
     return None
 
 
-def named(state: CoreState) -> set[DiskId]:
+def witness_disks(state: CoreState) -> set[DiskId]:
     """Return the witness disks of the committed view and of the latest view."""
     views = [state.committed_view] if state.committed_view is not None else []
     if state.cache.view is not None:
@@ -125,7 +127,7 @@ def named(state: CoreState) -> set[DiskId]:
 
 
 def is_witness(state: CoreState, disk: DiskId) -> bool:
-    return disk in named(state)
+    return disk in witness_disks(state)
 
 
 def puts_for(
@@ -159,26 +161,26 @@ def is_released(state: CoreState) -> bool:
     Releasing a witness writes to it, which preempts whichever node holds the disk, so it must not
     be reused earlier.
     """
-    held, members = state.committed_view, queries.members(state)
-    if held is None or len(members) < len(held.members):
+    view, members = state.committed_view, queries.members(state)
+    if view is None or len(members) < len(view.members):
         return False
-    said = [agent.witness for agent in members if agent.witness is not None]
-    return not any(status.is_former or status.index < held.votes.index for status in said)
+    statuses = [agent.witness for agent in members if agent.witness is not None]
+    return not any(status.is_former or status.index < view.votes.index for status in statuses)
 
 
-def unsettled(state: CoreState) -> list[DiskId]:
+def disks_with_stale_role(state: CoreState) -> list[DiskId]:
     """Return the disks whose stored role disagrees with the vote configuration."""
-    wanted, rows = named(state), state.cache.disks
+    wanted, rows = witness_disks(state), state.cache.disks
     wrong = [
         row.id
-        for row in queries.ordered(state)
+        for row in queries.sorted_disks(state)
         if (row.role is DiskRole.WITNESS) != (row.id in wanted)
     ]
     return [*wrong, *(d for d in sorted(wanted) if d not in rows and queries.seen_by(state, d))]
 
 
 @dataclass(frozen=True, slots=True)
-class Settle(InternalPlan):
+class ReconcileWitnessRole(InternalPlan):
     """Bring a disk's role in line with the vote configuration.
 
     A witness disk gets a row as soon as a node sees it. It returns to Available Storage once a view
@@ -188,7 +190,7 @@ class Settle(InternalPlan):
     disk: DiskId
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        if self.disk not in unsettled(core_state):
+        if self.disk not in disks_with_stale_role(core_state):
             return None
         row = core_state.cache.disks.get(self.disk)
         if row is None:

@@ -7,14 +7,25 @@ from dataclasses import replace
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.reconciler import VmReconciler
 from coordinator.storage.disks import balance, fencing, queries, quorum_disk
-from coordinator.storage.disks.fence_override import Exempt
-from coordinator.storage.disks.node_sync import Pace, Telling, networks_for_csv, without_key
-from coordinator.storage.disks.owners import LoseOwner, Own, TakeFormatted, TakeOwned, TakeReleased
-from coordinator.storage.disks.plans import MoveDisk, Release
+from coordinator.storage.disks.fence_override import OverrideFence
+from coordinator.storage.disks.node_sync import (
+    NodeStorageSync,
+    ResendLimiter,
+    networks_for_csv,
+    without_key,
+)
+from coordinator.storage.disks.owners import (
+    AssignOwner,
+    RecordFormatted,
+    RecordOwned,
+    RecordReleased,
+    RevokeOwner,
+)
+from coordinator.storage.disks.plans import MoveDisk, ResumeRemoval
 from coordinator.storage.vm import group_disks
-from coordinator.storage.vm.delete_cleanup import Removals
-from coordinator.storage.vm.move_reconciler import MoveWatch
-from coordinator.storage.volumes.checks import AskCheck, Checks
+from coordinator.storage.vm.delete_cleanup import DeleteCleanup
+from coordinator.storage.vm.move_reconciler import StorageMoveReconciler
+from coordinator.storage.volumes.checks import RequestVolumeCheck, VolumeChecks
 from coordinator.storage.volumes.events import VolumeEvents
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.group_rows import MACHINE
@@ -42,255 +53,267 @@ from protocol.messages import (
 )
 from protocol.names import NO_VOLUME, Epoch, NodeName, VolumeName
 
-SHUNNED_S = 15.0
+OWNER_BACKOFF_S = 15.0
 """How long a node that failed to bring a disk online is excluded from owning it."""
 
-FENCER_S = 6.0
+FENCE_TIMEOUT_S = 6.0
 """How long to wait for a fence before also asking the next member."""
 
-SETTLING_S = 3.0
+FIRST_OWNER_DELAY_S = 3.0
 """How long to delay choosing a new disk's first owner while some nodes still await their grant."""
 
-STRANDED_S = 5.0
+STRANDED_TIMEOUT_S = 5.0
 """How long a VM waits for its dedicated disk on a node that cannot bring it online."""
 
 ROW_PREFIXES = ("disk/", "node/", "deleted/")
 
 
-class DiskWatch:
+class DiskReconciler:
     """Drives each disk towards the state in its row.
 
     Only timers and resend state are kept in memory.
     """
 
-    def __init__(self, context: CoreContext, tending: VmReconciler) -> None:
+    def __init__(self, context: CoreContext, vm_reconciler: VmReconciler) -> None:
         self._context = context
-        self._tending = tending
+        self._vm_reconciler = vm_reconciler
         self._events = VolumeEvents(context)
-        self._checks = Checks(context)
-        self.begin_anew()
+        self._checks = VolumeChecks(context)
+        self.reset()
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Discard all in-memory state on loss of leadership; it would be stale in a later term."""
-        self._telling = Telling(self._context)
-        self._removals = Removals(self._context)
-        self._moves = MoveWatch(self._context)
-        self._pace = Pace()
-        self._shunned: dict[DiskId, dict[NodeName, float]] = {}
-        self._new: dict[DiskId, float] = {}
-        self._fencing: dict[DiskId, float] = {}
-        self._stranded: dict[DiskId, float] = {}
+        self._node_sync = NodeStorageSync(self._context)
+        self._delete_cleanup = DeleteCleanup(self._context)
+        self._moves = StorageMoveReconciler(self._context)
+        self._resend = ResendLimiter()
+        self._backoff_until: dict[DiskId, dict[NodeName, float]] = {}
+        self._first_seen_at: dict[DiskId, float] = {}
+        self._fencing_since: dict[DiskId, float] = {}
+        self._stranded_since: dict[DiskId, float] = {}
         self._balanced_at = self._context.state.now
-        self._checks.give_up()
-        self._events.begin_anew()
+        self._checks.fail_pending()
+        self._events.reset()
 
     # ---- reconciliation
 
     def tick(self) -> None:
         """Run the periodic work. Called at each leader ping."""
         links = {agent.link for agent in self._context.state.agents}
-        self._telling.forget_links(links)
-        self._removals.forget_links(links)
+        self._node_sync.retain_links(links)
+        self._delete_cleanup.retain_links(links)
         self._moves.tick(links)
-        self._pace.keep(links)
+        self._resend.retain_links(links)
         self._checks.tick()
-        self.look()
+        self.reconcile()
         self._balance()
         self._events.tick()
 
     def _balance(self) -> None:
         state = self._context.state
-        if state.now - self._balanced_at < balance.PAUSE_S:
+        if state.now - self._balanced_at < balance.MOVE_INTERVAL_S:
             return
         if (move := balance.next_move(state)) is not None:
             self._balanced_at = state.now
             self._context.writer.put(move)
 
-    def look(self) -> None:
+    def reconcile(self) -> None:
         state = self._context.state
         if state.committed_view is None:
             return
-        for disk in quorum_disk.unsettled(state):
-            self._context.writer.put(quorum_disk.Settle(disk))
-        if not (state.cache.disks or _somebody_uses(state)):
+        for disk in quorum_disk.disks_with_stale_role(state):
+            self._context.writer.put(quorum_disk.ReconcileWitnessRole(disk))
+        if not (state.cache.disks or _any_node_uses_storage(state)):
             return
-        for row in queries.ordered(state):
-            self._tend(row)
+        for row in queries.sorted_disks(state):
+            self._reconcile_disk(row)
         networks = networks_for_csv(state)
         for agent in queries.members(state):
-            self._telling.tell(agent, networks)
+            self._node_sync.sync(agent, networks)
 
-    def written(self, plan: Plan, write_set: WriteSet) -> None:
+    def on_commit(self, plan: Plan, write_set: WriteSet) -> None:
         """React to a committed transaction that may affect disks."""
         rows = self._context.state.cache.disks.values()
         keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
         # VM rows matter only in two cases: maintenance starts when the last VM has stopped, and a
         # dedicated disk follows its VM.
-        heeds_vms = any(r.maintenance or group_disks.is_private(r) for r in rows)
-        kinds = (*ROW_PREFIXES, "vm/") if heeds_vms else ROW_PREFIXES
+        depends_on_vms = any(r.maintenance or group_disks.is_dedicated(r) for r in rows)
+        kinds = (*ROW_PREFIXES, "vm/") if depends_on_vms else ROW_PREFIXES
         if rows and any(key == VIEW or key.startswith(kinds) for key in keys):
-            self.look()
-        self._moves.written(plan)
-        if isinstance(plan, AskCheck):
+            self.reconcile()
+        self._moves.on_commit(plan)
+        if isinstance(plan, RequestVolumeCheck):
             self._checks.begin(plan.request, plan.volume)
-        if isinstance(plan, fencing.TakeFenced | TakeOwned | Exempt):
+        if isinstance(plan, fencing.RecordFence | RecordOwned | OverrideFence):
             row = queries.by_name(self._context.state, plan.disk)
-            self._wake(NO_VOLUME if row is None else row.volume)
+            self._reconcile_waiting_vms(NO_VOLUME if row is None else row.volume)
 
-    def _wake(self, volume: VolumeName) -> None:
+    def _reconcile_waiting_vms(self, volume: VolumeName) -> None:
         """Reconcile the VMs that may have been waiting for the volume."""
         state = self._context.state
         for vm in queries.users_of(state, volume):
             row = state.cache.vms[vm]
             if row.on and (not row.live or group_disks.rows_of(state, row.spec)):
-                self._tending.reconcile(row)
+                self._vm_reconciler.reconcile(row)
 
     # ---- per-disk reconciliation
 
-    def _tend(self, row: DiskRow) -> None:
+    def _reconcile_disk(self, row: DiskRow) -> None:
         if row.role is DiskRole.WITNESS:
             return  # no owner; the quorum code decides who holds it
         state, writer = self._context.state, self._context.writer
-        if group_disks.is_private(row):
-            self._look_for_stranded(row)
-        if lives := fencing.order_for(state, row):
-            self._fence(row, lives)
+        if group_disks.is_dedicated(row):
+            self._fail_stranded_vm(row)
+        if targets := fencing.fence_targets(state, row):
+            self._fence(row, targets)
         else:
-            self._fencing.pop(row.id, None)
+            self._fencing_since.pop(row.id, None)
         if not row.is_served:
-            if not lives:
-                self._give(row)
+            if not targets:
+                self._assign_owner(row)
             return
         if not state.in_committed_view(row.owner, row.owner_incarnation):
             assert row.owner_incarnation is not None, row.id
-            writer.put(LoseOwner(row.id, row.owner_incarnation))
+            writer.put(RevokeOwner(row.id, row.owner_incarnation))
             return
         agent = state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if agent is None:
             return
-        self._removals.tell(agent, row)
+        self._delete_cleanup.request_removals(agent, row)
         match row.state:
             case DiskState.PENDING:
-                self._order_owner(agent, row)
-            case DiskState.RELEASING if row.leaving and lives:
+                self._send_own_or_format(agent, row)
+            case DiskState.RELEASING if row.leaving and targets:
                 pass  # fence first: clearing the keys would not abort outstanding I/O
             case DiskState.RELEASING:
-                head = self._context.cluster, state.term, agent.incarnation
-                self._say(agent, row, ReleaseDisk(*head, row.id, row.epoch, row.leaving))
+                header = self._context.cluster, state.term, agent.incarnation
+                self._send_to_owner(
+                    agent, row, ReleaseDisk(*header, row.id, row.epoch, row.leaving)
+                )
             case DiskState.ONLINE if row.leaving:
-                writer.put(Release(row.id))
-            case DiskState.ONLINE if queries.must_leave(state, row):
+                writer.put(ResumeRemoval(row.id))
+            case DiskState.ONLINE if queries.needs_handover(state, row):
                 writer.put(MoveDisk(None, row.id))
-            case DiskState.ONLINE if group_disks.follows(state, row) is not None:
-                writer.put(group_disks.Follow(row.id))
-            case DiskState.ONLINE if group_disks.is_spare(state, row):
-                writer.put(group_disks.GiveBack(row.id))
-            case DiskState.ONLINE if not self._pace.has_said((agent.link, "own", row.id)):
+            case DiskState.ONLINE if group_disks.move_target(state, row) is not None:
+                writer.put(group_disks.FollowVm(row.id))
+            case DiskState.ONLINE if group_disks.is_unused(state, row):
+                writer.put(group_disks.ReturnToAvailable(row.id))
+            case DiskState.ONLINE if not self._resend.has_sent((agent.link, "own", row.id)):
                 # Resend on a new link: a deposed leader may have had the disk released.
-                self._order_owner(agent, row)
+                self._send_own_or_format(agent, row)
 
-    def _fence(self, row: DiskRow, lives: tuple[FenceTarget, ...]) -> None:
+    def _fence(self, row: DiskRow, targets: tuple[FenceTarget, ...]) -> None:
         now = self._context.state.now
-        since = self._fencing.setdefault(row.id, now)
-        agent = fencing.fencer(self._context.state, row, lives, int((now - since) / FENCER_S))
+        since = self._fencing_since.setdefault(row.id, now)
+        agent = fencing.choose_fencer(
+            self._context.state, row, targets, int((now - since) / FENCE_TIMEOUT_S)
+        )
         if agent is None:
             return
-        head = self._context.cluster, self._context.state.term, agent.incarnation
-        message = FenceDisk(*head, row.id, lives)
-        if self._pace.may_say((agent.link, "fence", row.id), message, now):
+        header = self._context.cluster, self._context.state.term, agent.incarnation
+        message = FenceDisk(*header, row.id, targets)
+        if self._resend.should_send((agent.link, "fence", row.id), message, now):
             self._context.send(agent, message)
 
-    def _give(self, row: DiskRow) -> None:
+    def _assign_owner(self, row: DiskRow) -> None:
         state, now = self._context.state, self._context.state.now
-        since = self._new.setdefault(row.id, now)
-        if not row.epoch and now - since < SETTLING_S and queries.awaits_grants(state, row):
+        since = self._first_seen_at.setdefault(row.id, now)
+        if (
+            not row.epoch
+            and now - since < FIRST_OWNER_DELAY_S
+            and queries.awaits_grants(state, row)
+        ):
             return
-        shunned = self._shunned.get(row.id, {})
-        avoid = frozenset(node for node, until in shunned.items() if until > now)
+        excluded = self._backoff_until.get(row.id, {})
+        avoid = frozenset(node for node, until in excluded.items() if until > now)
         if queries.candidates(state, row, avoid):
-            self._context.writer.put(Own(row.id, avoid))
+            self._context.writer.put(AssignOwner(row.id, avoid))
 
-    def _look_for_stranded(self, row: DiskRow) -> None:
+    def _fail_stranded_vm(self, row: DiskRow) -> None:
         """Fail a VM whose node cannot bring its dedicated disk online, so that it can fail over."""
         now = self._context.state.now
-        shunned = {n for n, until in self._shunned.get(row.id, {}).items() if until > now}
-        vm = group_disks.stranded(self._context.state, row, shunned)
+        excluded = {n for n, until in self._backoff_until.get(row.id, {}).items() if until > now}
+        vm = group_disks.stranded_vm(self._context.state, row, excluded)
         if vm is None:
-            self._stranded.pop(row.id, None)
-        elif now - self._stranded.setdefault(row.id, now) >= STRANDED_S:
-            del self._stranded[row.id]
+            self._stranded_since.pop(row.id, None)
+        elif now - self._stranded_since.setdefault(row.id, now) >= STRANDED_TIMEOUT_S:
+            del self._stranded_since[row.id]
             why = f"{row.name} cannot come online on node {vm.owner}"
-            self._tending.fail(vm.name, MACHINE, f"{why}: {row.reason}" if row.reason else why)
+            self._vm_reconciler.fail(
+                vm.name, MACHINE, f"{why}: {row.reason}" if row.reason else why
+            )
 
-    def _order_owner(self, agent: Agent, row: DiskRow) -> None:
-        head = self._context.cluster, self._context.state.term, agent.incarnation
+    def _send_own_or_format(self, agent: Agent, row: DiskRow) -> None:
+        header = self._context.cluster, self._context.state.term, agent.incarnation
         message: OwnDisk | FormatDisk
         if row.format_as:
-            message = FormatDisk(*head, row.id, row.epoch, row.format_as, row.overwrite)
+            message = FormatDisk(*header, row.id, row.epoch, row.format_as, row.overwrite)
         else:
             mode = queries.mode_of(self._context.state, row)
-            message = OwnDisk(*head, row.id, row.epoch, row.role, row.volume, mode)
-        self._say(agent, row, message)
+            message = OwnDisk(*header, row.id, row.epoch, row.role, row.volume, mode)
+        self._send_to_owner(agent, row, message)
 
-    def _say(self, agent: Agent, row: DiskRow, message: OwnDisk | FormatDisk | ReleaseDisk) -> None:
-        if self._pace.may_say((agent.link, "own", row.id), message, self._context.state.now):
+    def _send_to_owner(
+        self, agent: Agent, row: DiskRow, message: OwnDisk | FormatDisk | ReleaseDisk
+    ) -> None:
+        if self._resend.should_send((agent.link, "own", row.id), message, self._context.state.now):
             self._context.send(agent, message)
 
     # ---- agent reports
 
-    def told(self, agent: Agent, said: StorageReport) -> None:
+    def on_storage_report(self, agent: Agent, report: StorageReport) -> None:
         writer = self._context.writer
-        match said:
+        match report:
             case DiskReport():
-                self._reported(agent, said)
-            case DiskFenced(disk=disk, lives=lives, reason=reason):
+                self._on_disk_report(agent, report)
+            case DiskFenced(disk=disk, targets=targets, reason=reason):
                 if not reason:
-                    writer.put(fencing.TakeFenced(disk, lives), urgent=True)
+                    writer.put(fencing.RecordFence(disk, targets), urgent=True)
             case DiskOwned(disk=disk, epoch=epoch, reason=reason):
-                self._failed(agent, disk, epoch, reason)
-                writer.put(TakeOwned(disk, agent.incarnation, epoch, reason), urgent=True)
+                self._back_off_if_failed(agent, disk, epoch, reason)
+                writer.put(RecordOwned(disk, agent.incarnation, epoch, reason), urgent=True)
             case DiskFormatted(disk=disk, epoch=epoch, label=label, reason=reason):
-                self._failed(agent, disk, epoch, reason)
-                writer.put(TakeFormatted(disk, agent.incarnation, epoch, label, reason))
+                self._back_off_if_failed(agent, disk, epoch, reason)
+                writer.put(RecordFormatted(disk, agent.incarnation, epoch, label, reason))
             case DiskReleased():
-                self._released(agent, said)
+                self._on_released(agent, report)
             case DiskLost(disk=disk, reason=reason):
-                self._lost(agent, disk, reason)
+                self._on_lost(agent, disk, reason)
             case VolumeChecked():
-                self._checks.checked(said)
+                self._checks.on_checked(report)
             case FilesRemoved():
-                self._removals.told(agent, said)
-                self._moves.removed(agent, said)
+                self._delete_cleanup.on_files_removed(agent, report)
+                self._moves.on_files_removed(agent, report)
             case RequestRefused():
-                self._events.refused(agent, said)
+                self._events.on_request_refused(agent, report)
 
-    def moved(self, agent: Agent, said: MoveReport) -> None:
-        self._moves.told(agent, said)
+    def on_move_report(self, agent: Agent, report: MoveReport) -> None:
+        self._moves.on_move_report(agent, report)
 
-    def _reported(self, agent: Agent, said: DiskReport) -> None:
-        before, agent.storage = agent.storage, said
-        if before == said:
+    def _on_disk_report(self, agent: Agent, report: DiskReport) -> None:
+        before, agent.storage = agent.storage, report
+        if before == report:
             return
-        self.look()
-        for access in said.volumes:
-            self._wake(access.volume)
+        self.reconcile()
+        for access in report.volumes:
+            self._reconcile_waiting_vms(access.volume)
 
-    def _failed(self, agent: Agent, disk: DiskId, epoch: Epoch, reason: str) -> None:
+    def _back_off_if_failed(self, agent: Agent, disk: DiskId, epoch: Epoch, reason: str) -> None:
         row = self._context.state.cache.disks.get(disk)
         if reason and row is not None and row.epoch == epoch:
-            until = self._context.state.now + SHUNNED_S
-            self._shunned.setdefault(disk, {})[agent.node] = until
+            until = self._context.state.now + OWNER_BACKOFF_S
+            self._backoff_until.setdefault(disk, {})[agent.node] = until
 
-    def _released(self, agent: Agent, said: DiskReleased) -> None:
-        if not said.is_clean:
-            self._drop_key(agent, said.disk)
-        generation = min(max(said.generation, 1), GENERATION_LAST)
-        plan = TakeReleased(
-            said.disk, agent.incarnation, said.epoch, said.is_clean, generation, said.reason
+    def _on_released(self, agent: Agent, report: DiskReleased) -> None:
+        if not report.is_clean:
+            self._drop_key(agent, report.disk)
+        generation = min(max(report.generation, 1), GENERATION_LAST)
+        plan = RecordReleased(
+            report.disk, agent.incarnation, report.epoch, report.is_clean, generation, report.reason
         )
         self._context.writer.put(plan, urgent=True)
 
-    def _lost(self, agent: Agent, disk: DiskId, reason: str) -> None:
+    def _on_lost(self, agent: Agent, disk: DiskId, reason: str) -> None:
         """Handle an agent's report that the target rejected its key: fence it, revoke the disk and
         fail its VMs there.
         """
@@ -298,24 +321,26 @@ class DiskWatch:
         self._drop_key(agent, disk)
         if row is None:
             return
-        self._events.lost(row, agent, reason)
-        self._context.writer.put(fencing.Banish(disk, agent.incarnation), urgent=True)
+        self._events.on_reservation_lost(row, agent, reason)
+        self._context.writer.put(fencing.MarkForFencing(disk, agent.incarnation), urgent=True)
         if row.is_served and row.owner_incarnation == agent.incarnation:
-            plan = TakeReleased(disk, agent.incarnation, row.epoch, False, GENERATION_LAST, reason)
+            plan = RecordReleased(
+                disk, agent.incarnation, row.epoch, False, GENERATION_LAST, reason
+            )
             self._context.writer.put(plan)
         for vm in queries.users_of(self._context.state, row.volume):
             vm_row = self._context.state.cache.vms[vm]
             if vm_row.live and vm_row.owner_incarnation == agent.incarnation:
-                self._tending.fail(vm, MACHINE, reason)
+                self._vm_reconciler.fail(vm, MACHINE, reason)
 
     def _drop_key(self, agent: Agent, disk: DiskId) -> None:
         report = agent.storage
         if report is not None:
-            kept = tuple(without_key(status, disk) for status in report.disks)
-            agent.storage = replace(report, disks=kept)
+            statuses = tuple(without_key(status, disk) for status in report.disks)
+            agent.storage = replace(report, disks=statuses)
 
 
-def _somebody_uses(state: CoreState) -> bool:
+def _any_node_uses_storage(state: CoreState) -> bool:
     """Return whether any node still reports a volume or a key."""
     return any(
         agent.storage is not None

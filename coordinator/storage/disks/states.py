@@ -6,7 +6,7 @@ from coordinator.store.disk_rows import DiskRow, DiskState
 from protocol.disks import DiskRole
 from protocol.names import NO_VOLUME, Epoch, Incarnation
 
-MOVES = {
+TRANSITIONS = {
     (DiskState.OFFLINE, "give"): DiskState.PENDING,
     (DiskState.PENDING, "owned"): DiskState.ONLINE,
     (DiskState.PENDING, "not-owned"): DiskState.OFFLINE,
@@ -23,9 +23,9 @@ MOVES = {
 """Maps (state, event) to the next state. Other combinations are ignored."""
 
 
-def moved(row: DiskRow, event: str) -> DiskRow | None:
+def transition(row: DiskRow, event: str) -> DiskRow | None:
     """Return `row` in its next state, or None if `event` is not valid in its current state."""
-    state = MOVES.get((row.state, event))
+    state = TRANSITIONS.get((row.state, event))
     return None if state is None else replace(row, state=state)
 
 
@@ -42,7 +42,7 @@ def as_available(row: DiskRow) -> DiskRow:
     )
 
 
-def owned_at(row: DiskRow | None, incarnation: Incarnation, epoch: Epoch) -> bool:
+def is_owned_at(row: DiskRow | None, incarnation: Incarnation, epoch: Epoch) -> bool:
     """Return whether `incarnation` owns the disk at exactly `epoch`."""
     return (
         row is not None

@@ -12,8 +12,8 @@ from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.disks.node_sync import Pace
-from coordinator.storage.disks.states import owned_at
+from coordinator.storage.disks.node_sync import ResendLimiter
+from coordinator.storage.disks.states import is_owned_at
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.context import CoreContext
@@ -23,7 +23,7 @@ from protocol.disks import DiskId
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
 
-ORDERS_MAX = 32
+CONCURRENT_REMOVALS_MAX = 32
 """Maximum number of VMs per disk whose files are being removed at once."""
 
 
@@ -36,13 +36,13 @@ def disks_of(state: CoreState, spec: VmSpec) -> tuple[DiskId, ...]:
     return tuple(row.id for row in rows if row is not None and queries.has_files(row))
 
 
-def left_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
+def deleted_vms_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
     """Return the deleted VMs that still have files on the disk, sorted by name."""
-    found = (gone for gone in state.cache.deleted.values() if disk in gone.files)
-    return sorted(found, key=lambda gone: gone.name)
+    found = (deleted for deleted in state.cache.deleted.values() if disk in deleted.files)
+    return sorted(found, key=lambda deleted: deleted.name)
 
 
-def check_gone(state: CoreState, earlier: DeletedRow) -> Declined | None:
+def check_name_reusable(state: CoreState, earlier: DeletedRow) -> Declined | None:
     """Return a refusal if a deleted VM's name cannot be reused yet.
 
     Disks that are no longer volumes are ignored.
@@ -58,23 +58,23 @@ def check_gone(state: CoreState, earlier: DeletedRow) -> Declined | None:
     return Declined(409, "files-remain", message)
 
 
-def check_none_left(state: CoreState, row: DiskRow) -> Declined | None:
+def check_no_pending_removals(state: CoreState, row: DiskRow) -> Declined | None:
     """Return a refusal if files of deleted VMs are still being removed from the volume.
 
     If no node sees the disk, they cannot be removed and are left on it.
     """
-    left = [gone.name for gone in left_on(state, row.id)]
-    if not left or not queries.seen_by(state, row.id):
+    remaining = [deleted.name for deleted in deleted_vms_on(state, row.id)]
+    if not remaining or not queries.seen_by(state, row.id):
         return None
     message = (
-        f"Files of deleted VMs ({', '.join(left)}) are still being removed from {row.volume}: wait"
-        " until they are gone."
+        f"Files of deleted VMs ({', '.join(remaining)}) are still being removed from "
+        f"{row.volume}: wait until they are gone."
     )
     return Declined(409, "files-remain", message)
 
 
 @dataclass(frozen=True, slots=True)
-class TakeFilesRemoved(InternalPlan):
+class RecordFilesRemoved(InternalPlan):
     """Record that the owner removed the VM's files from the disk, or found none."""
 
     disk: DiskId
@@ -84,39 +84,41 @@ class TakeFilesRemoved(InternalPlan):
     epoch: Epoch
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        gone, row = core_state.cache.deleted.get(self.vm), core_state.cache.disks.get(self.disk)
-        if gone is None or gone.epoch != self.vm_epoch or self.disk not in gone.files:
+        deleted, row = core_state.cache.deleted.get(self.vm), core_state.cache.disks.get(self.disk)
+        if deleted is None or deleted.epoch != self.vm_epoch or self.disk not in deleted.files:
             return None
-        if row is None or not owned_at(row, self.owner, self.epoch):
+        if row is None or not is_owned_at(row, self.owner, self.epoch):
             return None
-        left = replace(gone, files=tuple(disk for disk in gone.files if disk != self.disk))
+        remaining = replace(
+            deleted, files=tuple(disk for disk in deleted.files if disk != self.disk)
+        )
         log_entry = entries.files_removed(self.vm, row.volume)
-        return WriteSet(puts=((deleted_key(self.vm), left.data()),), log_entries=(log_entry,))
+        return WriteSet(puts=((deleted_key(self.vm), remaining.data()),), log_entries=(log_entry,))
 
 
-class Removals:
+class DeleteCleanup:
     """Sends the removal requests. Only resend state is kept in memory."""
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._pace = Pace()
+        self._resend = ResendLimiter()
 
-    def forget_links(self, links: set[LinkId]) -> None:
-        self._pace.keep(links)
+    def retain_links(self, links: set[LinkId]) -> None:
+        self._resend.retain_links(links)
 
-    def tell(self, owner: Agent, row: DiskRow) -> None:
+    def request_removals(self, owner: Agent, row: DiskRow) -> None:
         """Ask the volume's owner to remove the files of deleted VMs."""
         state = self._context.state
         if row.state is not DiskState.ONLINE or not queries.has_files(row) or row.maintenance:
             return
-        head = self._context.cluster, state.term, owner.incarnation
-        for gone in left_on(state, row.id)[:ORDERS_MAX]:
-            order = RemoveFiles(*head, row.id, row.epoch, gone.name, gone.epoch)
-            if self._pace.may_say((owner.link, row.id, gone.name), order, state.now):
-                self._context.send(owner, order)
+        header = self._context.cluster, state.term, owner.incarnation
+        for deleted in deleted_vms_on(state, row.id)[:CONCURRENT_REMOVALS_MAX]:
+            request = RemoveFiles(*header, row.id, row.epoch, deleted.name, deleted.epoch)
+            if self._resend.should_send((owner.link, row.id, deleted.name), request, state.now):
+                self._context.send(owner, request)
 
-    def told(self, agent: Agent, said: FilesRemoved) -> None:
+    def on_files_removed(self, agent: Agent, report: FilesRemoved) -> None:
         """Record a successful removal. A failed one, which has a reason, is retried."""
-        if not said.reason:
-            done = said.disk, said.vm, said.vm_epoch, agent.incarnation, said.epoch
-            self._context.writer.put(TakeFilesRemoved(*done))
+        if not report.reason:
+            done = report.disk, report.vm, report.vm_epoch, agent.incarnation, report.epoch
+            self._context.writer.put(RecordFilesRemoved(*done))

@@ -18,7 +18,7 @@ PATH = re.compile(r"[A-Za-z0-9_.-]{1,64}(/[A-Za-z0-9_.-]{1,64}){0,7}")
 PATH_CHARS_MAX = 255
 
 
-def check_place(body: CreateVm) -> Declined | None:
+def check_location(body: CreateVm) -> Declined | None:
     """Return a refusal if the request combines storage locations that exclude each other."""
     on_volume = bool(body.spec.home)
     if body.local and (body.spec.disks or on_volume):
@@ -38,15 +38,15 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
         if row is None or not queries.is_csv(row):
-            known = [r.volume for r in queries.ordered(state) if queries.is_csv(r)]
-            there = f"name one of {', '.join(known)}" if known else "add one first (`csv add`)"
-            message = f"There is no shared volume {volume!r} (5945): {there}."
+            known = [r.volume for r in queries.sorted_disks(state) if queries.is_csv(r)]
+            remedy = f"name one of {', '.join(known)}" if known else "add one first (`csv add`)"
+            message = f"There is no shared volume {volume!r} (5945): {remedy}."
             return Declined(404, "unknown-volume", message)
     if refusal := check_files(state, vm, spec):
         return refusal
-    if refusal := move_cleanup.check_none(state, vm, spec):
+    if refusal := move_cleanup.check_no_orphans(state, vm, spec):
         return refusal
-    return _too_large(state, spec) or (_check_start(state, spec) if start else None)
+    return _check_capacity(state, spec) or (_check_start(state, spec) if start else None)
 
 
 def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
@@ -55,8 +55,8 @@ def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
     """
     for disk in spec.disks:
         parts = disk.path.split("/")
-        proper = PATH.fullmatch(disk.path) and len(disk.path) <= PATH_CHARS_MAX
-        if not proper or any(part in (".", "..") for part in parts):
+        is_valid = PATH.fullmatch(disk.path) and len(disk.path) <= PATH_CHARS_MAX
+        if not is_valid or any(part in (".", "..") for part in parts):
             message = (
                 f"Invalid path {disk.path[:80]!r} (5950): use a relative path such as "
                 "sql01/disk1.vhd, made of letters, digits, hyphens, underscores and dots."
@@ -68,13 +68,13 @@ def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
                 f"of {SECTOR_BYTES}, up to {DISK_BYTES_MAX}."
             )
             return Declined(422, "bad-disk-size", message)
-        if owner := _taken(state, vm, disk.volume, disk.path):
+        if owner := _vm_using_path(state, vm, disk.volume, disk.path):
             message = f"{disk.volume}/{disk.path} belongs to VM {owner}: choose another path."
             return Declined(409, "file-exists", message)
     return None
 
 
-def _too_large(state: CoreState, spec: VmSpec) -> Declined | None:
+def _check_capacity(state: CoreState, spec: VmSpec) -> Declined | None:
     """Return a refusal if the disks exceed a volume's total size.
 
     Free space is checked when the files are created.
@@ -84,18 +84,18 @@ def _too_large(state: CoreState, spec: VmSpec) -> Declined | None:
         owner = (
             None if row is None else state.agents.by_incarnation(row.owner, row.owner_incarnation)
         )
-        seen = None if row is None else queries.access_of(owner, row.id)
-        wanted = sum(disk.size_bytes for disk in spec.disks if disk.volume == volume)
-        if seen is not None and 0 < seen.size_bytes < wanted:
+        status = None if row is None else queries.volume_status_of(owner, row.id)
+        needed = sum(disk.size_bytes for disk in spec.disks if disk.volume == volume)
+        if status is not None and 0 < status.size_bytes < needed:
             message = (
-                f"The VM needs {wanted} bytes on {volume}, whose total size is {seen.size_bytes}: "
-                "make its disks smaller, or name a larger volume."
+                f"The VM needs {needed} bytes on {volume}, whose total size is "
+                f"{status.size_bytes}: make its disks smaller, or name a larger volume."
             )
             return Declined(409, "volume-too-small", message)
     return None
 
 
-def _taken(state: CoreState, vm: VmName, volume: str, path: str) -> str:
+def _vm_using_path(state: CoreState, vm: VmName, volume: str, path: str) -> str:
     for row in state.cache.vms.values():
         if row.name != vm and any((d.volume, d.path) == (volume, path) for d in row.spec.disks):
             return row.name
@@ -103,22 +103,22 @@ def _taken(state: CoreState, vm: VmName, volume: str, path: str) -> str:
 
 
 def _check_start(state: CoreState, spec: VmSpec) -> Declined | None:
-    if why := requirements.why_waits(state, spec):
-        message = f"The VM cannot be started now: {why}. Wait, or create it with --off."
+    if reason := requirements.start_blocker(state, spec):
+        message = f"The VM cannot be started now: {reason}. Wait, or create it with --off."
         return Declined(409, "volume-offline", message)
     return None
 
 
-def without_volumes(state: CoreState, spec: VmSpec) -> set[NodeName]:
+def nodes_without_access(state: CoreState, spec: VmSpec) -> set[NodeName]:
     """Return the nodes that cannot access all of the VM's volumes."""
     if not spec.volumes:
         return set()
-    return {node for node in state.cache.nodes if not requirements.is_reached(state, node, spec)}
+    return {node for node in state.cache.nodes if not requirements.has_access(state, node, spec)}
 
 
-def check_reached(state: CoreState, node: NodeName, spec: VmSpec) -> Declined | None:
+def check_node_access(state: CoreState, node: NodeName, spec: VmSpec) -> Declined | None:
     """Return a refusal if `node` cannot access the VM's files."""
-    if not spec.volumes or requirements.is_reached(state, node, spec):
+    if not spec.volumes or requirements.has_access(state, node, spec):
         return None
     message = (
         f"Node {node} cannot access {', '.join(spec.volumes)} (5142), where the VM has files: "

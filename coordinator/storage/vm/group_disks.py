@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.disks.states import as_available, moved
+from coordinator.storage.disks.states import as_available, transition
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import CoreState
@@ -19,18 +19,18 @@ from protocol.disks import DiskId, DiskRole, VolumeAccess
 from protocol.names import AttemptId, Decision, NodeName, VmSpec
 
 
-def is_private(row: DiskRow) -> bool:
+def is_dedicated(row: DiskRow) -> bool:
     return row.role is DiskRole.VM and bool(row.volume)
 
 
 def rows_of(state: CoreState, spec: VmSpec) -> list[DiskRow]:
     """Return the dedicated disks of the VM's group."""
-    found = (queries.volume_row(state, volume) for volume in spec.volumes)
-    return [row for row in found if row is not None and is_private(row)]
+    candidates = (queries.volume_row(state, volume) for volume in spec.volumes)
+    return [row for row in candidates if row is not None and is_dedicated(row)]
 
 
 def vm_of(state: CoreState, row: DiskRow) -> VmRow | None:
-    if not is_private(row):
+    if not is_dedicated(row):
         return None
     return next((vm for vm in state.cache.vms.values() if row.volume in vm.spec.volumes), None)
 
@@ -41,7 +41,7 @@ def open_attempt(state: CoreState, vm: VmRow) -> AttemptRow | None:
     return attempt if attempt is not None and attempt.decision is Decision.OPEN else None
 
 
-def place(state: CoreState, row: DiskRow, found: list[NodeName]) -> NodeName | None:
+def choose_owner(state: CoreState, row: DiskRow, candidates: list[NodeName]) -> NodeName | None:
     """Choose the disk's owner among the candidates, normally the VM's node. Return None if it must
     wait.
 
@@ -50,80 +50,82 @@ def place(state: CoreState, row: DiskRow, found: list[NodeName]) -> NodeName | N
     """
     vm = vm_of(state, row)
     if vm is None:
-        return _resting(row, row.owner, found)
+        return _choose_idle_owner(row, row.owner, candidates)
     attempt = open_attempt(state, vm)
-    if attempt is not None and attempt.target is not None and _handed_over(row, attempt):
-        return attempt.target if attempt.target in found else None
+    if attempt is not None and attempt.target is not None and _is_handed_over(row, attempt):
+        return attempt.target if attempt.target in candidates else None
     if vm.live:
-        return vm.owner if vm.owner in found else None
+        return vm.owner if vm.owner in candidates else None
     if vm.on and not vm.failed:
         return None  # wait for the VM's placement
-    return _resting(row, vm.owner, found)
+    return _choose_idle_owner(row, vm.owner, candidates)
 
 
-def _resting(row: DiskRow, first: NodeName | None, found: list[NodeName]) -> NodeName | None:
+def _choose_idle_owner(
+    row: DiskRow, first: NodeName | None, candidates: list[NodeName]
+) -> NodeName | None:
     """Choose the owner of a disk whose VM is not running: `first`, else the current owner, else any
     candidate.
     """
-    for node in (first, row.owner, *found):
-        if node in found:
+    for node in (first, row.owner, *candidates):
+        if node in candidates:
             return node
     return None
 
 
-def _handed_over(row: DiskRow, attempt: AttemptRow) -> bool:
-    has_it = row.is_served and row.owner_incarnation == attempt.target_incarnation
-    return has_it or row.move_to == attempt.target
+def _is_handed_over(row: DiskRow, attempt: AttemptRow) -> bool:
+    is_owner = row.is_served and row.owner_incarnation == attempt.target_incarnation
+    return is_owner or row.move_to == attempt.target
 
 
-def follows(state: CoreState, row: DiskRow) -> NodeName | None:
+def move_target(state: CoreState, row: DiskRow) -> NodeName | None:
     """Return the node that an online disk should move to, or None if it should stay."""
     if row.state is not DiskState.ONLINE or not fencing.may_move(state, row):
         return None
-    found = [node for _, _, node in queries.candidates(state, row)]
-    wanted = place(state, row, found)
+    candidates = [node for _, _, node in queries.candidates(state, row)]
+    wanted = choose_owner(state, row, candidates)
     return None if wanted == row.owner else wanted
 
 
-def stranded(state: CoreState, row: DiskRow, shunned: Container[NodeName]) -> VmRow | None:
+def stranded_vm(state: CoreState, row: DiskRow, excluded: Container[NodeName]) -> VmRow | None:
     """Return the disk's VM if it is assigned to a node that cannot bring the disk online."""
     vm = vm_of(state, row)
     if vm is None or not (vm.live and vm.on) or open_attempt(state, vm) is not None:
         return None
     if state.agents.by_incarnation(vm.owner, vm.owner_incarnation) is None:
         return None
-    has_it = row.is_served and row.owner_incarnation == vm.owner_incarnation
-    if has_it or not fencing.may_move(state, row):
+    is_owner = row.is_served and row.owner_incarnation == vm.owner_incarnation
+    if is_owner or not fencing.may_move(state, row):
         return None
-    able = {node for _, _, node in queries.candidates(state, row)}
-    return None if vm.owner in able and vm.owner not in shunned else vm
+    eligible = {node for _, _, node in queries.candidates(state, row)}
+    return None if vm.owner in eligible and vm.owner not in excluded else vm
 
 
-def is_spare(state: CoreState, row: DiskRow) -> bool:
+def is_unused(state: CoreState, row: DiskRow) -> bool:
     """Return whether the disk's VM was deleted and its files have been removed."""
     return (
-        is_private(row)
+        is_dedicated(row)
         and row.state is DiskState.ONLINE
         and vm_of(state, row) is None
-        and not any(row.id in gone.files for gone in state.cache.deleted.values())
+        and not any(row.id in deleted.files for deleted in state.cache.deleted.values())
     )
 
 
 def is_ready(state: CoreState, vm: VmRow) -> bool:
     """Return whether all disks of the VM's group are online and mounted on its node."""
     for row in rows_of(state, vm.spec):
-        access = queries.access_of(
+        access = queries.volume_status_of(
             state.agents.by_incarnation(vm.owner, vm.owner_incarnation), row.id
         )
-        here = row.state is DiskState.ONLINE and row.owner_incarnation == vm.owner_incarnation
-        if not here or access is None or access.epoch != row.epoch:
+        is_local = row.state is DiskState.ONLINE and row.owner_incarnation == vm.owner_incarnation
+        if not is_local or access is None or access.epoch != row.epoch:
             return False
         if access.access is not VolumeAccess.DIRECT:
             return False
     return True
 
 
-def are_with(state: CoreState, vm: VmRow, attempt: AttemptRow) -> bool:
+def are_on_target(state: CoreState, vm: VmRow, attempt: AttemptRow) -> bool:
     """Return whether the migration target owns all of the group's disks, as a commit requires."""
     return all(
         row.state is DiskState.ONLINE and row.owner_incarnation == attempt.target_incarnation
@@ -131,7 +133,7 @@ def are_with(state: CoreState, vm: VmRow, attempt: AttemptRow) -> bool:
     )
 
 
-def way_back(state: CoreState, attempt: AttemptRow) -> str:
+def describe_disk_return(state: CoreState, attempt: AttemptRow) -> str:
     """Return a suffix for an abort reason that names the disks that must return to the source, if
     any.
     """
@@ -148,23 +150,25 @@ def way_back(state: CoreState, attempt: AttemptRow) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Follow(InternalPlan):
+class FollowVm(InternalPlan):
     """Start moving a disk to its VM's node. The current owner releases it first."""
 
     disk: DiskId
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        node = None if row is None else follows(core_state, row)
+        node = None if row is None else move_target(core_state, row)
         if row is None or node is None or row.owner is None:
             return None
         return WriteSet(
-            read_set=(VIEW,), puts=(_leaving(row, None),), log_entries=(_note(row, node),)
+            read_set=(VIEW,),
+            puts=(_release_put(row, None),),
+            log_entries=(_moving_entry(row, node),),
         )
 
 
 @dataclass(frozen=True, slots=True)
-class HandOver(InternalPlan):
+class HandOverDisks(InternalPlan):
     """Start moving the group's disks to the migration target while the guest is paused (switchover,
     S10).
     """
@@ -179,34 +183,36 @@ class HandOver(InternalPlan):
         if not vm.live or vm.owner_incarnation != attempt.source_incarnation:
             return None
         target = attempt.target
-        going = [row for row in rows_of(core_state, vm.spec) if _can_go(core_state, row, attempt)]
-        if target is None or not going:
+        movable = [
+            row for row in rows_of(core_state, vm.spec) if _can_hand_over(core_state, row, attempt)
+        ]
+        if target is None or not movable:
             return None
         return WriteSet(
             read_set=(VIEW, attempt_key(attempt.id), vm_key(vm.name)),
-            puts=tuple(_leaving(row, target) for row in going),
-            log_entries=tuple(_note(row, target) for row in going),
+            puts=tuple(_release_put(row, target) for row in movable),
+            log_entries=tuple(_moving_entry(row, target) for row in movable),
         )
 
 
 @dataclass(frozen=True, slots=True)
-class GiveBack(InternalPlan):
+class ReturnToAvailable(InternalPlan):
     """Return a disk to Available Storage once its VM's files are gone. Other content is kept."""
 
     disk: DiskId
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
-        if row is None or not is_spare(core_state, row):
+        if row is None or not is_unused(core_state, row):
             return None
-        pending = moved(row, "remount")
+        pending = transition(row, "remount")
         assert pending is not None, row.state
-        back = as_available(pending)
+        available = as_available(pending)
         log_entry = entries.disk_left_group(row.name)
-        return WriteSet(puts=((disk_key(row.id), back.data()),), log_entries=(log_entry,))
+        return WriteSet(puts=((disk_key(row.id), available.data()),), log_entries=(log_entry,))
 
 
-def _can_go(state: CoreState, row: DiskRow, attempt: AttemptRow) -> bool:
+def _can_hand_over(state: CoreState, row: DiskRow, attempt: AttemptRow) -> bool:
     if row.state is not DiskState.ONLINE or not fencing.may_move(state, row):
         return False
     if row.owner_incarnation != attempt.source_incarnation:
@@ -214,12 +220,12 @@ def _can_go(state: CoreState, row: DiskRow, attempt: AttemptRow) -> bool:
     return any(node == attempt.target for _, _, node in queries.candidates(state, row))
 
 
-def _leaving(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]:
-    leaving = moved(row, "move")
+def _release_put(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]:
+    leaving = transition(row, "move")
     assert leaving is not None, row.state
     return disk_key(row.id), replace(leaving, move_to=to).data()
 
 
-def _note(row: DiskRow, node: NodeName) -> LogEntry:
+def _moving_entry(row: DiskRow, node: NodeName) -> LogEntry:
     assert row.owner is not None, row.id
     return entries.disk_moving(row.name, row.volume, row.owner, f"it is moving to node {node}")

@@ -5,9 +5,9 @@ reports.
 from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
 from coordinator.storage.disks import queries
-from coordinator.storage.disks.node_sync import Pace
-from coordinator.storage.vm.move_cleanup import Leavings
-from coordinator.storage.vm.moves import AbortMove, CloseMove, OpenMove, SwitchMove, belongs
+from coordinator.storage.disks.node_sync import ResendLimiter
+from coordinator.storage.vm.move_cleanup import OrphanCleanup
+from coordinator.storage.vm.moves import AbortMove, CloseMove, CommitMove, OpenMove, has_same_owner
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
@@ -26,7 +26,7 @@ from protocol.messages import (
 from protocol.names import Decision
 
 
-class MoveWatch:
+class StorageMoveReconciler:
     """Reconciles open storage migrations.
 
     Only resend state and copy progress are kept in memory.
@@ -34,34 +34,34 @@ class MoveWatch:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._pace = Pace()
-        self._leavings = Leavings(context)
+        self._resend = ResendLimiter()
+        self._orphan_cleanup = OrphanCleanup(context)
 
     def tick(self, links: set[LinkId]) -> None:
         """Run the periodic work. Called at each leader ping."""
-        self._pace.keep(links)
-        self._leavings.forget_links(links)
+        self._resend.retain_links(links)
+        self._orphan_cleanup.retain_links(links)
         for vm in list(self._context.state.cache.vms.values()):
             if vm.is_moving_storage:
-                self._tend(vm)
-        self._leavings.tick()
+                self._reconcile(vm)
+        self._orphan_cleanup.tick()
 
-    def written(self, plan: Plan) -> None:
-        if isinstance(plan, OpenMove | SwitchMove | AbortMove):
+    def on_commit(self, plan: Plan) -> None:
+        if isinstance(plan, OpenMove | CommitMove | AbortMove):
             vm = self._context.state.cache.vms.get(plan.vm)
             if vm is not None and vm.is_moving_storage:
-                self._tend(vm)
+                self._reconcile(vm)
 
-    def _tend(self, vm: VmRow) -> None:
+    def _reconcile(self, vm: VmRow) -> None:
         move, state = vm.move, self._context.state
         assert move is not None, vm.name
-        if move.is_open and (why := _why_not(state, vm, move)):
-            self._context.writer.put(AbortMove(vm.name, move.number, why))
+        if move.is_open and (reason := _abort_reason(state, vm, move)):
+            self._context.writer.put(AbortMove(vm.name, move.number, reason))
             return
         agent = state.agents.by_incarnation(vm.owner, move.incarnation)
         if agent is None:
             return
-        head = (
+        header = (
             self._context.cluster,
             state.term,
             agent.incarnation,
@@ -69,54 +69,54 @@ class MoveWatch:
             move.epoch,
             move.number,
         )
-        order: MoveStorage | StorageDecided
+        message: MoveStorage | StorageDecided
         if move.is_open:
-            order = MoveStorage(*head, move.spec)
+            message = MoveStorage(*header, move.spec)
         else:
-            order = StorageDecided(*head, move.decision is Decision.COMMITTED, move.spec)
-        if self._pace.may_say((agent.link, vm.name), order, state.now):
-            self._context.send(agent, order)
+            message = StorageDecided(*header, move.decision is Decision.COMMITTED, move.spec)
+        if self._resend.should_send((agent.link, vm.name), message, state.now):
+            self._context.send(agent, message)
 
-    def told(self, agent: Agent, said: MoveReport) -> None:
+    def on_move_report(self, agent: Agent, report: MoveReport) -> None:
         state, writer = self._context.state, self._context.writer
-        vm = state.cache.vms.get(said.vm)
+        vm = state.cache.vms.get(report.vm)
         move = None if vm is None else vm.move
-        if vm is None or vm.owner_incarnation != agent.incarnation or vm.epoch != said.epoch:
+        if vm is None or vm.owner_incarnation != agent.incarnation or vm.epoch != report.epoch:
             return
-        if move is None or move.number < said.move:
-            self._undone(agent, vm, said)
+        if move is None or move.number < report.move:
+            self._abort_unknown_move(agent, vm, report)
             return
-        if move.number > said.move or move.is_closed:
+        if move.number > report.move or move.is_closed:
             return
-        match said:
+        match report:
             case StorageProgress(copied_bytes=copied, total_bytes=total):
-                state.move_progress[vm.name] = (said.move, copied, total)
+                state.move_progress[vm.name] = (report.move, copied, total)
             case StorageMirrored():
-                writer.put(SwitchMove(vm.name, said.move, agent.incarnation), urgent=True)
+                writer.put(CommitMove(vm.name, report.move, agent.incarnation), urgent=True)
             case StorageMoveFailed(reason=reason):
-                writer.put(AbortMove(vm.name, said.move, reason), urgent=True)
+                writer.put(AbortMove(vm.name, report.move, reason), urgent=True)
             case StorageMoveEnded():
-                writer.put(CloseMove(vm.name, said.move, agent.incarnation))
+                writer.put(CloseMove(vm.name, report.move, agent.incarnation))
 
-    def _undone(self, agent: Agent, vm: VmRow, said: MoveReport) -> None:
+    def _abort_unknown_move(self, agent: Agent, vm: VmRow, report: MoveReport) -> None:
         """Abort a move that the store does not know, as after a database restore.
 
         The files stay where the VM's row has them.
         """
-        if isinstance(said, StorageMoveEnded):
+        if isinstance(report, StorageMoveEnded):
             return
-        head = self._context.cluster, self._context.state.term, agent.incarnation
-        order = StorageDecided(*head, vm.name, vm.epoch, said.move, False, vm.spec)
-        if self._pace.may_say((agent.link, vm.name), order, self._context.state.now):
-            self._context.send(agent, order)
+        header = self._context.cluster, self._context.state.term, agent.incarnation
+        message = StorageDecided(*header, vm.name, vm.epoch, report.move, False, vm.spec)
+        if self._resend.should_send((agent.link, vm.name), message, self._context.state.now):
+            self._context.send(agent, message)
 
-    def removed(self, agent: Agent, said: FilesRemoved) -> None:
-        self._leavings.told(agent, said)
+    def on_files_removed(self, agent: Agent, report: FilesRemoved) -> None:
+        self._orphan_cleanup.on_files_removed(agent, report)
 
 
-def _why_not(state: CoreState, vm: VmRow, move: StorageMove) -> str:
+def _abort_reason(state: CoreState, vm: VmRow, move: StorageMove) -> str:
     """Return why the move must be aborted, or an empty string if it can continue."""
-    if not belongs(vm, move):
+    if not has_same_owner(vm, move):
         return f"the VM no longer runs on node {vm.owner} at epoch {move.epoch}"
     row = queries.volume_row(state, move.volume)
     if row is None or not queries.is_csv(row):

@@ -21,7 +21,7 @@ from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Decision, Incarnation, Outcome, VmName, VmSpec, VolumeName
 from protocol.units import exact_size
 
-ROUND_BYTES = 64 * 1024
+FILE_OVERHEAD_BYTES = 64 * 1024
 """Space allowed per file for its footer and table entries."""
 
 Puts = list[tuple[str, dict[str, Any]]]
@@ -29,11 +29,11 @@ Puts = list[tuple[str, dict[str, Any]]]
 
 def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
     """Return `spec` with all files on `volume`, under the same paths."""
-    there = tuple(replace(disk, volume=volume) for disk in spec.disks)
-    return replace(spec, disks=there, home=volume if spec.home else spec.home)
+    disks = tuple(replace(disk, volume=volume) for disk in spec.disks)
+    return replace(spec, disks=disks, home=volume if spec.home else spec.home)
 
 
-def movers_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
+def vms_moving_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     """Return the VMs whose files are being moved to the volume."""
     found = (vm for vm in state.cache.vms.values() if vm.move is not None and vm.is_moving_storage)
     return tuple(sorted(vm.name for vm in found if vm.move and vm.move.volume == volume))
@@ -84,30 +84,32 @@ class OpenMove(RequestPlan):
 
 
 def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declined | None:
-    if why := requirements.why_waits(state, spec):
-        message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {why}."
+    if reason := requirements.start_blocker(state, spec):
+        message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {reason}."
         return Declined(409, "volume-offline", message)
     refusal = (
-        files.check_reached(state, vm.owner, spec)
+        files.check_node_access(state, vm.owner, spec)
         or files.check_volumes(state, vm.name, spec, start=False)
-        or move_cleanup.check_none(state, vm.name, spec)
+        or move_cleanup.check_no_orphans(state, vm.name, spec)
     )
     if refusal is not None:
         return refusal
-    wanted = sum(disk.size_bytes for disk in spec.disks) + ROUND_BYTES * (1 + len(spec.disks))
+    needed = sum(disk.size_bytes for disk in spec.disks) + FILE_OVERHEAD_BYTES * (
+        1 + len(spec.disks)
+    )
     owner = None if row.owner is None else state.agents.by_node(row.owner)
-    access = queries.access_of(owner, row.id)
-    if access is not None and access.size_bytes and access.free_bytes < wanted:
+    access = queries.volume_status_of(owner, row.id)
+    if access is not None and access.size_bytes and access.free_bytes < needed:
         message = (
             f"{row.volume} has {exact_size(access.free_bytes)} free, but VM {vm.name} needs "
-            f"{exact_size(wanted)}: choose another volume or free up space."
+            f"{exact_size(needed)}: choose another volume or free up space."
         )
         return Declined(409, "no-space", message)
     return None
 
 
 @dataclass(frozen=True, slots=True)
-class SwitchMove(InternalPlan):
+class CommitMove(InternalPlan):
     """Commit an open move and atomically point the VM at the copied files."""
 
     vm: VmName
@@ -117,7 +119,7 @@ class SwitchMove(InternalPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
         move = open_move(vm, self.number)
-        if vm is None or move is None or not belongs(vm, move):
+        if vm is None or move is None or not has_same_owner(vm, move):
             return None
         row = queries.volume_row(core_state, move.volume)
         if self.incarnation != move.incarnation or row is None or not queries.is_csv(row):
@@ -131,7 +133,7 @@ class SwitchMove(InternalPlan):
             read_set=(VIEW, disk_key(row.id)),
             puts=(
                 (vm_key(vm.name), switched.data()),
-                *move_cleanup.puts(core_state, vm.name, move.epoch, vm.spec.volumes),
+                *move_cleanup.orphan_puts(core_state, vm.name, move.epoch, vm.spec.volumes),
             ),
             log_entries=(log_entry,),
         )
@@ -154,13 +156,13 @@ class AbortMove(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         move = None if vm is None else open_move(vm, self.number)
         if vm is None or move is None:
-            return None if self.request is None else self._too_late(core_state, vm)
-        row, puts, log_entries = _aborted(core_state, vm, move, self.reason, self.cancelled)
-        if not belongs(vm, move):
+            return None if self.request is None else self._nothing_to_cancel(core_state, vm)
+        row, puts, log_entries = _abort(core_state, vm, move, self.reason, self.cancelled)
+        if not has_same_owner(vm, move):
             row = replace(row, move=row.move and replace(row.move, ended_at=core_state.wall))
         return WriteSet(puts=((vm_key(vm.name), row.data()), *puts), log_entries=tuple(log_entries))
 
-    def _too_late(self, state: CoreState, vm: VmRow | None) -> Declined:
+    def _nothing_to_cancel(self, state: CoreState, vm: VmRow | None) -> Declined:
         if vm is None:
             return preconditions.unknown_vm(state, self.vm)
         message = f"The files of VM {self.vm} are not being moved: there is nothing to cancel."
@@ -197,12 +199,12 @@ def open_move(vm: VmRow | None, number: int | None) -> StorageMove | None:
     return move
 
 
-def belongs(vm: VmRow, move: StorageMove) -> bool:
+def has_same_owner(vm: VmRow, move: StorageMove) -> bool:
     """Return whether the VM still runs under the incarnation and epoch that started the move."""
     return vm.live and (vm.owner_incarnation, vm.epoch) == (move.incarnation, move.epoch)
 
 
-def cut_short(state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
+def close_on_owner_loss(state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
     """Close the move of a VM that is losing its owner, aborting it first if it is still open."""
     move = vm.move
     if move is None or move.is_closed:
@@ -210,12 +212,12 @@ def cut_short(state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]
     row, puts, log_entries = vm, Puts(), list[LogEntry]()
     if move.is_open:
         reason = f"the VM no longer runs on node {vm.owner}"
-        row, puts, log_entries = _aborted(state, vm, move, reason, cancelled=False)
+        row, puts, log_entries = _abort(state, vm, move, reason, cancelled=False)
     assert row.move is not None, vm.name
     return replace(row, move=replace(row.move, ended_at=state.wall)), puts, log_entries
 
 
-def _aborted(
+def _abort(
     state: CoreState, vm: VmRow, move: StorageMove, reason: str, cancelled: bool
 ) -> tuple[VmRow, Puts, list[LogEntry]]:
     decided = replace(
@@ -225,7 +227,7 @@ def _aborted(
         reason=reason,
         decided_at=state.wall,
     )
-    word = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
-    log_entry = word(vm.name, vm.owner, move.volume, reason)
-    puts = move_cleanup.puts(state, vm.name, move.epoch, move.spec.volumes)
+    make_entry = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
+    log_entry = make_entry(vm.name, vm.owner, move.volume, reason)
+    puts = move_cleanup.orphan_puts(state, vm.name, move.epoch, move.spec.volumes)
     return replace(vm, move=decided), puts, [log_entry]

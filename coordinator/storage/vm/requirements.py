@@ -14,7 +14,7 @@ from protocol.names import NodeName, VmSpec
 USABLE = (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
 
 
-def only_node(state: CoreState, vm: VmRow) -> NodeName | None:
+def pinned_node(state: CoreState, vm: VmRow) -> NodeName | None:
     """Return the node that a VM is pinned to, or None if it is highly available.
 
     In a cluster with shared volumes, a VM that is not on shared storage is pinned to its node. In a
@@ -30,7 +30,7 @@ def only_node(state: CoreState, vm: VmRow) -> NodeName | None:
 
 def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
     """Return a refusal if the VM is pinned to its node."""
-    if only_node(state, vm) is None:
+    if pinned_node(state, vm) is None:
         return None
     if vm.spec.saved is not None:
         message = f"The memory of VM {vm.name} is saved on node {vm.owner}: start it there first."
@@ -52,19 +52,19 @@ def keys_for(state: CoreState, spec: VmSpec) -> tuple[str, ...]:
     return tuple(disk_key(row.id) for row in rows_for(state, spec) if row is not None)
 
 
-def why_waits(state: CoreState, spec: VmSpec) -> str:
+def start_blocker(state: CoreState, spec: VmSpec) -> str:
     """Return why storage prevents the VM from starting on any node, or an empty string."""
     for volume, row in zip(spec.volumes, rows_for(state, spec), strict=True):
         if row is None:
             return f"there is no shared volume {volume}, where it has files"
         if row.maintenance:
             return f"{volume}, where it has files, is in maintenance mode"
-        if out := fencing.departed(state, row):
-            names = ", ".join(incarnation.incarnation for incarnation in out)
+        if unfenced := fencing.pending_fences(state, row):
+            names = ", ".join(incarnation.incarnation for incarnation in unfenced)
             return f"{names} may still write to {volume}, because fencing has not completed"
-        if not row.is_served and not group_disks.is_private(row):
-            why = f": {row.reason}" if row.reason else ""
-            return f"{volume}, where it has files, has no owner{why}"
+        if not row.is_served and not group_disks.is_dedicated(row):
+            detail = f": {row.reason}" if row.reason else ""
+            return f"{volume}, where it has files, has no owner{detail}"
     return ""
 
 
@@ -72,24 +72,24 @@ def may_start(state: CoreState, spec: VmSpec) -> bool:
     """Return whether all of the VM's volumes are fenced and out of maintenance, and each shared one
     has an owner.
     """
-    return not spec.volumes or not why_waits(state, spec)
+    return not spec.volumes or not start_blocker(state, spec)
 
 
-def is_reached(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
+def has_access(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """Return whether `node` reports write access to each of the VM's volumes at the current epoch.
 
     For a dedicated disk it is enough that the node could own it.
     """
     agent = state.agents.by_node(node)
     for row in rows_for(state, spec):
-        if row is not None and group_disks.is_private(row):
-            if not any(able == node for _, _, able in queries.candidates(state, row)):
+        if row is not None and group_disks.is_dedicated(row):
+            if not any(candidate == node for _, _, candidate in queries.candidates(state, row)):
                 return False
             continue
-        access = None if row is None else queries.access_of(agent, row.id)
+        access = None if row is None else queries.volume_status_of(agent, row.id)
         if row is None or agent is None or access is None or access.epoch != row.epoch:
             return False
-        if access.access is VolumeAccess.DIRECT and not queries.reaches(agent, row):
+        if access.access is VolumeAccess.DIRECT and not queries.has_direct_access(agent, row):
             return False
         if access.access not in USABLE or access.is_read_only:
             return False
@@ -100,7 +100,7 @@ def may_run(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     """Return whether storage and the virtual switch allow the VM to start on `node` now."""
     if not switches.has_switch(state, node, spec):
         return False
-    return not spec.volumes or (may_start(state, spec) and is_reached(state, node, spec))
+    return not spec.volumes or (may_start(state, spec) and has_access(state, node, spec))
 
 
 def check_source(state: CoreState, vm: VmRow) -> Declined | None:

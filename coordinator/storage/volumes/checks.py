@@ -16,21 +16,21 @@ from protocol.disks import DiskId
 from protocol.messages import CheckVolume, VolumeChecked
 from protocol.names import Epoch, Incarnation
 
-CHECK_MAX_S = 25.0
+CHECK_TIMEOUT_S = 25.0
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
+class _PendingCheck:
     request: RequestId
     volume: str
     disk: DiskId
     owner: Incarnation
     epoch: Epoch
-    until: float
+    deadline: float
 
 
 @dataclass(frozen=True, slots=True)
-class AskCheck(RequestPlan):
+class RequestVolumeCheck(RequestPlan):
     """Validate a volume check request.
 
     The empty transaction confirms that this coordinator still leads.
@@ -43,19 +43,19 @@ class AskCheck(RequestPlan):
         row = queries.by_name(core_state, self.volume)
         if row is None or not queries.is_csv(row):
             return queries.unknown_volume(core_state, self.volume)
-        if _checker(core_state, row) is None:
+        if _online_owner(core_state, row) is None:
             message = f"{row.volume} has no owner that can check it: wait until it is Online."
             return Declined(409, "volume-offline", message)
         return WriteSet()
 
 
-def _checker(state: CoreState, row: DiskRow) -> Agent | None:
+def _online_owner(state: CoreState, row: DiskRow) -> Agent | None:
     if row.state is not DiskState.ONLINE:
         return None
     return state.agents.by_incarnation(row.owner, row.owner_incarnation)
 
 
-class Checks:
+class VolumeChecks:
     """Checks in progress.
 
     They are not stored: after a timeout or loss of leadership the caller must retry.
@@ -63,55 +63,57 @@ class Checks:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._asked: dict[int, _Asked] = {}
-        self._last = 0
+        self._pending: dict[int, _PendingCheck] = {}
+        self._last_id = 0
 
     def begin(self, request: RequestId, volume: str) -> None:
         """Send a validated check request to the volume's owner."""
         state = self._context.state
         row = queries.by_name(state, volume)
-        agent = None if row is None else _checker(state, row)
+        agent = None if row is None else _online_owner(state, row)
         if row is None or agent is None:
             self._context.answer(request, Unknown(f"{volume} no longer has an owner: try again."))
             return
-        self._last += 1
-        until = state.now + CHECK_MAX_S
-        self._asked[self._last] = _Asked(
-            request, row.volume, row.id, agent.incarnation, row.epoch, until
+        self._last_id += 1
+        deadline = state.now + CHECK_TIMEOUT_S
+        self._pending[self._last_id] = _PendingCheck(
+            request, row.volume, row.id, agent.incarnation, row.epoch, deadline
         )
-        head = self._context.cluster, state.term, agent.incarnation
-        self._context.send(agent, CheckVolume(*head, row.id, row.epoch, self._last))
+        header = self._context.cluster, state.term, agent.incarnation
+        self._context.send(agent, CheckVolume(*header, row.id, row.epoch, self._last_id))
 
-    def checked(self, said: VolumeChecked) -> None:
-        asked = self._asked.get(said.check)
-        about = said.incarnation, said.disk, said.epoch
-        if asked is None or (asked.owner, asked.disk, asked.epoch) != about:
+    def on_checked(self, result: VolumeChecked) -> None:
+        pending = self._pending.get(result.check)
+        key = result.incarnation, result.disk, result.epoch
+        if pending is None or (pending.owner, pending.disk, pending.epoch) != key:
             return
-        del self._asked[said.check]
-        if said.reason:
-            refusal = Declined(409, "not-checked", f"{asked.volume} was not checked: {said.reason}")
-            self._context.answer(asked.request, refusal)
+        del self._pending[result.check]
+        if result.reason:
+            refusal = Declined(
+                409, "not-checked", f"{pending.volume} was not checked: {result.reason}"
+            )
+            self._context.answer(pending.request, refusal)
             return
         body = {
-            "volume": asked.volume,
-            "epoch": said.epoch,
-            "files": said.files,
-            "sound": not said.findings,
-            "findings": list(said.findings),
+            "volume": pending.volume,
+            "epoch": result.epoch,
+            "files": result.files,
+            "sound": not result.findings,
+            "findings": list(result.findings),
         }
-        self._context.answer(asked.request, Accepted(body))
+        self._context.answer(pending.request, Accepted(body))
 
     def tick(self) -> None:
         now = self._context.state.now
-        for check, asked in list(self._asked.items()):
-            if now >= asked.until:
-                del self._asked[check]
-                message = f"The owner of {asked.volume} did not respond: try again."
-                self._context.answer(asked.request, Unknown(message))
+        for check, pending in list(self._pending.items()):
+            if now >= pending.deadline:
+                del self._pending[check]
+                message = f"The owner of {pending.volume} did not respond: try again."
+                self._context.answer(pending.request, Unknown(message))
 
-    def give_up(self) -> None:
-        for asked in self._asked.values():
+    def fail_pending(self) -> None:
+        for pending in self._pending.values():
             self._context.answer(
-                asked.request, Unknown("The coordinator lost leadership: try again.")
+                pending.request, Unknown("The coordinator lost leadership: try again.")
             )
-        self._asked.clear()
+        self._pending.clear()

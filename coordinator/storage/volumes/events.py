@@ -14,7 +14,7 @@ from protocol.disks import DiskContent, DiskId, RootFolderProblem, VolumeAccess,
 from protocol.messages import RequestRefused
 from protocol.names import Incarnation, VolumeName
 
-NOTES_MAX = 50
+ENTRIES_PER_TXN_MAX = 50
 MISSING_AFTER_S = 3.0
 """Debounce time before a disk is logged as missing; covers newly added disks and flapping paths."""
 
@@ -27,23 +27,25 @@ class VolumeEvents:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self.begin_anew()
+        self.reset()
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         self._access: dict[tuple[Incarnation, DiskId], VolumeAccess] = {}
         self._missing: dict[tuple[Incarnation, DiskId], float] = {}
-        self._told: set[tuple[Incarnation, str, str]] = set()
+        self._logged: set[tuple[Incarnation, str, str]] = set()
 
-    def lost(self, row: DiskRow, agent: Agent, reason: str) -> None:
+    def on_reservation_lost(self, row: DiskRow, agent: Agent, reason: str) -> None:
         """Log event 1038 (reservation lost) immediately, once per incarnation and disk."""
         if self._is_new(agent.incarnation, "lost", row.id):
             log_entry = entries.reservation_lost(row.name, agent.node, reason)
             self._context.writer.put(LogEvents((log_entry,)))
 
-    def refused(self, agent: Agent, said: RequestRefused) -> None:
+    def on_request_refused(self, agent: Agent, report: RequestRefused) -> None:
         """Log event 9076 (request refused), once per incarnation, VM and epoch."""
-        if self._is_new(agent.incarnation, f"refused {said.epoch}", said.vm):
-            log_entry = entries.request_refused(said.vm, agent.node, said.epoch, said.operation)
+        if self._is_new(agent.incarnation, f"refused {report.epoch}", report.vm):
+            log_entry = entries.request_refused(
+                report.vm, agent.node, report.epoch, report.operation
+            )
             self._context.writer.put(LogEvents((log_entry,)))
 
     def tick(self) -> None:
@@ -52,32 +54,34 @@ class VolumeEvents:
         for agent in queries.members(state):
             if agent.storage is None:
                 continue
-            log_entries += self._of_folder(state, agent)
-            for row in queries.ordered(state):
-                log_entries += self._of_disk(agent, row)
+            log_entries += self._root_folder_entries(state, agent)
+            for row in queries.sorted_disks(state):
+                log_entries += self._disk_entries(agent, row)
                 if queries.is_csv(row):
-                    log_entries += self._of_volume(state, agent, row)
-        for first in range(0, len(log_entries), NOTES_MAX):
-            self._context.writer.put(LogEvents(tuple(log_entries[first : first + NOTES_MAX])))
+                    log_entries += self._volume_entries(state, agent, row)
+        for first in range(0, len(log_entries), ENTRIES_PER_TXN_MAX):
+            self._context.writer.put(
+                LogEvents(tuple(log_entries[first : first + ENTRIES_PER_TXN_MAX]))
+            )
 
-    def _is_new(self, incarnation: Incarnation, what: str, about: str) -> bool:
-        key = (incarnation, what, about)
-        if key in self._told:
+    def _is_new(self, incarnation: Incarnation, kind: str, subject: str) -> bool:
+        key = (incarnation, kind, subject)
+        if key in self._logged:
             return False
-        self._told.add(key)
+        self._logged.add(key)
         return True
 
-    def _of_folder(self, state: CoreState, agent: Agent) -> Iterator[LogEntry]:
+    def _root_folder_entries(self, state: CoreState, agent: Agent) -> Iterator[LogEntry]:
         report, root = agent.storage, volumes_root(state.cache.cluster)
         if report is None or report.root_problem is RootFolderProblem.NONE:
             return
         if not self._is_new(agent.incarnation, report.root_problem.name, root):
             return
         failed = report.root_problem is RootFolderProblem.FAILED
-        told = entries.root_failed if failed else entries.root_renamed
-        yield told(root, agent.node, report.trouble_text)
+        make_entry = entries.root_failed if failed else entries.root_renamed
+        yield make_entry(root, agent.node, report.root_problem_text)
 
-    def _of_disk(self, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
+    def _disk_entries(self, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
         """Yield event 1034 for a disk missing for `MISSING_AFTER_S`, or 1035 for damaged
         content.
         """
@@ -85,7 +89,7 @@ class VolumeEvents:
         status = queries.status_of(agent, row.id)
         if status is not None:
             self._missing.pop(key, None)
-            self._told.discard((agent.incarnation, "missing", row.id))
+            self._logged.discard((agent.incarnation, "missing", row.id))
             damaged = status.content is DiskContent.DAMAGED
             if damaged and self._is_new(agent.incarnation, "damaged", row.id):
                 yield entries.disk_unreadable(row.name, agent.node, status.reason)
@@ -94,12 +98,12 @@ class VolumeEvents:
         if now - since >= MISSING_AFTER_S and self._is_new(agent.incarnation, "missing", row.id):
             yield entries.disk_missing(row.name, agent.node)
 
-    def _of_volume(self, state: CoreState, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
+    def _volume_entries(self, state: CoreState, agent: Agent, row: DiskRow) -> Iterator[LogEntry]:
         """Yield an event when the access mode changes: 5120, 5121, 5142 or direct access restored.
 
         Nothing is logged while an operator has set redirected access or maintenance mode.
         """
-        status = queries.access_of(agent, row.id)
+        status = queries.volume_status_of(agent, row.id)
         if status is None:
             return
         key = (agent.incarnation, row.id)
@@ -107,15 +111,17 @@ class VolumeEvents:
         if status.access is before:
             return
         self._access[key] = status.access
-        wanted = queries.mode_of(state, row) in (VolumeMode.REDIRECTED, VolumeMode.MAINTENANCE)
+        is_intended = queries.mode_of(state, row) in (VolumeMode.REDIRECTED, VolumeMode.MAINTENANCE)
         log_entry = (
-            None if wanted else _note(row.volume, agent, status.access, status.reason, before)
+            None
+            if is_intended
+            else _access_entry(row.volume, agent, status.access, status.reason, before)
         )
         if log_entry is not None:
             yield log_entry
 
 
-def _note(
+def _access_entry(
     volume: VolumeName, agent: Agent, now: VolumeAccess, reason: str, before: VolumeAccess
 ) -> LogEntry | None:
     match now:

@@ -9,7 +9,7 @@ from coordinator.txn.state import CoreState
 from protocol.names import VmSpec
 
 
-def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
+def assign_volume(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     """Return `spec` with its files on the volume that has the most free space.
 
     `spec` is returned unchanged if it names a volume, or if it has no virtual disks and the cluster
@@ -17,12 +17,12 @@ def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
     """
     if spec.volumes:
         return spec
-    rows = [row for row in queries.ordered(state) if queries.is_csv(row)]
+    rows = [row for row in queries.sorted_disks(state) if queries.is_csv(row)]
     if not rows:
-        return _without(spec)
+        return _place_without_volumes(spec)
     needed = sum(disk.size_bytes for disk in spec.disks)
-    found = [(free_bytes(state, row), -row.number, row.volume) for row in rows]
-    free, _, volume = max(found)
+    choices = [(free_bytes(state, row), -row.number, row.volume) for row in rows]
+    free, _, volume = max(choices)
     if free < max(needed, 1):
         names = ", ".join(row.volume for row in rows)
         message = (
@@ -30,8 +30,8 @@ def proposed(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
             "up space, name a volume, or create the VM on local storage (--local)."
         )
         return Declined(409, "no-volume", message)
-    there = tuple(replace(disk, volume=volume) for disk in spec.disks)
-    return replace(spec, home=volume, disks=there)
+    disks = tuple(replace(disk, volume=volume) for disk in spec.disks)
+    return replace(spec, home=volume, disks=disks)
 
 
 def free_bytes(state: CoreState, row: DiskRow) -> int:
@@ -40,7 +40,7 @@ def free_bytes(state: CoreState, row: DiskRow) -> int:
     """
     if row.state is not DiskState.ONLINE or row.maintenance:
         return 0
-    access = queries.access_of(
+    access = queries.volume_status_of(
         state.agents.by_incarnation(row.owner, row.owner_incarnation), row.id
     )
     if access is None or access.epoch != row.epoch or access.is_read_only:
@@ -48,7 +48,7 @@ def free_bytes(state: CoreState, row: DiskRow) -> int:
     return access.free_bytes
 
 
-def _without(spec: VmSpec) -> VmSpec | Declined:
+def _place_without_volumes(spec: VmSpec) -> VmSpec | Declined:
     if not spec.disks:
         return spec
     message = (

@@ -6,10 +6,10 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.disks.plans import busy, not_available_storage
-from coordinator.storage.disks.states import as_available, moved
+from coordinator.storage.disks.plans import disk_busy, not_available_storage
+from coordinator.storage.disks.states import as_available, transition
 from coordinator.storage.vm import delete_cleanup, moves
-from coordinator.storage.volumes.settings import FOLDER, PROPER, csv_enabled
+from coordinator.storage.volumes.settings import FOLDER_NAME, FOLDER_NAME_HINT, csv_enabled
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import CLUSTER
 from coordinator.txn.state import CoreState
@@ -43,15 +43,15 @@ class AddVolume(RequestPlan):
         if row.role is not DiskRole.AVAILABLE:
             return not_available_storage(row)
         if row.state is not DiskState.ONLINE or row.owner is None or row.maintenance:
-            return busy(row)
-        refusal = unfit(core_state, row, self.force)
+            return disk_busy(row)
+        refusal = check_can_hold_volume(core_state, row, self.force)
         if refusal is not None:
             return refusal
-        pending = moved(row, "remount")
+        pending = transition(row, "remount")
         assert pending is not None, row.state
         content = content_of(core_state, row)
         formats = self.force or content in (DiskContent.BLANK, DiskContent.WITNESS)
-        volume = free_name(core_state)
+        volume = next_volume_name(core_state)
         row = replace(
             pending,
             role=DiskRole.CSV,
@@ -82,7 +82,7 @@ def new_label(state: CoreState, row: DiskRow) -> str:
     return f"{'' if cluster is None else cluster.id}.{row.number}.{row.epoch}"
 
 
-def unfit(state: CoreState, row: DiskRow, force: bool) -> Declined | None:
+def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declined | None:
     """Return a refusal if the disk cannot hold an hvlab volume."""
     if row.size_bytes < SIZE_MIN_BYTES:
         message = (
@@ -103,20 +103,20 @@ def unfit(state: CoreState, row: DiskRow, force: bool) -> Declined | None:
     return None
 
 
-def free_name(state: CoreState) -> VolumeName:
+def next_volume_name(state: CoreState) -> VolumeName:
     """Return `VolumeN` with the lowest unused N."""
     taken = {row.volume.lower() for row in state.cache.disks.values()}
     number = next(n for n in range(1, len(taken) + 2) if f"volume{n}" not in taken)
     return VolumeName(f"Volume{number}")
 
 
-def _volume(state: CoreState, word: str) -> DiskRow | Declined:
-    row = queries.by_name(state, word)
-    return row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, word)
+def _find_volume(state: CoreState, name: str) -> DiskRow | Declined:
+    row = queries.by_name(state, name)
+    return row if row is not None and queries.is_csv(row) else queries.unknown_volume(state, name)
 
 
-def _used(state: CoreState, row: DiskRow) -> Declined | None:
-    users = *queries.users_of(state, row.volume), *moves.movers_to(state, row.volume)
+def _check_unused(state: CoreState, row: DiskRow) -> Declined | None:
+    users = *queries.users_of(state, row.volume), *moves.vms_moving_to(state, row.volume)
     if not users:
         return None
     message = (
@@ -133,16 +133,18 @@ class RemoveVolume(RequestPlan):
     volume: str
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _volume(core_state, self.volume)
+        row = _find_volume(core_state, self.volume)
         if isinstance(row, Declined):
             return row
-        if refusal := _used(core_state, row) or delete_cleanup.check_none_left(core_state, row):
+        if refusal := _check_unused(core_state, row) or delete_cleanup.check_no_pending_removals(
+            core_state, row
+        ):
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
-            return busy(row)
+            return disk_busy(row)
         log_entry = entries.volume_removed(row.name, row.volume)
-        back = as_available(moved(row, "remount") or row)
-        return WriteSet(puts=((disk_key(row.id), back.data()),), log_entries=(log_entry,))
+        available = as_available(transition(row, "remount") or row)
+        return WriteSet(puts=((disk_key(row.id), available.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"volume": self.volume}
@@ -157,22 +159,22 @@ class RenameVolume(RequestPlan):
     name: str
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _volume(core_state, self.volume)
+        row = _find_volume(core_state, self.volume)
         if isinstance(row, Declined):
             return row
-        if not FOLDER.fullmatch(self.name):
-            message = f"Invalid volume name {self.name[:80]!r}: {PROPER}"
+        if not FOLDER_NAME.fullmatch(self.name):
+            message = f"Invalid volume name {self.name[:80]!r}: {FOLDER_NAME_HINT}"
             return Declined(422, "bad-name", message)
         others = {r.volume.lower() for r in core_state.cache.disks.values() if r.id != row.id}
         if self.name.lower() in others or self.name == row.volume:
             message = f"A volume named {self.name!r} already exists: choose another name."
             return Declined(409, "volume-exists", message)
-        if refusal := _used(core_state, row):
+        if refusal := _check_unused(core_state, row):
             return refusal
         if row.state in (DiskState.PENDING, DiskState.RELEASING):
-            return busy(row)
+            return disk_busy(row)
         log_entry = entries.volume_renamed(row.name, row.volume, VolumeName(self.name))
-        renamed = replace(moved(row, "remount") or row, volume=VolumeName(self.name))
+        renamed = replace(transition(row, "remount") or row, volume=VolumeName(self.name))
         return WriteSet(puts=((disk_key(row.id), renamed.data()),), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
@@ -188,7 +190,7 @@ class SetRedirected(RequestPlan):
     on: bool
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        row = _volume(core_state, self.volume)
+        row = _find_volume(core_state, self.volume)
         if isinstance(row, Declined):
             return row
         if row.redirected == self.on:

@@ -7,33 +7,33 @@ from coordinator.store.cache import StoreCache
 from coordinator.store.rows import ClusterRow
 from protocol.disks import SHARED_VOLUMES_ROOT, VOLUME_CHARS_MAX
 
-FOLDER = re.compile(rf"[A-Za-z0-9][A-Za-z0-9_.-]{{0,{VOLUME_CHARS_MAX - 1}}}")
+FOLDER_NAME = re.compile(rf"[A-Za-z0-9][A-Za-z0-9_.-]{{0,{VOLUME_CHARS_MAX - 1}}}")
 ENABLED = "Enabled"
-PROPER = (
+FOLDER_NAME_HINT = (
     f"use 1 to {VOLUME_CHARS_MAX} letters, digits, hyphens, underscores and dots, starting with a "
     "letter or digit."
 )
 
 
-def checked_property(cache: StoreCache, name: str, wish: object) -> str | Declined:
+def validate_csv_property(cache: StoreCache, name: str, value: object) -> str | Declined:
     """Validate a new value of EnableSharedVolumes or SharedVolumesRoot; return it normalised, or a
     refusal.
     """
-    kept = {} if cache.cluster is None else dict(cache.cluster.properties)
+    properties = {} if cache.cluster is None else dict(cache.cluster.properties)
     if name == "EnableSharedVolumes":
-        if str(wish).lower() in (ENABLED.lower(), "1", "true"):
+        if str(value).lower() in (ENABLED.lower(), "1", "true"):
             return ENABLED
-        if kept.get(name) == ENABLED:
+        if properties.get(name) == ENABLED:
             message = (
                 "Cluster Shared Volumes cannot be disabled once enabled (5947): move the volumes "
                 "back to Available Storage instead."
             )
             return Declined(409, "cannot-disable", message)
-        message = f"EnableSharedVolumes can only be set to {ENABLED}, not to {wish!r}."
+        message = f"EnableSharedVolumes can only be set to {ENABLED}, not to {value!r}."
         return Declined(422, "out-of-range", message)
-    root = str(wish)
-    if root in (".", "..") or not FOLDER.fullmatch(root):
-        message = f"Invalid volume root name {root[:80]!r}: {PROPER}"
+    root = str(value)
+    if root in (".", "..") or not FOLDER_NAME.fullmatch(root):
+        message = f"Invalid volume root name {root[:80]!r}: {FOLDER_NAME_HINT}"
         return Declined(422, "bad-name", message)
     if users := sorted(vm.name for vm in cache.vms.values() if vm.spec.volumes):
         message = (
@@ -49,5 +49,5 @@ def csv_enabled(cluster: ClusterRow | None) -> bool:
 
 
 def volumes_root(cluster: ClusterRow | None) -> str:
-    found = {} if cluster is None else dict(cluster.properties)
-    return str(found.get("SharedVolumesRoot", SHARED_VOLUMES_ROOT))
+    properties = {} if cluster is None else dict(cluster.properties)
+    return str(properties.get("SharedVolumesRoot", SHARED_VOLUMES_ROOT))

@@ -16,7 +16,7 @@ class SourceOnLoop(Source):
     """A deliberately faulty source that blocks the event loop while it sends a round."""
 
     async def _run_in_thread(
-        self, going: OutgoingMigration, work: Callable[[], RoundRecord]
+        self, outgoing: OutgoingMigration, work: Callable[[], RoundRecord]
     ) -> RoundRecord:
         return work()
 

@@ -100,8 +100,8 @@ async def _migrate_back_and_forth(cluster: Cluster, vm: str, pair: Sequence[str]
     for number in range(MIGRATIONS // len(PAIRS)):
         body = {"to": pair[(number + 1) % 2], "streams": STREAMS, "checksum": False}
         try:
-            begun = await cluster.api.post(f"/vms/{vm}/migrate", body)
-            record = await cluster.wait_ended(begun["attempt"], MIGRATION_TIMEOUT_S)
+            started = await cluster.api.post(f"/vms/{vm}/migrate", body)
+            record = await cluster.wait_ended(started["attempt"], MIGRATION_TIMEOUT_S)
         except CliError:
             await asyncio.sleep(DELAY_S)
         else:

@@ -203,13 +203,13 @@ class SyntheticAgent:
 
 @contextlib.asynccontextmanager
 async def run_synthetic_agents(
-    places: Sequence[SyntheticNode],
+    nodes: Sequence[SyntheticNode],
     coordinator: Mapping[NetworkName, tuple[str, int]],
     memory_bytes: int,
 ) -> AsyncIterator[tuple[SyntheticAgent, ...]]:
     """Yield a synthetic agent for each node, connected to the coordinator."""
-    names = frozenset(place.node for place in places)
-    agents = tuple(SyntheticAgent(place, names, memory_bytes) for place in places)
+    names = frozenset(place.node for place in nodes)
+    agents = tuple(SyntheticAgent(place, names, memory_bytes) for place in nodes)
     tasks = [asyncio.create_task(agent.run(coordinator)) for agent in agents]
     try:
         yield agents

@@ -92,16 +92,16 @@ async def _measure_migration(cluster: Cluster, clients: Sequence[Client]) -> lis
     repeated = [client.retransmits for client in clients]
     for client in clients:
         client.gap_s = 0.0
-    enough = threading.Event()
-    asking = asyncio.create_task(
-        asyncio.to_thread(run_load, clients, 2 * MIGRATION_TIMEOUT_S, enough)
+    stop = threading.Event()
+    client_task = asyncio.create_task(
+        asyncio.to_thread(run_load, clients, 2 * MIGRATION_TIMEOUT_S, stop)
     )
     try:
         await asyncio.sleep(WARM_UP_S)
         record = await cluster.wait_ended(await cluster.migrate(VM, target), MIGRATION_TIMEOUT_S)
     finally:
-        enough.set()
-        seen = await asking
+        stop.set()
+        seen = await client_task
     if record["outcome"] != "completed":
         return []
     late = [

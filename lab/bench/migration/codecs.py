@@ -115,10 +115,10 @@ def _fill(memory: VmMemory, fill: Fill) -> None:
 
 
 def _measure_whole(result: Result, source: VmMemory, target: VmMemory) -> None:
-    way = TransferMethod(result.name, partial(_send, result.travel), _receive)
+    method = TransferMethod(result.name, partial(_send, result.travel), _receive)
     runs = all_pages(source.pages)
     target.array.fill(WIPED)
-    seconds, cpu_s = measure(way, (source, target), runs)
+    seconds, cpu_s = measure(method, (source, target), runs)
     verify((source, target), runs)
     result.seconds.append(seconds)
     result.cpu_s_per_gib.append(cpu_s * GIB / source.memory_bytes)

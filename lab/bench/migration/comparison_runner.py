@@ -89,8 +89,8 @@ class QemuBaseline:
             move = await measure_migration(self.qemu, case.qemu, load, self._content, folder)
         except LabError as error:
             raise NotAvailable(str(error)) from error
-        if not move.well:
-            raise NotAvailable(f"QEMU's guest did not survive the migration: {move.why}")
+        if not move.is_ok:
+            raise NotAvailable(f"QEMU's guest did not survive the migration: {move.reason}")
         return to_measurement(move, self._content.memory_bytes)
 
 
@@ -132,8 +132,8 @@ async def run_comparison(
                 result.remarks.append(f"{version}.")
             except LabError as error:
                 result.remarks.append(str(error))
-        kept = any(case.travel.get("kept") for case in comparison.cases)
-        async with MigrationLabManager(memory_bytes, folder, kept=kept) as labs:
+        uses_image_cache = any(case.travel.get("kept") for case in comparison.cases)
+        async with MigrationLabManager(memory_bytes, folder, kept=uses_image_cache) as labs:
             for number in range(rounds):
                 if wire:
                     _measure_iperf(result, note)

@@ -38,7 +38,7 @@ class Case:
     policy: str = "2008r2"
     travel: Mapping[str, Any] = field(default_factory=dict)
     verify: str = "off"
-    asked_before: bool = False
+    estimate_first: bool = False
     """Request an estimate before migrating."""
 
     qemu: QemuConfig | None = None

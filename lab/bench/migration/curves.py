@@ -150,7 +150,7 @@ def busy_loops(processor: int, programs: int) -> Iterator[None]:
 
 
 def section(found: Curves) -> Section:
-    rows, pictures = [], []
+    rows, images = [], []
     for factor in found.causes:
         totals = found.totals_s[factor.name]
         first = totals[factor.values[0]]
@@ -171,6 +171,6 @@ def section(found: Curves) -> Section:
             (value, expected_s) for value, expected_s in expected.items() if expected_s is not None
         ]
         line = plots.Curve(factor.name, theory, points)
-        pictures.append((plots.curves([line], f"{factor.name}, {factor.unit}", "total, s"), ABOUT))
+        images.append((plots.curves([line], f"{factor.name}, {factor.unit}", "total, s"), ABOUT))
     title = "Factors in migration time"
-    return Section("curves", title, [Table(title, HEADINGS, rows, ABOUT)], pictures)
+    return Section("curves", title, [Table(title, HEADINGS, rows, ABOUT)], images)

@@ -152,7 +152,7 @@ DELTAS = Comparison(
 FORECASTS = Comparison(
     "forecast",
     "the named workloads at 1 Gbit/s, predicted and measured",
-    tuple(Case(load.name, load, travel=RATE_LIMITED, asked_before=True) for load in LOADS),
+    tuple(Case(load.name, load, travel=RATE_LIMITED, estimate_first=True) for load in LOADS),
 )
 TIMED = (
     TOTAL,
@@ -169,7 +169,7 @@ VERIFIED = Comparison(
     "every case again, with the slow full memory verification at switchover",
     (
         *(
-            replace(case, name=f"{timed.name}: {case.name}", verify="full", asked_before=False)
+            replace(case, name=f"{timed.name}: {case.name}", verify="full", estimate_first=False)
             for timed in TIMED
             for case in timed.cases
             if case.qemu is None

@@ -128,8 +128,8 @@ async def _migrate(cluster: Cluster, rate_bytes_per_s: int, writer: str) -> dict
     source = (await cluster.vm(MOVED))["node"]
     target = next(node for node in NODES if node not in (source, writer))
     body = {"to": target, "rate": f"{rate_bytes_per_s}B/s"} if rate_bytes_per_s else {"to": target}
-    begun = await cluster.api.post(f"/vms/{MOVED}/migrate", body)
-    record = await cluster.wait_ended(begun["attempt"], TIMEOUT_S)
+    started = await cluster.api.post(f"/vms/{MOVED}/migrate", body)
+    record = await cluster.wait_ended(started["attempt"], TIMEOUT_S)
     if record["outcome"] != "completed":
         raise LabError(f"the measured migration ended as {record['outcome']}: {record['reason']}")
     if record["network"] != "csv":
@@ -153,7 +153,7 @@ def as_table(found: Interference) -> rich.table.Table:
             ("migration total, s", one.total_alone_s, one.total_beside_s, 1.0),
             ("blackout, ms", one.blackout_alone_s, one.blackout_beside_s, 1e3),
         )
-        for what, alone, concurrent, factor in rows:
+        for label, alone, concurrent, factor in rows:
             pair = [str(Spread.of(each).scaled(factor)) for each in (alone, concurrent)]
-            table.add_row(name, what, *pair, str(Spread.of(ratios(concurrent, alone))))
+            table.add_row(name, label, *pair, str(Spread.of(ratios(concurrent, alone))))
     return table

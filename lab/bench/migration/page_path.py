@@ -66,7 +66,7 @@ class TransferMethod:
 class Result:
     """The results of one method, with one value per round."""
 
-    way: TransferMethod
+    method: TransferMethod
     bytes_per_s: list[float] = field(default_factory=list)
     ratios: list[float] = field(default_factory=list)
     cpu_s_per_gib: list[float] = field(default_factory=list)
@@ -230,26 +230,26 @@ def _forked(
     times.
     """
     fork = multiprocessing.get_context("fork")
-    here, there = fork.Pipe()
+    parent_end, child_end = fork.Pipe()
 
     def run_child() -> None:
         socks, job = prepare()
-        there.send("ready")
-        there.recv()
+        child_end.send("ready")
+        child_end.recv()
         cpu_s = _cpu_s()
         began = time.monotonic()
         job()
-        there.send(TransferTimes(began, time.monotonic(), _cpu_s() - cpu_s))
-        there.recv()  # the sockets stay open until both ends are done
+        child_end.send(TransferTimes(began, time.monotonic(), _cpu_s() - cpu_s))
+        child_end.recv()  # the sockets stay open until both ends are done
         for sock in socks:
             sock.close()
 
     process = fork.Process(target=run_child)
     process.start()
-    there.close()  # so that a read sees EOF at once if the child dies
+    child_end.close()  # so that a read sees EOF at once if the child dies
     try:
-        yield here
-        here.send("done")
+        yield parent_end
+        parent_end.send("done")
     except BaseException:
         process.kill()
         raise
@@ -268,9 +268,9 @@ def verify(ends: Ends, runs: Runs) -> None:
     sent = runs.to_map(source.pages)
     for start in range(0, source.pages, COMPARED_PAGES):
         part = slice(start, start + COMPARED_PAGES)
-        here, there, moved = source.array[part], target.array[part], sent[part]
-        assert np.array_equal(here[moved], there[moved]), f"pages differ from {start} on"
-        assert bool((there[~moved] == WIPED).all()), f"pages were touched from {start} on"
+        parent_end, child_end, moved = source.array[part], target.array[part], sent[part]
+        assert np.array_equal(parent_end[moved], child_end[moved]), f"pages differ from {start} on"
+        assert bool((child_end[~moved] == WIPED).all()), f"pages were touched from {start} on"
 
 
 # The benchmark
@@ -298,9 +298,9 @@ def measure_page_path(memory_bytes: int, rounds: int, note: Callable[[str], None
             note(f"round {round_no + 1} of {rounds}")
             # Reverse every other round to cancel order effects.
             for result in results if round_no % 2 == 0 else reversed(results):
-                runs = some if result.way.scattered else whole
+                runs = some if result.method.scattered else whole
                 target.array.fill(WIPED)
-                seconds, cpu_s = measure(result.way, (source, target), runs)
+                seconds, cpu_s = measure(result.method, (source, target), runs)
                 verify((source, target), runs)
                 sent_bytes = runs.pages * PAGE_BYTES
                 result.bytes_per_s.append(sent_bytes / seconds)
@@ -317,7 +317,7 @@ def spread(figures: list[float]) -> dict[str, float]:
 def as_data(results: list[Result]) -> list[dict[str, object]]:
     return [
         {
-            "name": result.way.name,
+            "name": result.method.name,
             "goodput_bytes_per_s": spread(result.bytes_per_s),
             "ratio": spread(result.ratios),
             "cpu_s_per_gib": spread(result.cpu_s_per_gib),
@@ -339,7 +339,7 @@ def as_table(title: str, results: list[Result]) -> rich.table.Table:
             result.ratios,
             result.cpu_s_per_gib,
         )
-        table.add_row(result.way.name, *map(format_spread, columns))
+        table.add_row(result.method.name, *map(format_spread, columns))
     return table
 
 

@@ -91,7 +91,9 @@ def _or_missing(goal: Goal, measure: Callable[[], list[GoalResult]]) -> list[Goa
 
 def path_rows(memory_bytes: int, rounds: int, _folder: Path, note: Note) -> list[GoalResult]:
     """Compare page transfer with the bare loop, noting the iperf3 throughput."""
-    results = {one.way.name: one for one in page_path.measure_page_path(memory_bytes, rounds, note)}
+    results = {
+        one.method.name: one for one in page_path.measure_page_path(memory_bytes, rounds, note)
+    }
     try:
         wire = f"iperf3: {Spread.of(iperf_bytes_per_s() for _ in range(3)).scaled(1e-9)} GB/s"
     except LabError as error:

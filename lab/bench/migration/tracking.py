@@ -62,8 +62,8 @@ def _steps(tracked: bool) -> float:
             child.join()
 
 
-def _guest(made: VmMemory, tracked: bool, end: End) -> None:
-    memory = VmMemory(made.fd, made.memory_bytes)
+def _guest(vm_memory: VmMemory, tracked: bool, end: End) -> None:
+    memory = VmMemory(vm_memory.fd, vm_memory.memory_bytes)
     guest = Writer(Workload("wave", 0, SET_BYTES, 0), memory.array)
     guest.boot(1)
     memory.map_populated(lambda _: True)

@@ -52,7 +52,7 @@ class _Instance:
     child: subprocess.Popen[bytes]
     process: Process
     monitor: Any
-    heard: HeartbeatLog
+    heartbeats: HeartbeatLog
 
 
 async def measure_migration(
@@ -100,17 +100,19 @@ async def _migrate(
     failure = "" if info["status"] == "completed" else str(info.get("error-desc", info["status"]))
     if not failure:
         await _wait_for_heartbeats(target, load)
-        failure = check_guest(source.heard, target.heard)
+        failure = check_guest(source.heartbeats, target.heartbeats)
     ram = info.get("ram", {})
     return QemuResult(
         total_s=info.get("total-time", total_s * 1e3) / 1e3,
         downtime_s=info.get("downtime", 0) / 1e3,
-        gap_s=gap_s(source.heard, target.heard) if target.heard.beats else float("inf"),
+        gap_s=gap_s(source.heartbeats, target.heartbeats)
+        if target.heartbeats.beats
+        else float("inf"),
         cpu_s=sum(cpu_after) - sum(cpu),
         wire_bytes=ram.get("transferred", 0),
         passes=ram.get("dirty-sync-count", 0),
-        well=not failure,
-        why=failure,
+        is_ok=not failure,
+        reason=failure,
     )
 
 
@@ -148,7 +150,7 @@ async def _wait_for_heartbeats(target: _Instance, load: QemuLoad) -> None:
 def _has_heartbeats(end: _Instance, count: int) -> bool:
     if end.child.poll() is not None:
         raise LabError(f"QEMU exited with status {end.child.returncode}")
-    return len(end.heard.beats) >= count
+    return len(end.heartbeats.beats) >= count
 
 
 def _sockets(folder: Path, name: str) -> dict[str, str]:

@@ -95,7 +95,7 @@ class QemuResult:
     """The result of one QEMU migration.
 
     `gap_s` runs from the last heartbeat on the source to the first on the target and includes about
-    `BEAT_S` of ordinary interval. `well` means that the guest resumed with intact memory.
+    `BEAT_S` of ordinary interval. `is_ok` means that the guest resumed with intact memory.
     """
 
     total_s: float
@@ -104,8 +104,8 @@ class QemuResult:
     cpu_s: float
     wire_bytes: int
     passes: int
-    well: bool
-    why: str = ""
+    is_ok: bool
+    reason: str = ""
 
 
 def argv(

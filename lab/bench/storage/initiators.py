@@ -115,8 +115,8 @@ def libiscsi(address: TargetAddress, length: int, depth: int, scattered: bool) -
 
 def fio(path: Path, length: int, scattered: bool, writes: bool = False) -> float:
     """Return the throughput of one `fio` thread on the backing file, in bytes per second."""
-    how = ("rand" if scattered else "") + ("write" if writes else "read")
-    argv = ["fio", "--name=file", f"--filename={path}", f"--rw={how}", f"--bs={length}"]
+    mode = ("rand" if scattered else "") + ("write" if writes else "read")
+    argv = ["fio", "--name=file", f"--filename={path}", f"--rw={mode}", f"--bs={length}"]
     argv += ["--ioengine=psync", "--time_based", f"--runtime={RUN_S:g}", "--output-format=json"]
     found = subprocess.run(argv, capture_output=True, text=True, check=True)
     job = json.loads(found.stdout)["jobs"][0]

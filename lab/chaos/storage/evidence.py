@@ -123,10 +123,10 @@ def check_owner_order(
         if later:
             at[logged.lun] = later[0]
         elif wanted:
-            what = "had been replaced as its owner" if key_prefix in wanted else "never owned it"
+            detail = "had been replaced as its owner" if key_prefix in wanted else "never owned it"
             violations.append(
                 f"LUN {logged.lun} accepted a signature from incarnation {key_prefix.hex()}, "
-                f"which {what} (at {logged.at_ns / 1000000000.0:.6f} s)"
+                f"which {detail} (at {logged.at_ns / 1000000000.0:.6f} s)"
             )
     return violations
 

@@ -43,9 +43,9 @@ class UdpEndpoint(asyncio.DatagramProtocol):
         out = None if sender is None else self.proxy.by_host.get((sender, self.listener.port))
         if sender is None or out is None:
             return  # not a host on this network
-        way = NetworkPath(self.listener.network, sender, self.listener.host)
+        path = NetworkPath(self.listener.network, sender, self.listener.host)
         to = Datagram(out, (self.listener.behind, self.listener.port))
-        self.switch.send(way, data, to, HEADERS_BYTES, kind=self.listener.kind)
+        self.switch.send(path, data, to, HEADERS_BYTES, kind=self.listener.kind)
 
     def error_received(self, exc: Exception) -> None:
         """Ignore the error: a datagram for a backend that is not listening is simply lost."""

@@ -43,7 +43,7 @@ SO_SNDBUFFORCE, SO_RCVBUFFORCE, SO_RCVMARK = 32, 33, 75
 class Path:
     """A path between two switch ports, with the socket of its output port."""
 
-    way: NetworkPath
+    network_path: NetworkPath
     out: socket.socket
 
 
@@ -68,18 +68,22 @@ class FrameForwarder:
         self._topology, self._switch = topology, switch
         self._class_by_port = {ports_of(kind, DEFAULT_PORTS): kind for kind in TrafficClass}
         self._paths: dict[int, Path] = {}
-        self._outs: dict[str, socket.socket] = {}
+        self._out_sockets: dict[str, socket.socket] = {}
         self._input: socket.socket | None = None
 
     def open(self) -> None:
         """Open the sockets and start diverting. Raises LabError if the kernel lacks support."""
         from lab.netns import redirect
 
-        for way in self._switch.wires.paths():
-            port = port_of(self._topology, way.receiver, way.network)
-            if port not in self._outs:
-                self._outs[port] = _open_packet_socket(port, 0, SO_SNDBUFFORCE, socket.SO_SNDBUF)
-            self._paths[mark(self._topology, way)] = Path(way, self._outs[port])
+        for network_path in self._switch.wires.paths():
+            port = port_of(self._topology, network_path.receiver, network_path.network)
+            if port not in self._out_sockets:
+                self._out_sockets[port] = _open_packet_socket(
+                    port, 0, SO_SNDBUFFORCE, socket.SO_SNDBUF
+                )
+            self._paths[mark(self._topology, network_path)] = Path(
+                network_path, self._out_sockets[port]
+            )
         redirect.create_veth_pair(TO_RELAY, AT_RELAY, MTU)
         self._input = _open_packet_socket(AT_RELAY, ETH_P_ALL, SO_RCVBUFFORCE, socket.SO_RCVBUF)
         try:
@@ -90,13 +94,13 @@ class FrameForwarder:
                 "fabric need Linux 5.19; use --fabric loopback"
             ) from exc
         asyncio.get_running_loop().add_reader(self._input, self._on_readable)
-        redirect.divert(tuple(self._outs), TO_RELAY)
+        redirect.divert(tuple(self._out_sockets), TO_RELAY)
 
     def close(self) -> None:
         if self._input is not None:
             asyncio.get_running_loop().remove_reader(self._input)
             self._input.close()
-        for out in self._outs.values():
+        for out in self._out_sockets.values():
             out.close()
 
     def _on_readable(self) -> None:
@@ -115,7 +119,9 @@ class FrameForwarder:
                 VnetHeader.parse(header).overhead_bytes(len(frame)),
                 classify(frame, self._class_by_port),
             )
-            wires.offer(path.way, frame, Frame(header, path.out), now(), overhead, kind=kind)
+            wires.offer(
+                path.network_path, frame, Frame(header, path.out), now(), overhead, kind=kind
+            )
         self._switch.deliver_due()
 
 

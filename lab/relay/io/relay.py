@@ -105,9 +105,9 @@ class Relay:
         match request["do"]:
             case "hurt":
                 faults = load(request["faults"])
-                ways = self.switch.wires.set_faults(faults, self.switch.now())
+                path_count = self.switch.wires.set_faults(faults, self.switch.now())
                 self.switch.deliver_due()
-                return {"ways": ways}
+                return {"ways": path_count}
             case "counters":
                 totals = {"delivered": self.switch.delivered, "late": self.switch.late}
                 return {**totals, "wires": self._counter_rows()}

@@ -48,11 +48,11 @@ class Reset:
 class Handshake:
     """A handshake packet in flight."""
 
-    heard: asyncio.Event
+    delivered: asyncio.Event
 
     def on_delivery(self, content: bytes, delivery: Delivery) -> None:
         del content, delivery
-        self.heard.set()
+        self.delivered.set()
 
 
 class Pump:
@@ -60,13 +60,13 @@ class Pump:
 
     def __init__(
         self,
-        way: NetworkPath,
+        path: NetworkPath,
         listener: Listener,
         source: socket.socket,
         sink: socket.socket,
         switch: Switch,
     ) -> None:
-        self.way, self._kind, self._switch = way, listener.kind, switch
+        self.path, self._kind, self._switch = path, listener.kind, switch
         self._source, self._sink = source, sink
         self._out: collections.deque[memoryview] = collections.deque()
         self._changed = asyncio.Event()
@@ -85,12 +85,12 @@ class Pump:
         finally:
             writing.cancel()
             splice.close()
-            for link in self._switch.wires.links(self.way):
+            for link in self._switch.wires.links(self.path):
                 link.forget(self)
 
     async def _step(self, splice: Splice) -> bool:
         """Forward the data that the source has available. Return False at EOF."""
-        if not self._in_flight_bytes and self._switch.wires.is_clean(self.way, self._kind):
+        if not self._in_flight_bytes and self._switch.wires.is_clean(self.path, self._kind):
             for _ in range(SPLICES_PER_STEP):
                 moved = await splice.move()
                 if moved == 0:
@@ -98,10 +98,10 @@ class Pump:
                 if moved < 0:
                     await wait_readable(self._source)
                     return True
-                self._switch.wires.count_bypassed(self.way, self._kind, moved)
+                self._switch.wires.count_bypassed(self.path, self._kind, moved)
             await asyncio.sleep(0)
             return True
-        impairment = self._switch.wires.path_impairment(self.way, self._kind)
+        impairment = self._switch.wires.path_impairment(self.path, self._kind)
         rate = impairment.rate_bytes_per_s
         bandwidth_delay_bytes = int(2 * (rate or RATE_BYTES_PER_S_MAX) * impairment.delay_s)
         while self._in_flight_bytes >= min(
@@ -123,7 +123,7 @@ class Pump:
         self._in_flight_bytes += len(content)
         headers_bytes = SEGMENT_HEADERS_BYTES * -(-len(content) // SEGMENT_BYTES)
         self._switch.send(
-            self.way, content, self, headers_bytes, kind=self._kind, flow=self, is_stream=True
+            self.path, content, self, headers_bytes, kind=self._kind, flow=self, is_stream=True
         )
 
     def on_delivery(self, content: bytes, delivery: Delivery) -> None:
@@ -160,7 +160,7 @@ class Connection:
     def __init__(
         self, listener: Listener, sender: str, source_address: str, switch: Switch
     ) -> None:
-        self.way = NetworkPath(listener.network, sender, listener.host)
+        self.path = NetworkPath(listener.network, sender, listener.host)
         self._back = NetworkPath(listener.network, listener.host, sender)
         self._listener, self._source_address, self._switch = listener, source_address, switch
         self._socks: list[socket.socket] = []
@@ -194,15 +194,15 @@ class Connection:
         """Simulate the handshake, so that the backend sees no connection unless both directions
         work.
         """
-        for way in (self.way, self._back):
+        for path in (self.path, self._back):
             handshake = Handshake(asyncio.Event())
             fields = {"kind": self._listener.kind, "flow": handshake, "is_stream": True}
-            self._switch.send(way, b"", handshake, SEGMENT_HEADERS_BYTES, **fields)
-            await handshake.heard.wait()
+            self._switch.send(path, b"", handshake, SEGMENT_HEADERS_BYTES, **fields)
+            await handshake.delivered.wait()
 
     async def _pump_both(self, client: socket.socket, server: socket.socket) -> None:
         pumps = (
-            Pump(self.way, self._listener, client, server, self._switch),
+            Pump(self.path, self._listener, client, server, self._switch),
             Pump(self._back, self._listener, server, client, self._switch),
         )
         tasks = [asyncio.ensure_future(pump.run()) for pump in pumps]
@@ -221,7 +221,7 @@ class Connection:
         reset = Reset(self)
         self._reset_delivered = asyncio.Event()
         self._switch.send(
-            self.way,
+            self.path,
             b"",
             reset,
             SEGMENT_HEADERS_BYTES,

@@ -33,9 +33,9 @@ class Switch:
         return self._loop.time()
 
     def send(
-        self, way: NetworkPath, content: bytes, to: Receiver, headers_bytes: int, **fields: Any
+        self, path: NetworkPath, content: bytes, to: Receiver, headers_bytes: int, **fields: Any
     ) -> None:
-        self.wires.offer(way, content, to, self.now(), headers_bytes, **fields)
+        self.wires.offer(path, content, to, self.now(), headers_bytes, **fields)
         self.deliver_due()
 
     def deliver_due(self) -> None:

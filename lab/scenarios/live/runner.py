@@ -65,8 +65,8 @@ class LiveScenarioRunner:
 
     def __post_init__(self) -> None:
         self.faults = LiveFaults(self.cluster, TIMEOUT_S)
-        self.seen = LabObserver(self.cluster)
-        self.triggers = TriggerWaiter(self.cluster, self.seen, self.faults)
+        self.observer = LabObserver(self.cluster)
+        self.triggers = TriggerWaiter(self.cluster, self.observer, self.faults)
         self.clients = LiveClients(self.cluster)
         self.repeats = RepeatingTriggers(self.script.lines, self.executed, self.seed)
 
@@ -109,7 +109,7 @@ class LiveScenarioRunner:
         end = await self.wait_for_state(self.expected_states[END], AT_END)
         if AT_END in checkpoints:
             await checkpoints[AT_END](self.cluster)
-        history = await self.seen.history(end)
+        history = await self.observer.history(end)
         if self.script.needs_clients:
             return replace(history, client_gap_s=await self.clients.finish())
         return history
@@ -123,7 +123,7 @@ class LiveScenarioRunner:
             if self.repeats.are_done(before):
                 return True
             with contextlib.suppress(NoApi):  # no leader at the moment
-                for line in self.repeats.due(await self.seen.observe()):
+                for line in self.repeats.due(await self.observer.observe()):
                     await self._execute_all([line])
             return None
 
@@ -134,11 +134,11 @@ class LiveScenarioRunner:
         any_node_vms = self.script.any_node_vms
         masked = expected.mask_placement(any_node_vms)
         async for _ in Poll(TIMEOUT_S, POLL_INTERVAL_S):
-            now = self.seen.sample_guests()
+            now = self.observer.sample_guests()
             masked_now = now.mask_placement(any_node_vms)
             if (masked_now.running_on, masked_now.copies) == (masked.running_on, masked.copies):
-                rows, holder = await self.seen.fetch_stored_state()
-                now = replace(now, rows=rows, witness_holder=holder)
+                rows, holder = await self.observer.fetch_stored_state()
+                now = replace(now, stored=rows, witness_holder=holder)
                 if now.mask_placement(any_node_vms).matches(masked):
                     return now
         raise LabError(
@@ -151,14 +151,14 @@ class LiveScenarioRunner:
     async def _execute_all(self, lines: Sequence[Line]) -> None:
         for line in lines:
             self.note(line.text)
-            self.seen.record_command(line.text)
+            self.observer.record_command(line.text)
         pending = asyncio.gather(*[self._execute(line) for line in lines])
         # Some commands take a second. Keep sampling meanwhile, or a guest that restarts in that
         # time would seem to have been down throughout.
         try:
             while not pending.done():
                 await asyncio.wait([pending], timeout=POLL_INTERVAL_S)
-                self.seen.sample_guests()
+                self.observer.sample_guests()
         finally:  # on cancellation, cancel the commands too and discard their errors
             pending.cancel()
             await asyncio.gather(pending, return_exceptions=True)

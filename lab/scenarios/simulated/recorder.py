@@ -110,9 +110,9 @@ class HistoryRecorder:
         for worker in list(self._open_spans):
             self._close_span(worker)
         self._running = None
-        truth = self.cluster.store
-        events = [row.value for row in truth.range(EVENTS) if row.value is not None]
-        attempts = [row.value for row in truth.range(ATTEMPTS) if row.value is not None]
+        store = self.cluster.store
+        events = [row.value for row in store.range(EVENTS) if row.value is not None]
+        attempts = [row.value for row in store.range(ATTEMPTS) if row.value is not None]
         records = [attempt_record(AttemptRow.read(value)) for value in attempts]
         parts = (self.now_s, self._spans, self.commands, events, records, end)
         return build_history(self._began_s, *parts)

@@ -204,7 +204,7 @@ class FaultyNetwork:
     before: int = 0
 
     def inject(self) -> bool:
-        self.before = self.cluster.net.disturbed.total()
+        self.before = self.cluster.net.disruption_counts.total()
         self.cluster.net.noise = replace(
             self.cluster.config.network_noise, loss=0.1, late=0.25, duplicates=0.25, late_s=5.0
         )
@@ -214,7 +214,7 @@ class FaultyNetwork:
         self.cluster.net.noise = self.cluster.config.network_noise
 
     def took_effect(self) -> bool:
-        return self.cluster.net.disturbed.total() > self.before + 5
+        return self.cluster.net.disruption_counts.total() > self.before + 5
 
 
 @dataclass(slots=True)

@@ -69,7 +69,7 @@ class Delay:
     before: int = 0
 
     def inject(self) -> bool:
-        self.before = self.cluster.net.disturbed["slowed"]
+        self.before = self.cluster.net.disruption_counts["slowed"]
         self.cluster.net.extra_delay_s.update(dict.fromkeys(self.paths, EXTRA_DELAY_S))
         return bool(self.paths)
 
@@ -78,7 +78,7 @@ class Delay:
             self.cluster.net.extra_delay_s.pop(path, None)
 
     def took_effect(self) -> bool:
-        return self.cluster.net.disturbed["slowed"] > self.before
+        return self.cluster.net.disruption_counts["slowed"] > self.before
 
 
 @dataclass(slots=True)

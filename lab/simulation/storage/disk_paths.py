@@ -61,9 +61,9 @@ class DiskPath:
         """Log in with a new nexus. Pending commands of the old session complete with None."""
         self._session += 1
         self.is_registered = False
-        lives = self.agent.machine.start_count
+        start_count = self.agent.machine.start_count
         name = f"iqn.2026-01.hvlab:{self.agent.node}"
-        self.nexus = Nexus(name, f"{lives:06x}{self._session:06x}")
+        self.nexus = Nexus(name, f"{start_count:06x}{self._session:06x}")
         self.is_up = self.san.log_in(self.agent.node, self.nexus)
         pending, self._pending = self._pending, {}
         for done in pending.values():
@@ -188,7 +188,7 @@ class DiskPath:
     def fence(
         self,
         cluster: ClusterId,
-        lives: Iterable[FenceTarget],
+        start_count: Iterable[FenceTarget],
         done: Callable[[str], None],
         rounds: int = FENCE_ROUNDS_MAX,
     ) -> None:
@@ -198,7 +198,7 @@ class DiskPath:
         """
         generations = {
             key_prefix(cluster, incarnation.incarnation): incarnation.generation
-            for incarnation in lives
+            for incarnation in start_count
         }
         own = int.from_bytes(self.key, "big")
 
@@ -220,7 +220,7 @@ class DiskPath:
             if answer is None:
                 self.on_timeout()
                 return done("The disk did not respond.")
-            self.fence(cluster, lives, done, rounds - 1)
+            self.fence(cluster, start_count, done, rounds - 1)
 
         if not self.is_registered:
             return done("This node is not registered with the disk.")

@@ -184,13 +184,13 @@ class Ledger:
     def _submit(self, block: int, data: bytes | None, then: Callable[[], None]) -> None:
         """Write a block, or read it if `data` is None, and call `then` on success."""
         stamp = ("file", self.vm, self.epoch, self.agent.incarnation)
-        asked = self.history.begin(self.vm, self.copy, block, data)
+        operation = self.history.begin(self.vm, self.copy, block, data)
         io = GuestIo(self._handle, block * BLOCK_BYTES, BLOCK_BYTES, data, stamp, lambda _: None)
 
         def done(answer: bytes | None) -> None:
             self._io = None
             if answer is not None:
-                self._record_response(asked, answer)
+                self._record_response(operation, answer)
                 then()
             elif not self.is_stopped and self.worker.alive:
                 reason = f"The disk of {self.vm} no longer accepts I/O from this node."
@@ -207,16 +207,16 @@ class Ledger:
         self._client.submit(io)
 
     def _report_drained(self) -> None:
-        asked = self.worker.holds & (Hold.ATTEMPT | Hold.OPERATOR)
-        if self.worker.alive and asked and not self.is_stopped:
+        operation = self.worker.holds & (Hold.ATTEMPT | Hold.OPERATOR)
+        if self.worker.alive and operation and not self.is_stopped:
             self.agent.feed(events.GuestIoDrained(self.vm))
 
     def _read(self, block: int, blocks: int, done: Callable[[bytes | None], None]) -> None:
-        asked = self.history.begin(self.vm, self.copy, block, None)
+        operation = self.history.begin(self.vm, self.copy, block, None)
 
         def on_message(data: bytes | None) -> None:
             if data is not None:
-                self._record_response(asked, data)
+                self._record_response(operation, data)
             done(data)
 
         io = GuestIo(
@@ -225,10 +225,10 @@ class Ledger:
         assert self._client is not None
         self._client.submit(io)
 
-    def _record_response(self, asked: DiskOperation, answer: bytes) -> None:
+    def _record_response(self, operation: DiskOperation, answer: bytes) -> None:
         """Record the response in the history, unless the worker has died."""
         if self.worker.alive:
-            self.history.complete(asked, answer)
+            self.history.complete(operation, answer)
 
     # ---- shutdown
 

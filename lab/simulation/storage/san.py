@@ -277,10 +277,10 @@ class SimSan:
         self._schedule_operation(task, found, 0)
 
     def _schedule_operation(self, task: Task, work: Work, number: int) -> None:
-        if task.is_aborted or number == len(work.deeds):
+        if task.is_aborted or number == len(work.operations):
             self._complete(task, work.answer)
             return
-        operation = work.deeds[number]
+        operation = work.operations[number]
         if isinstance(operation, medium.AbortTasks):
             for other in self._tasks:
                 if other.nexus in operation.nexuses and other.lun == task.lun and other is not task:
@@ -297,11 +297,11 @@ class SimSan:
     def _execute_operation(self, task: Task, work: Work, number: int) -> None:
         if task not in self._tasks:
             return  # the target crashed meanwhile
-        lun_medium, operation = self.media[task.lun], work.deeds[number]
+        lun_medium, operation = self.media[task.lun], work.operations[number]
         match operation:
             case medium.ReadMedium(lba, blocks):
                 data = b"".join(lun_medium.read(lba + at) for at in range(blocks))
-                work = Work(work.deeds, CommandResult(work.answer.status, data))
+                work = Work(work.operations, CommandResult(work.answer.status, data))
             case medium.WriteMedium(lba, _, _, fua):
                 task.write, written_blocks = None, _split_blocks(operation)
                 lun_medium.write(lba, written_blocks, fua)

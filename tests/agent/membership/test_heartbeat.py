@@ -140,7 +140,7 @@ def test_a_carried_vote_is_given_only_with_support_and_counted_only_while_it_is_
     assert only(mine.on_heartbeat(LAN, from_b(), True, 1.0)).witness_s == 1.0
     assert mine.witness_used_until_s == 1.0 + OUTLAST
     assert only(mine.on_heartbeat(LAN, from_b(), True, 2.0)).witness_s == 0.0
-    assert only(mine.on_heartbeat(LAN, from_b(), True, 2.0)).support_s == L
+    assert only(mine.on_heartbeat(LAN, from_b(), True, 2.0)).grant_s == L
 
 
 def test_a_promise_is_never_counted_for_longer_than_the_cluster_allows() -> None:
@@ -169,7 +169,7 @@ def test_answers_that_are_not_about_this_life_view_or_cluster_give_no_lease() ->
         dataclasses.replace(good, to_incarnation=life("a", 2)),
         dataclasses.replace(good, votes_index=2),
         dataclasses.replace(good, seq=999),
-        dataclasses.replace(good, support_s=0.0),
+        dataclasses.replace(good, grant_s=0.0),
         dataclasses.replace(good, sender=NodeName("z")),
     ]
 
@@ -205,21 +205,21 @@ def test_a_heartbeat_is_answered_on_its_route_with_a_promise_that_is_remembered(
 
     assert (send.network, send.address, send.port) == (LAN, "b.lan", 3343)
     assert only([send]).seq == 17
-    assert only([send]).support_s == L
+    assert only([send]).grant_s == L
     assert mine.grants.last_expiry(keep=()) == 3.0 + OUTLAST
 
 
 def test_no_promise_is_made_when_views_forbid_it() -> None:
     mine = beats()
 
-    assert only(mine.on_heartbeat(LAN, from_b(), may_grant=False, now=3.0)).support_s == 0.0
+    assert only(mine.on_heartbeat(LAN, from_b(), may_grant=False, now=3.0)).grant_s == 0.0
     assert mine.grants.last_expiry(keep=()) == float("-inf")
 
 
 def test_another_life_of_a_member_is_not_supported_and_not_heard() -> None:
     mine = beats()
 
-    assert only(mine.on_heartbeat(LAN, from_b(number=2), may_grant=True, now=3.0)).support_s == 0.0
+    assert only(mine.on_heartbeat(LAN, from_b(number=2), may_grant=True, now=3.0)).grant_s == 0.0
     assert not any(route.up for route in mine.routes(3.0))
 
 
@@ -250,7 +250,7 @@ def test_a_heartbeat_says_whether_its_receiver_is_heard_on_that_network() -> Non
     mine.on_heartbeat(LAN, from_b(hears=False), True, now=0.1)
 
     said = {
-        (send.message.to, send.network): send.message.hears
+        (send.message.to, send.network): send.message.hears_peer
         for _, send in sends(mine, until=0.99)
         if isinstance(send.message, Heartbeat)
     }

@@ -146,7 +146,7 @@ def test_hello_tells_of_attempts_and_not_of_vms_that_are_still_coming() -> None:
     assert isinstance(hello, Hello)
     assert hello.vms == ()
     (report,) = hello.attempts
-    assert (report.attempt, report.is_source, report.consented) == (A1, False, False)
+    assert (report.attempt, report.is_source, report.commit_requested) == (A1, False, False)
 
 
 def test_a_deadline_is_when_it_wants_to_be_woken() -> None:

@@ -188,7 +188,7 @@ def test_while_a_round_travels_those_who_watch_hear_how_far_it_is() -> None:
 
 def test_a_round_is_sent_at_the_rate_of_the_policy_within_that_of_the_migration() -> None:
     for limit, rate in ((0, 12_500_000), (50_000_000, 12_500_000), (5_000_000, 5_000_000)):
-        order = replace(ORDER, policy="clark", travel=MigrationOptions(rate_bytes_per_s=limit))
+        order = replace(ORDER, policy="clark", options=MigrationOptions(rate_bytes_per_s=limit))
 
         _, actions = step(Connecting(), Connected(A, CSV), order, at(), 0.0)
 
@@ -204,7 +204,7 @@ def test_the_limit_of_the_network_that_was_taken_counts_too() -> None:
 
 
 def test_a_policy_that_wants_no_rate_leaves_that_of_the_migration() -> None:
-    limited = replace(ORDER, travel=MigrationOptions(rate_bytes_per_s=5_000_000))
+    limited = replace(ORDER, options=MigrationOptions(rate_bytes_per_s=5_000_000))
 
     for order, rate in ((ORDER, 0), (limited, 5_000_000)):
         _, told = copied(order, 1)
@@ -399,7 +399,7 @@ def test_a_plug_in_that_refuses_in_the_middle_costs_the_attempt_and_no_more() ->
 
 
 def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
-    order = replace(ORDER, travel=MigrationOptions(downtime_s=0.3))
+    order = replace(ORDER, options=MigrationOptions(downtime_s=0.3))
     roomy = Limits(blackout_max_s=0.01)
 
     # 60 pages travel in 0.1 s: within what was asked for, and not within the node's own limit.
@@ -412,7 +412,7 @@ def test_what_whoever_asked_chose_is_told_to_the_policy() -> None:
 
 def test_how_long_a_round_was_on_its_way_is_told_to_the_policy() -> None:
     # 50 pages left of 64 that took 0.1 s: 0.08 s. In 0.05 s on the way the guest writes 25 more.
-    order = replace(ORDER, travel=MigrationOptions(downtime_s=0.1))
+    order = replace(ORDER, options=MigrationOptions(downtime_s=0.1))
     for lag_s, kind in ((0.0, Pausing), (0.05, Copying)):
         state = AwaitingRoundAck(PrecopyProgress(CSV, (a_round(0, 50),)), since_s=1.0)
         landed = PeerMessageReceived(A, RoundReceived(A, 0, PAGES))

@@ -250,7 +250,7 @@ def test_a_fence_is_carried_out_and_answered() -> None:
     (done,) = reports(storage.on_event(events.IncarnationsFenced(DISK, lives)), messages.DiskFenced)
 
     assert isinstance(done, messages.DiskFenced)
-    assert done.lives == lives
+    assert done.targets == lives
 
 
 def test_a_report_says_all_that_is_seen_and_how_it_is_used() -> None:

@@ -6,8 +6,8 @@ from protocol.names import Epoch
 from tests.agent.ground import CLUSTER, SPEC, TERM, VM, life
 
 HEAD = CLUSTER, TERM, life("a"), VM
-OUT = TransferFiles(*HEAD, Epoch(3), 1, SPEC, "/srv/backup", inwards=False)
-COPY = CopyFiles(VM, 1, Epoch(3), SPEC, "/srv/backup", inwards=False)
+OUT = TransferFiles(*HEAD, Epoch(3), 1, SPEC, "/srv/backup", is_import=False)
+COPY = CopyFiles(VM, 1, Epoch(3), SPEC, "/srv/backup", is_import=False)
 
 
 def test_a_copy_is_begun_once_and_its_end_is_told_until_it_is_heard() -> None:

@@ -256,7 +256,7 @@ def test_an_answer_for_who_has_gone_is_nobodys() -> None:
 def test_answers_of_an_earlier_life_are_not_looked_at() -> None:
     core = holder()
     fetch = fetching(core)
-    late = replace(fetch, begun_at=0.5)
+    late = replace(fetch, started_at=0.5)
 
     assert core.handle(DbCopyFetched(late, None), 2.0) == []
     assert core.handle(DbCopyFailed(late, "late"), 2.0) == []

@@ -76,7 +76,7 @@ class Disk:
         if isinstance(outcome, CommandResult):
             return _told(outcome)
         if isinstance(command, Write):
-            (deed,) = outcome.deeds
+            (deed,) = outcome.operations
             assert isinstance(deed, WriteMedium)
             self.under_way[nexus] = deed
             return None
@@ -84,7 +84,7 @@ class Disk:
 
     def _carried_out(self, work: Work, command: object) -> Response:
         data: bytes | bytearray = bytes(work.answer.data)
-        for deed in work.deeds:
+        for deed in work.operations:
             match deed:
                 case ReadMedium(lba, blocks):
                     assert isinstance(command, Read)

@@ -96,16 +96,16 @@ class Lab:
                         heard = HeartbeatReceived(network, message)
                         self.do(to, self.cores[to].handle(heard, self.now))
                 case ReadWitness() | WriteWitness() if name not in self.reaches:
-                    failed = WitnessFailed("away", action.begun_at)
+                    failed = WitnessFailed("away", action.started_at)
                     self.do(name, core.handle(failed, self.now))
                 case ReadWitness():
-                    read = WitnessRead(self.version, self.record, action.begun_at)
+                    read = WitnessRead(self.version, self.record, action.started_at)
                     self.do(name, core.handle(read, self.now))
                 case WriteWitness(_, version, record):
                     done = version == self.version
                     if done:
                         self.version, self.record = version + 1, record
-                    written = WitnessWritten(version, done, action.begun_at)
+                    written = WitnessWritten(version, done, action.started_at)
                     self.do(name, core.handle(written, self.now))
                 case _:
                     pass
@@ -292,7 +292,7 @@ def test_the_witness_is_promised_only_with_support_and_never_for_longer_than_it_
     lab.now = end - 1.0
     answers = hears(lab, holder)
     assert [round(answer.witness_s, 6) for answer in answers] == [1.0]
-    assert answers[0].support_s == L
+    assert answers[0].grant_s == L
 
     lab.now = end
     assert [answer.witness_s for answer in hears(lab, holder)] == [0.0]

@@ -33,7 +33,7 @@ def test_a_holder_renews_it_each_delay_and_counts_from_when_it_began() -> None:
     near = around(lease_end_s=200.0)
     deed = it.one(101.0, near)
     assert isinstance(deed, WriteWitness)
-    it.it.on_written(WitnessWritten(deed.version, True, deed.begun_at), 101.9)
+    it.it.on_written(WitnessWritten(deed.version, True, deed.started_at), 101.9)
 
     assert deed.version == 1
     assert it.it.usable_until_s == 101.0 + USABLE
@@ -46,7 +46,7 @@ def test_a_renewal_that_fails_leaves_what_the_one_before_gave() -> None:
     deed = it.one(101.0)
     assert isinstance(deed, WriteWitness)
 
-    it.it.on_failed(WitnessFailed("away", deed.begun_at), 101.0)
+    it.it.on_failed(WitnessFailed("away", deed.started_at), 101.0)
 
     assert it.it.usable_until_s == 100.0 + USABLE
     assert it.state() is WitnessState.HELD
@@ -132,7 +132,7 @@ def test_a_holder_without_a_lease_stops_promising_and_releases_when_nothing_is_l
 
     assert isinstance(deed, WriteWitness)
     assert deed.record.holder == NO_HOLDER
-    it.it.on_failed(WitnessFailed("it hangs", deed.begun_at), 109.0)
+    it.it.on_failed(WitnessFailed("it hangs", deed.started_at), 109.0)
     assert isinstance(it.one(it.it.next_s, around(lease_end_s=900.0)), ReadWitness)
     assert it.it.usable_until_s == NEVER, "it may be another's by now, whatever comes back"
 
@@ -200,8 +200,8 @@ def test_under_shorter_clocks_the_record_holds_for_what_was_used_and_no_longer_i
     deed = it.one(101.0, around(lease_end_s=200.0, spent_until_s=105.5))
     assert isinstance(deed, WriteWitness)
     assert deed.record.hold_s == 4.5
-    may_be_seen_s = deed.begun_at + usable_s(4.5, fast.drift_rate)
+    may_be_seen_s = deed.started_at + usable_s(4.5, fast.drift_rate)
     assert it.it.usable_until_s == may_be_seen_s, "its answer may be lost, and it be there"
 
-    it.it.on_failed(WitnessFailed("lost", deed.begun_at), 101.5)
+    it.it.on_failed(WitnessFailed("lost", deed.started_at), 101.5)
     assert it.it.usable_until_s == may_be_seen_s

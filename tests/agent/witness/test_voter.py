@@ -114,7 +114,7 @@ def test_a_write_without_an_answer_gives_nothing_even_if_it_was_done() -> None:
     it.reads(0, None)
     deed = it.one(100.0)
 
-    it.it.on_failed(WitnessFailed("it hangs", deed.begun_at), 104.0)
+    it.it.on_failed(WitnessFailed("it hangs", deed.started_at), 104.0)
     assert it.state() is WitnessState.UNREACHABLE
     assert isinstance(deed, WriteWitness)
     it.reads(1, deed.record)
@@ -122,16 +122,16 @@ def test_a_write_without_an_answer_gives_nothing_even_if_it_was_done() -> None:
 
     again = it.writes()
     assert again.version == 1
-    assert it.it.usable_until_s == again.begun_at + USABLE
+    assert it.it.usable_until_s == again.started_at + USABLE
 
 
 def test_an_answer_that_was_given_up_is_nobodys() -> None:
     it = bench()
     it.reads(0, None)
     deed = it.one(100.0)
-    it.it.on_failed(WitnessFailed("it hangs", deed.begun_at), 104.0)
+    it.it.on_failed(WitnessFailed("it hangs", deed.started_at), 104.0)
 
-    it.it.on_written(WitnessWritten(0, True, deed.begun_at), 105.0)
+    it.it.on_written(WitnessWritten(0, True, deed.started_at), 105.0)
 
     assert it.it.usable_until_s == NEVER
 
@@ -158,14 +158,14 @@ def test_after_the_arbitration_time_it_gives_up_and_rests() -> None:
     assert it.state() is WitnessState.FREE, "it rests"
     while it.it.next_s < gave_up_s + RESTART_INTERVAL_S:
         it.reads(version, record(NO_HOLDER))
-    assert it.writes().begun_at == gave_up_s + RESTART_INTERVAL_S
+    assert it.writes().started_at == gave_up_s + RESTART_INTERVAL_S
 
 
 def test_another_clusters_witness_is_not_touched() -> None:
     it = bench()
     deed = it.one(100.0)
 
-    reason = it.it.on_read(WitnessRead(4, record(cluster=ClusterId("c2")), deed.begun_at), 100.0)
+    reason = it.it.on_read(WitnessRead(4, record(cluster=ClusterId("c2")), deed.started_at), 100.0)
 
     assert reason == "it belongs to cluster c2"
     assert it.state() is WitnessState.UNREACHABLE
@@ -250,7 +250,7 @@ def test_votes_that_were_asked_for_and_never_came_are_forgotten() -> None:
     assert it.state() is WitnessState.CONTENDING
     while it.now < 100.5 + TIMING.arbitration_max_s:
         deed = it.one(it.it.next_s, around(B))
-        it.it.on_failed(WitnessFailed("away", deed.begun_at), it.now)
+        it.it.on_failed(WitnessFailed("away", deed.started_at), it.now)
 
     deed = it.one(it.it.next_s, around(B))
     assert deed.witness == SHARE, "the witness of the view that it lives by"
@@ -264,7 +264,7 @@ def in_state(state: WitnessState) -> Bench:
     match state:
         case WitnessState.UNREACHABLE:
             deed = it.one(100.0)
-            it.it.on_failed(WitnessFailed("away", deed.begun_at), 100.0)
+            it.it.on_failed(WitnessFailed("away", deed.started_at), 100.0)
         case WitnessState.FREE:
             it.reads(2, record(), around(B))
         case WitnessState.OTHER:
@@ -290,7 +290,7 @@ def test_every_state_meets_every_event(state: WitnessState, near: LeaseSnapshot,
     it = in_state(state)
     before = it.it.usable_until_s
     due = it.due(max(it.now, it.it.next_s), near)
-    begun_at = due[0].begun_at if due and kind != "stray" else 1.0
+    begun_at = due[0].started_at if due and kind != "stray" else 1.0
     events: dict[str, WitnessEvent] = {
         "read": WitnessRead(9, record(life("b")), begun_at),
         "empty": WitnessRead(0, None, begun_at),

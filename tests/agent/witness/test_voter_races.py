@@ -141,13 +141,13 @@ class Racer:
         answer: WitnessRead | WitnessWritten
         match deed:
             case ReadWitness():
-                answer = WitnessRead(race.version, race.record, deed.begun_at)
+                answer = WitnessRead(race.version, race.record, deed.started_at)
             case WriteWitness(_, version, record):
                 done = race.version == version
                 if done:
                     race.takes += record.holder not in (NO_HOLDER, self.holder())
                     race.version, race.record = version + 1, record
-                answer = WitnessWritten(version, done, deed.begun_at)
+                answer = WitnessWritten(version, done, deed.started_at)
         if race.random.random() < 0.9:
             race.after(race.latency_s(), lambda: self.hears(answer))
 
@@ -170,7 +170,7 @@ class Racer:
         self.use()
 
     def gives_up(self, deed: WitnessOperation) -> None:
-        self.carrier.on_failed(WitnessFailed("no answer", deed.begun_at), self.now)
+        self.carrier.on_failed(WitnessFailed("no answer", deed.started_at), self.now)
 
 
 def overlapping(uses: list[Use]) -> tuple[Use, Use] | None:

@@ -77,12 +77,12 @@ class Bench:
         """Waits for the next look, and answers it."""
         deed = self.one(max(self.now, self.it.next_s), near)
         assert isinstance(deed, ReadWitness)
-        self.it.on_read(WitnessRead(version, found, deed.begun_at), self.now)
+        self.it.on_read(WitnessRead(version, found, deed.started_at), self.now)
 
     def writes(self, near: LeaseSnapshot = ALONE, ok: bool = True) -> WriteWitness:
         deed = self.one(max(self.now, self.it.next_s), near)
         assert isinstance(deed, WriteWitness)
-        self.it.on_written(WitnessWritten(deed.version, ok, deed.begun_at), self.now)
+        self.it.on_written(WitnessWritten(deed.version, ok, deed.started_at), self.now)
         return deed
 
     def takes(self, number: int = 0) -> WriteWitness:

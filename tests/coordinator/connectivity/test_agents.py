@@ -85,7 +85,7 @@ def test_what_a_node_keeps_is_what_it_said_last() -> None:
     agent = agents.by_node(HELLO.node)
     assert agent is not None
 
-    agent.on_pong(replace(pong(), kept=(CachedImage(VmName("vm1"), 4096),)), 1.0)
+    agent.on_pong(replace(pong(), cached_images=(CachedImage(VmName("vm1"), 4096),)), 1.0)
     assert agent.cached_images == {VmName("vm1"): 4096}
     agent.on_pong(pong(), 2.0)
     assert agent.cached_images == {}

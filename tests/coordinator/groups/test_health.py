@@ -8,7 +8,7 @@ from coordinator.groups.health import (
     Limits,
     Phase,
     Sample,
-    Stuck,
+    StopTimedOut,
     Unhealthy,
     evaluate,
     is_stall_expected,
@@ -120,7 +120,7 @@ def test_a_start_may_take_three_minutes_and_one_that_is_held_any_time() -> None:
 
 def test_a_stop_without_an_answer_is_told_once_after_five_minutes() -> None:
     looks = Looks()
-    assert looks.at(1000, sight(Phase.STOPPING, report(7))) == [(301.0, Stuck(300.0))]
+    assert looks.at(1000, sight(Phase.STOPPING, report(7))) == [(301.0, StopTimedOut(300.0))]
 
 
 @pytest.mark.parametrize("change", ["life", "epoch", "phase"])

@@ -49,15 +49,20 @@ def test_every_number_of_a_group_is_held_to_its_range(name: str) -> None:
     kind = GROUP[name]
     assert isinstance(kind, Number)
     stage = with_sql()
-    for value in (kind.least, kind.most):
+    for value in (kind.minimum, kind.maximum):
         stage.write(set_group(name, value))
         assert stage.state.cache.group(SQL).number(name) == value
 
     before = stage.state.cache.group(SQL)
-    for off in (kind.least - 1, kind.most + 1 if kind.also is None else kind.also + 1, "3", True):
+    for off in (
+        kind.minimum - 1,
+        kind.maximum + 1 if kind.extra_value is None else kind.extra_value + 1,
+        "3",
+        True,
+    ):
         refused = stage.declined(set_group(name, off))
         assert (refused.status, refused.code) == (422, "out-of-range")
-        assert f"from {kind.least} to {kind.most}" in refused.message
+        assert f"from {kind.minimum} to {kind.maximum}" in refused.message
     assert stage.state.cache.group(SQL) == before
 
 
@@ -68,10 +73,10 @@ def test_every_number_of_a_resource_is_held_to_its_range(name: str) -> None:
     stage = with_sql()
     stage.write(set_resource("RestartPeriod", 0))
     if name != "RestartPeriod":
-        stage.write(set_resource(name, kind.least))
-    for off in (kind.least - 1, kind.most + 1, 1.5):
+        stage.write(set_resource(name, kind.minimum))
+    for off in (kind.minimum - 1, kind.maximum + 1, 1.5):
         refused = stage.declined(set_resource(name, off))
-        assert f"from {kind.least} to {kind.most}" in refused.message
+        assert f"from {kind.minimum} to {kind.maximum}" in refused.message
 
 
 def test_the_retry_period_is_never_shorter_than_the_restart_period() -> None:

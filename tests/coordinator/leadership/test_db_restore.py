@@ -247,7 +247,7 @@ def test_who_forces_the_quorum_need_not_wait_for_the_copy() -> None:
     world, backup = aged()
     second = on(world, backup, "a", "b")
     second.after(5)
-    second.ask(ForceQuorum((A, B), oath=True))
+    second.ask(ForceQuorum((A, B), confirmed=True))
     second.after(TIMING.grant_expiry_s + 5)
 
     assert second.core.leads

@@ -125,7 +125,7 @@ def test_the_witness_tells_of_what_the_store_has_lost() -> None:
 
 def test_what_the_oath_covers_need_not_be_heard() -> None:
     second = put_back(*aged(), "a", "b")
-    second.ask(ForceQuorum((A, B), oath=True))
+    second.ask(ForceQuorum((A, B), confirmed=True))
     second.after(TIMING.grant_expiry_s + 3)
 
     assert second.core.leads

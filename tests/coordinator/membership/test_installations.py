@@ -76,7 +76,9 @@ def test_a_member_keeps_the_feature_until_it_is_evicted() -> None:
     world = formed()
 
     assert refusal(world, SetInstallation(A, clustering=False))[0] == "node-in-cluster"
-    assert world.ask(SetInstallation(A, ways=((Management.MMC, False),))) == Accepted({"node": "a"})
+    assert world.ask(SetInstallation(A, management=((Management.MMC, False),))) == Accepted(
+        {"node": "a"}
+    )
     assert world["a"].installation == DEFAULT_INSTALLATION.with_changes(
         None, {Management.MMC: False}
     )

@@ -51,7 +51,7 @@ def test_the_node_with_the_vm_is_asked_and_its_answer_told() -> None:
     assert world.ask(EstimateVm(SQL, B, "", (("rate_bytes_per_s", 118_000_000),), 2.0)) is None
     (order,) = orders(world)
     assert (order.vm, order.policies, order.longest_s) == (SQL, (), 2.0)
-    assert order.travel.rate_bytes_per_s == 118_000_000
+    assert order.options.rate_bytes_per_s == 118_000_000
     assert order.incarnation == world["a"].incarnation
 
     says(world, "a")
@@ -101,7 +101,7 @@ def test_a_node_that_is_away_is_named() -> None:
     [
         ({"target": A}, "same-node"),
         ({"policy": "wish"}, "unknown-policy"),
-        ({"travel": (("streams", 99),)}, "bad-travel"),
+        ({"options": (("streams", 99),)}, "bad-travel"),
     ],
 )
 def test_what_could_not_be_carried_out_is_not_foretold(fields: dict[str, Any], code: str) -> None:

@@ -6,7 +6,7 @@ from coordinator.actions import PublishProgress, Send
 from coordinator.migration.attempts import Abort, Close, Commit
 from coordinator.migration.machine import Closed, Reconciling, Reserving, Settled, Transferring
 from coordinator.migration.orchestrator import Orchestrator
-from coordinator.storage.vm.group_disks import HandOver
+from coordinator.storage.vm.group_disks import HandOverDisks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import vm_key
 from coordinator.txn.context import CoreContext
@@ -114,7 +114,7 @@ def test_the_source_is_told_how_pages_travel_and_how_fast_on_which_network() -> 
 
     assert isinstance(reserve, Reserve)
     assert isinstance(migrate, Migrate)
-    assert (migrate.travel, migrate.rates) == (travel, rates)
+    assert (migrate.options, migrate.rates) == (travel, rates)
     assert (migrate.rate_on(MIGRATION), migrate.rate_on(NetworkName("csv"))) == (10**7, 10**8)
     assert (reserve.max_concurrent, migrate.max_concurrent) == (1, 1)
 
@@ -356,7 +356,7 @@ def test_the_disk_of_the_group_moves_once_the_guest_stands_still_and_no_sooner()
     at(led, "a", Step.LAST_PAGES)
     assert led.plans() == []
     at(led, "a", Step.STORAGE)
-    assert led.plans() == [HandOver(FIRST)]
+    assert led.plans() == [HandOverDisks(FIRST)]
 
 
 def test_what_the_disk_of_a_vm_needs_is_nothing_to_a_vm_on_a_shared_volume() -> None:
@@ -370,7 +370,7 @@ def test_a_hand_over_that_was_not_possible_is_tried_again_until_the_attempt_ends
     at(led, "a", Step.STORAGE)
     led.plans()
     led.conductor.tick()
-    assert led.plans() == [HandOver(FIRST)]
+    assert led.plans() == [HandOverDisks(FIRST)]
 
     led.says(
         "a", AttemptAbandoned(*led.head("a"), FIRST, SQL, Epoch(1), True, Step.STORAGE, "too slow")
@@ -387,4 +387,4 @@ def test_a_new_leader_hands_over_what_the_source_waits_for() -> None:
         agent.attempts[FIRST] = AttemptReport(FIRST, SQL, Epoch(1), is_source, Step.STORAGE, False)
         led.conductor.on_agent_connected(agent)
     led.conductor.tick()
-    assert led.plans() == [HandOver(FIRST)]
+    assert led.plans() == [HandOverDisks(FIRST)]

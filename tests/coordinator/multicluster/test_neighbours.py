@@ -28,7 +28,7 @@ from coordinator.requests import (
 )
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.plans import AddDisk
-from coordinator.storage.disks.quorum_disk import why_unfit
+from coordinator.storage.disks.quorum_disk import check_witness_disk
 from coordinator.store.cache import StoreCache
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VIEW, ViewRow
@@ -84,7 +84,7 @@ def test_a_disk_of_another_cluster_is_neither_added_nor_a_witness_nor_tested() -
         assert refusal.code == "disk-in-use"
         assert disk not in queries.available(stage.state)
         assert disks_in_use(stage.state)[disk] == "a disk of cluster test"
-    witness = why_unfit(stage.state, replace(WITNESS, path=witness_path(DATA)))
+    witness = check_witness_disk(stage.state, replace(WITNESS, path=witness_path(DATA)))
     assert witness is not None
     assert witness.code == "disk-in-use"
 

@@ -40,7 +40,7 @@ def quorum(world: World) -> dict[str, object]:
 
 def test_without_an_oath_the_answer_says_what_must_be_sworn() -> None:
     world = alone(formed("abcde"), "a", "b")
-    answer = refused(world, ForceQuorum((A, B), oath=False))
+    answer = refused(world, ForceQuorum((A, B), confirmed=False))
 
     assert (answer.status, answer.code) == (409, "oath-missing")
     assert "c, d, e" in answer.message
@@ -67,7 +67,7 @@ def test_there_is_nothing_to_force_while_a_quorum_leads_or_without_a_cluster() -
 
 def test_a_forced_node_runs_the_vms_of_the_others_after_all_promises_have_run_out() -> None:
     world = alone(with_vm(formed("abc"), node="b"), "a")
-    assert world.ask(ForceQuorum((A,), oath=True)) is None, "answered once it holds"
+    assert world.ask(ForceQuorum((A,), confirmed=True)) is None, "answered once it holds"
     forced = quorum(world)
     assert (forced["forced"], forced["votes"], forced["index"]) == (True, [["a", 1]], 2)
     assert world.row("view")["held"] is False
@@ -90,7 +90,7 @@ def test_nothing_else_is_decided_before_the_forced_view_is_written() -> None:
     assert answer.status == 503
     assert {row.key for row in world.store.range("")} == before
 
-    world.ask(ForceQuorum((A,), oath=True))
+    world.ask(ForceQuorum((A,), confirmed=True))
     transactions = [action for action in world.actions if hasattr(action, "txn")]
     puts = [{put.key for put in action.txn.puts} for action in transactions]
     assert "view" in next(keys for keys in puts if keys)
@@ -98,7 +98,7 @@ def test_nothing_else_is_decided_before_the_forced_view_is_written() -> None:
 
 def test_the_votes_are_the_configured_ones_again_when_enough_nodes_are_back() -> None:
     world = alone(formed("abc"), "a")
-    world.ask(ForceQuorum((A,), oath=True))
+    world.ask(ForceQuorum((A,), confirmed=True))
     world.after(TIMING.grant_expiry_s + 2)
     world["b"].reborn()
     world.all_hear_all()
@@ -114,7 +114,7 @@ def test_the_votes_are_the_configured_ones_again_when_enough_nodes_are_back() ->
 
 def test_a_forced_cluster_keeps_its_votes_while_too_few_are_back() -> None:
     world = alone(formed("abcde"), "a")
-    world.ask(ForceQuorum((A,), oath=True))
+    world.ask(ForceQuorum((A,), confirmed=True))
     world.after(TIMING.grant_expiry_s + 2)
     world["b"].reborn()
     world.all_hear_all()
@@ -126,7 +126,7 @@ def test_a_forced_cluster_keeps_its_votes_while_too_few_are_back() -> None:
 
 def test_nodes_that_are_lost_for_good_are_evicted_and_the_rest_goes_on_by_itself() -> None:
     world = alone(formed("abc"), "a")
-    world.ask(ForceQuorum((A,), oath=True))
+    world.ask(ForceQuorum((A,), confirmed=True))
     world.after(2 * TIMING.grant_expiry_s + 2)
     assert isinstance(world.ask(EvictNode(B)), Accepted)
     world.after(20)
@@ -140,7 +140,7 @@ def test_nodes_that_are_lost_for_good_are_evicted_and_the_rest_goes_on_by_itself
 
 def test_dynamic_votes_do_not_end_a_forced_quorum_before_enough_are_back() -> None:
     world = alone(lab("abc", personality=Personality.R2012), "a")
-    world.ask(ForceQuorum((A,), oath=True))
+    world.ask(ForceQuorum((A,), confirmed=True))
     world.after(30)
 
     assert quorum(world)["forced"] is True
@@ -148,7 +148,7 @@ def test_dynamic_votes_do_not_end_a_forced_quorum_before_enough_are_back() -> No
 
 def test_another_leader_takes_a_forced_view_over_and_waits_as_long() -> None:
     world = alone(with_vm(formed("abc"), node="b"), "a")
-    world.ask(ForceQuorum((A,), oath=True))
+    world.ask(ForceQuorum((A,), confirmed=True))
     second = another(world)
     second.begin()
     second.connect("a")
@@ -164,7 +164,7 @@ def test_the_witness_has_no_vote_while_a_quorum_is_forced() -> None:
     world = lab("ab", NODES_DISK, DISK)
     world["b"].witness = None
     second = alone(world, "b")
-    second.ask(ForceQuorum((B,), oath=True))
+    second.ask(ForceQuorum((B,), confirmed=True))
     second.after(TIMING.grant_expiry_s + 2)
 
     forced = quorum(second)
@@ -177,7 +177,7 @@ def test_a_weightless_node_can_be_forced() -> None:
     world.ask(SetWeight(A, 0))
     world.after(10)
     second = alone(world, "a")
-    second.ask(ForceQuorum((A,), oath=True))
+    second.ask(ForceQuorum((A,), confirmed=True))
     second.after(TIMING.grant_expiry_s + 2)
 
     assert second.core.leads
@@ -190,7 +190,7 @@ def test_forcing_leads_above_every_term_and_view_that_was_told_of() -> None:
     second["a"].term, second["a"].highest_view = Term(40), ViewNumber(17)
     second.begin()
     second.connect("a")
-    second.ask(ForceQuorum((A,), oath=True))
+    second.ask(ForceQuorum((A,), confirmed=True))
 
     assert second.core.leads
     assert second.core.term == 41
@@ -212,7 +212,7 @@ def test_votes_that_can_never_come_to_hold_are_forced_away() -> None:
     world.connect("a", "b")
     assert not world.core.leads
 
-    world.ask_later(ForceQuorum((A, B), oath=True))
+    world.ask_later(ForceQuorum((A, B), confirmed=True))
     world.drain()
     world.after(2 * TIMING.grant_s)
     assert world.core.leads

@@ -123,7 +123,7 @@ class San:
                 use = self.use(agent, disk)
                 use.granted = max(use.granted, min(count, use.registrations))
                 self.report(agent)
-            case FenceDisk(disk=disk, lives=lives):
+            case FenceDisk(disk=disk, targets=lives):
                 agent.say(DiskFenced(*head, disk, lives, self._fence(agent, message)))
             case OwnDisk(disk=disk, epoch=epoch):
                 agent.say(DiskOwned(*head, disk, epoch, self._own(agent, message)))
@@ -164,10 +164,10 @@ class San:
             return "it has no path"
         if self.cannot_fence:
             return self.cannot_fence
-        for life in order.lives:
+        for life in order.targets:
             first = key_prefix(agent.known, life.incarnation)
             lun.keys = {key for key in lun.keys if key[:7] != first or key[7] > life.generation}
-        named = tuple(life.incarnation for life in order.lives)
+        named = tuple(life.incarnation for life in order.targets)
         self.fences.append((agent.incarnation, order.disk, named))
         return ""
 

@@ -77,5 +77,5 @@ def measured(order: Measure, node: NodeName, disks: Disks) -> Measured:
                 )
             )
         case _:
-            found = DiskTestResults(tuple(disks.carry_out(node, one) for one in order.task.trials))
+            found = DiskTestResults(tuple(disks.carry_out(node, one) for one in order.task.tests))
     return Measured(order.cluster, order.term, order.incarnation, order.request, found)

@@ -54,8 +54,8 @@ def trial(
 ) -> None:
     """Every such move on the first disk ends otherwise."""
     known.disk_results = [
-        replace(done, tried=replace(done.tried, outcome=said, **fields))  # type: ignore[arg-type]
-        if (done.phase, done.operation.kind, done.tried.disk) == (part, deed, ONE)
+        replace(done, test_result=replace(done.test_result, outcome=said, **fields))  # type: ignore[arg-type]
+        if (done.phase, done.operation.kind, done.test_result.disk) == (part, deed, ONE)
         else done
         for done in known.disk_results
     ]
@@ -67,7 +67,7 @@ def address(known: Facts, place: int, *addresses: tuple[str, str]) -> None:
 
 def slow(known: Facts, seconds: float) -> None:
     known.disk_results = [
-        replace(d, tried=replace(d.tried, write_s=seconds)) for d in known.disk_results
+        replace(d, test_result=replace(d.test_result, write_s=seconds)) for d in known.disk_results
     ]
 
 
@@ -81,10 +81,12 @@ def newer(known: Facts) -> None:
 
 
 def other_data(known: Facts) -> None:
-    moves = [d for d in known.disk_results if (d.phase, d.tried.disk) == (Phase.FAILOVER, ONE)]
-    last = next(d for d in reversed(moves) if d.tried.digest)
+    moves = [
+        d for d in known.disk_results if (d.phase, d.test_result.disk) == (Phase.FAILOVER, ONE)
+    ]
+    last = next(d for d in reversed(moves) if d.test_result.digest)
     known.disk_results[known.disk_results.index(last)] = replace(
-        last, tried=replace(last.tried, digest=b"x")
+        last, test_result=replace(last.test_result, digest=b"x")
     )
 
 

@@ -84,7 +84,7 @@ def test_whatever_is_broken_is_healed_in_the_end() -> None:
 
 
 def test_a_deed_that_was_refused_its_end_is_tidied_up() -> None:
-    maker = ChaosGenerator(1, replace(TERMS, lasts_s=1.0))
+    maker = ChaosGenerator(1, replace(TERMS, duration_s=1.0))
     left = replace(SEEN, paused=("node2",), stopped=("node3",))
 
     lines = [line for _ in range(9) for line in maker.due_lines(maker.next_s, left)]

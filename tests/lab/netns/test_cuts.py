@@ -10,21 +10,21 @@ def of(*cuts: Cut) -> tuple[Rule, ...]:
 
 
 def test_a_whole_cut_is_both_ways_and_hits_everything() -> None:
-    assert of(WHOLE) == (Rule(comes_from="n1/csv"), Rule(goes_to="n1/csv"))
+    assert of(WHOLE) == (Rule(in_port="n1/csv"), Rule(out_port="n1/csv"))
 
 
 def test_a_cut_may_be_one_way_and_between_two() -> None:
     out = Cut(host="n1", network="csv", peer="n2", way="out")
-    assert of(out) == (Rule(comes_from="n1/csv", goes_to="n2/csv"),)
+    assert of(out) == (Rule(in_port="n1/csv", out_port="n2/csv"),)
     into = Cut(host="n1", network="csv", peer="n2", way="in")
-    assert of(into) == (Rule(comes_from="n2/csv", goes_to="n1/csv"),)
+    assert of(into) == (Rule(in_port="n2/csv", out_port="n1/csv"),)
 
 
 def test_a_class_is_cut_at_either_end_of_its_connections() -> None:
     found = of(Cut(host="n1", network="csv", way="out", kind="migration"))
     assert found == (
-        Rule(comes_from="n1/csv", transport=TCP, source_port=6600),
-        Rule(comes_from="n1/csv", transport=TCP, target_port=6600),
+        Rule(in_port="n1/csv", transport=TCP, source_port=6600),
+        Rule(in_port="n1/csv", transport=TCP, target_port=6600),
     )
 
 

@@ -59,7 +59,7 @@ def test_every_way_has_a_mark_of_its_own_that_fits_into_a_frames() -> None:
     assert len(marks) == len(ways)
     assert all(0 < one < 1 << 32 for one in marks)
     (rule,) = rules(TOPOLOGY, [NetworkPath("lan", "n1", "n2")])
-    assert (rule.comes_from, rule.goes_to, rule.mark) == ("p.1.1", "p.2.1", 1101 << 16 | 1201)
+    assert (rule.in_port, rule.out_port, rule.mark) == ("p.1.1", "p.2.1", 1101 << 16 | 1201)
 
 
 def test_a_delay_takes_the_ways_that_it_names_to_the_relay_and_leaves_the_rest_alone() -> None:

@@ -42,7 +42,7 @@ def test_faults_of_one_way_add_up_and_one_class_has_what_all_have_and_its_own() 
     ]
     faults = [fault for cut in cuts for fault in faults_of(cut, DOORS)]
     hurt = impairments_by_path(faults, [THERE, BACK])[THERE]
-    assert hurt.whole == Impairment(delay_s=0.03)
+    assert hurt.all_classes == Impairment(delay_s=0.03)
     assert hurt.by_class == {TrafficClass.HEARTBEAT: Impairment(delay_s=0.03, loss=0.1)}
 
 

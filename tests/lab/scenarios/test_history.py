@@ -12,7 +12,7 @@ from lab.scenarios.history import (
 from lab.scenarios.lab_state import LabState, StoredState
 
 END = LabState(
-    {"a": ("node2",)}, {"a": ("node2",)}, rows=StoredState({"a": "node2"}, ("node1", "node2"))
+    {"a": ("node2",)}, {"a": ("node2",)}, stored=StoredState({"a": "node2"}, ("node1", "node2"))
 )
 
 

@@ -118,7 +118,7 @@ def test_an_outage_loses_requests_and_answers_until_it_ends() -> None:
     clock, store = a_store(RequestNoise(delay_s=(0.1, 0.1)))
     answers: dict[str, Any] = {}
     clock.after(0.00, lambda: store.submit(CHANGE, lambda r: answers.update(answer_cut=r)))
-    clock.after(0.15, lambda: store.outage(lasting_s=1.0))
+    clock.after(0.15, lambda: store.outage(duration_s=1.0))
     clock.after(0.20, lambda: store.get("vm/a", lambda r: answers.update(request_cut=r)))
     clock.after(1.20, lambda: store.get("vm/a", lambda r: answers.update(healed=r)))
 

@@ -4,7 +4,7 @@ import pytest
 
 from lab.errors import TopologyError
 from lab.topology.networks import Nic, addresses, nic
-from lab.topology.topology import Topology, dump_topology, parse_topology, topology_schema
+from lab.topology.topology import Topology, dump_topology, parse_topology
 
 LAB = """\
 name: small
@@ -77,7 +77,6 @@ def test_every_word_survives_being_written_and_read() -> None:
         "classes: {heartbeat: {priority: 7, minimum: 1Mbit/s}, migration: {maximum: 800Mbit/s}}"
     )
     assert parse_topology(dump_topology(topology)) == topology
-    assert "of a site" not in str(topology_schema())
 
 
 @pytest.mark.parametrize(

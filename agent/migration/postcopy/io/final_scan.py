@@ -19,9 +19,9 @@ class FinalScan:
     dirty: DirtyPages
     spec: VmSpec
     discarded: Runs
-    most_pages: int
+    pages_max: int
 
     def run(self) -> LatePages:
         """Scan the paused guest's memory. Blocks, so call it in a thread."""
         unsent = self.dirty.begin(self.round, is_last=True)
-        return split_late_pages(unsent, self.discarded, self.spec, self.most_pages)
+        return split_late_pages(unsent, self.discarded, self.spec, self.pages_max)

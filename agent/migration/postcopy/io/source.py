@@ -178,7 +178,7 @@ class PostcopySource:
     async def _connect_on(self, network: NetworkName, address: str) -> socket.socket:
         order = self._order
         remote = (address, order.target.endpoint.migration_port)
-        local, greeting = self._addresses[network], _build_greeting(order)
+        local, greeting = self._addresses[network], _build_hello(order)
         sock, _ = await handshake.connect(
             local, order.target.node, remote, greeting, configure_socket, self._tls
         )
@@ -186,7 +186,7 @@ class PostcopySource:
         return sock
 
 
-def _build_greeting(order: Connect) -> PostcopyHello:
+def _build_hello(order: Connect) -> PostcopyHello:
     return PostcopyHello(
         order.cluster,
         order.attempt,

@@ -30,16 +30,18 @@ Positions = NDArray[np.intp]
 
 
 def create_encoders(
-    options: MigrationOptions, vm_pages: int, kept: Hashes | None = None
+    options: MigrationOptions, vm_pages: int, cached_hashes: Hashes | None = None
 ) -> list[Encoder]:
     """Return one encoder per stream, or an empty list if pages are sent raw.
 
     `cached_hashes`: the page hashes of the target's cached image, if it has one.
     """
-    if options.compress is Compress.OFF and not options.delta_bytes and kept is None:
+    if options.compress is Compress.OFF and not options.delta_bytes and cached_hashes is None:
         return []
     compressors = CompressorPool(options.streams)
-    return [StreamEncoder(options, vm_pages, compressors, kept) for _ in range(options.streams)]
+    return [
+        StreamEncoder(options, vm_pages, compressors, cached_hashes) for _ in range(options.streams)
+    ]
 
 
 def create_decoder(image: Content | None = None) -> Decoder:
@@ -55,7 +57,7 @@ class StreamEncoder:
         options: MigrationOptions,
         vm_pages: int,
         compressors: CompressorPool | None = None,
-        kept: Hashes | None = None,
+        cached_hashes: Hashes | None = None,
     ) -> None:
         self._compressors = compressors or CompressorPool(options.streams)
         self._level = options.level if options.compress is Compress.ZSTD else None
@@ -67,7 +69,7 @@ class StreamEncoder:
             DELTA_PAGE_BYTES_MAX_COMPRESSED if compresses else DELTA_PAGE_BYTES_MAX
         )
         self._delta_cache = DeltaCache(vm_pages, options.delta_bytes // options.streams)
-        self._cached_hashes = kept
+        self._cached_hashes = cached_hashes
         self._round_no = 0
         self._raw_bytes = 0
         self._compress_s = 0.0

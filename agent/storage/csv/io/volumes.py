@@ -223,7 +223,7 @@ class Volumes:
             reply = await driver.request(partial(_list_request, path, after))
             assert isinstance(reply, messages.FolderListed), "expected a FolderListed reply"
             found += reply.entries
-            if reply.is_whole or not reply.entries:
+            if reply.is_last or not reply.entries:
                 return tuple(found)
             after = reply.entries[-1].name
 

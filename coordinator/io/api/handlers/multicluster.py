@@ -14,7 +14,7 @@ from coordinator.status.snapshot import StatusSnapshot
 class ClusterSlots(Protocol):
     """The manager of a coordinator's cluster slots."""
 
-    def pictures(self) -> Sequence[StatusSnapshot]:
+    def snapshots(self) -> Sequence[StatusSnapshot]:
         """Return a status snapshot of each slot, including empty ones."""
 
     async def form(self, call: Call) -> Reply:
@@ -28,7 +28,7 @@ class MulticlusterHandlers:
         self._slots = slots
 
     async def clusters(self, call: Call) -> Reply:
-        snapshots = (self._own.snapshot,) if self._slots is None else self._slots.pictures()
+        snapshots = (self._own.snapshot,) if self._slots is None else self._slots.snapshots()
         found = [from_status.cluster(snapshot) for snapshot in snapshots]
         return Reply(HTTPStatus.OK, [one for one in found if one is not None])
 

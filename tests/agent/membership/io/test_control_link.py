@@ -123,7 +123,7 @@ async def test_words_that_no_coordinator_says_end_the_link() -> None:
             Incarnation("b"),
             NodeName("node1"),
             1,
-            hears=True,
+            hears_peer=True,
             view=ViewNumber(1),
         )
         await link.send(beat)

@@ -81,7 +81,7 @@ async def test_a_peer_that_is_not_there_costs_nothing() -> None:
             4,
             ViewNumber(1),
             votes_index=1,
-            support_s=1.25,
+            grant_s=1.25,
         )
         here.beats.send(LAN, THERE[LAN], there.beats.port, answer)
 

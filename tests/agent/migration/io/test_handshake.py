@@ -48,7 +48,7 @@ async def test_a_greeting_may_come_byte_by_byte(pair: Pair) -> None:
         (b"", FrameTruncated),
         (encode_frame(GREETED)[:-1], FrameTruncated),
         (LENGTH.pack(2**32 - 1), FrameTooBig),
-        (LENGTH.pack(handshake.GREETING_BYTES_MAX + 1), FrameTooBig),
+        (LENGTH.pack(handshake.HELLO_BYTES_MAX + 1), FrameTooBig),
         (LENGTH.pack(4) + b"\xc1\xc1\xc1\xc1", ProtocolError),
         (LENGTH.pack(0), ProtocolError),
         (encode_frame(Abandoned(AttemptId(1), "no")), BadFrame),

@@ -292,8 +292,8 @@ def _answer(there: Machine, words: StreamHello) -> object:
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        (replace(GREETING, token="x" * 32, turn=9), "wrong token"),
-        (replace(GREETING, source_incarnation=THERE, turn=9), "epoch or incarnation"),
+        (replace(GREETING, token="x" * 32, generation=9), "wrong token"),
+        (replace(GREETING, source_incarnation=THERE, generation=9), "epoch or incarnation"),
         (replace(GREETING, stream=1), "is already connected"),
     ],
     ids=["token", "life", "the same turn"],
@@ -315,8 +315,8 @@ async def test_a_stranger_does_not_take_the_place_of_a_source(
     ("words", "why"),
     [
         (GREETING, "generation 0 is stale"),
-        (replace(GREETING, turn=50, round=5), "is not the interrupted round"),
-        (replace(GREETING, turn=50, streams=3), "stream count changed"),
+        (replace(GREETING, generation=50, round=5), "is not the interrupted round"),
+        (replace(GREETING, generation=50, streams=3), "stream count changed"),
     ],
     ids=["an old turn", "another round", "another number of streams"],
 )

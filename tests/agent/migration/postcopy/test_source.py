@@ -113,7 +113,7 @@ def test_a_post_copy_that_meets_no_trouble() -> None:
 
     state, actions = step(state, GuestPaused(VM, 9, 0.001), AFTER_ONE, here(), 1.0)
     assert isinstance(state, AwaitingDecision)
-    assert SendLatePages(A, 1, most_pages=0) in actions, "64 pages in 0.1 s are none in a ms"
+    assert SendLatePages(A, 1, pages_max=0) in actions, "64 pages in 0.1 s are none in a ms"
     told = [action.message for action in actions if isinstance(action, SendToCoordinator)]
     assert [type(message) for message in told] == [CommitRequest, Progress]
     assert not any(isinstance(action, SendLastPages) for action in actions)
@@ -166,7 +166,7 @@ def test_as_many_late_pages_travel_as_take_a_millisecond() -> None:
     assert (
         build_late_pages_action(
             replace(LEAVING, rounds=(replace(MUCH, seconds=0.0),)), ORDER
-        ).most_pages
+        ).pages_max
         == 0
     )
 

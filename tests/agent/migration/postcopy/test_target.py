@@ -153,7 +153,7 @@ def test_a_place_whose_pages_could_not_be_taken_out_is_given_back_before_the_pau
 
 
 def test_a_place_whose_kernel_cannot_do_without_pages_says_so_and_gets_them_all_first() -> None:
-    cannot = PagesDiscarded(A, 0, "its kernel cannot.", is_whole=True)
+    cannot = PagesDiscarded(A, 0, "its kernel cannot.", is_intact=True)
 
     state, actions = step(Receiving(0), cannot, ORDER, here(), 1.0)
 

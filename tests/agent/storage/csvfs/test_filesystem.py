@@ -112,7 +112,7 @@ def test_an_open_file_is_deleted_only_if_asked_twice(filesystem: Filesystem) -> 
     with pytest.raises(FileInUse, match="open on n1"):
         filesystem.delete("/note")
 
-    filesystem.delete("/note", even_open=True)
+    filesystem.delete("/note", allow_open=True)
     assert not filesystem.exists("/note")
 
 

@@ -77,7 +77,7 @@ def test_deleted_blocks_stay_in_quarantine_until_every_holder_returned_or_was_fe
     first = filesystem.open("/disk", "n1", True, "vm1", 1).grant
     filesystem.open("/disk", "n2", True, "vm1", 1)
     free = filesystem.free_bytes
-    filesystem.delete("/disk", even_open=True)
+    filesystem.delete("/disk", allow_open=True)
     carry_out(image, filesystem.commit())
     assert filesystem.free_bytes == free
 
@@ -156,7 +156,7 @@ def test_a_grant_that_is_gone_says_open_again(filesystem: Filesystem) -> None:
 
 def test_a_file_deleted_while_open_can_only_be_closed(filesystem: Filesystem) -> None:
     grant = filesystem.open("/disk", "n1", True).grant
-    filesystem.delete("/disk", even_open=True)
+    filesystem.delete("/disk", allow_open=True)
 
     with pytest.raises(NoSuchFile, match="close it"):
         filesystem.file_info(grant)

@@ -81,7 +81,7 @@ class Volume(RuleBasedStateMachine):
         if self.is_open(key):
             with pytest.raises(FileInUse):
                 self.filesystem.delete(key.lower())
-        self.filesystem.delete(key.lower(), even_open=True)
+        self.filesystem.delete(key.lower(), allow_open=True)
         del self.files[key]
         self.newest.pop(key, None)
         self.opened = {

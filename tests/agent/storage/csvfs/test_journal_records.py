@@ -20,7 +20,7 @@ LIFE = [
     journal_records.Deleted(4),
     journal_records.FolderCreated(5, 1, "other"),
     journal_records.Granted(2, 3, "n2", False, "", 0),
-    journal_records.Returned(2),
+    journal_records.GrantReturned(2),
 ]
 REST = [journal_records.Fenced("n1"), journal_records.LeaksRepaired()]
 
@@ -73,7 +73,7 @@ def test_what_is_no_checkpoint_is_damage(content: bytes) -> None:
         journal_records.Deleted(1),
         journal_records.Grown(2, 1, ()),
         journal_records.Granted(1, 3, "n", True, "", 0),
-        journal_records.Returned(9),
+        journal_records.GrantReturned(9),
         journal_records.Moved(3, 77, "x", 0),
     ],
 )

@@ -46,7 +46,7 @@ STORY: list[Step] = [
     lambda fs, image: write_direct(fs, image, 1, b"A"),
     together,
     lambda fs, _: fs.convert(1, 5 * BLOCK_BYTES, 100) and None,
-    lambda fs, _: fs.delete("/vm1/disk.vhd", even_open=True),
+    lambda fs, _: fs.delete("/vm1/disk.vhd", allow_open=True),
     lambda fs, _: fs.create("/vm1/disk.vhd", 20 * BLOCK_BYTES) and None,
     lambda fs, _: fs.close(1),
     lambda fs, _: fs.open("/vm1/disk.vhd", "n2", True, "vm1", 4) and None,

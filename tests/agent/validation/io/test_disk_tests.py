@@ -87,14 +87,14 @@ async def test_a_disk_that_obeys_passes_every_round_and_holds_what_it_held(
     disk = await machines.disk()
 
     for now in rounds(NODES):
-        trials = now.trials([disk])
+        trials = now.tests_by_node([disk])
         tried = await asyncio.gather(
             *(machines.ways[node].run_tests(node, wanted) for node, wanted in trials.items())
         )
         done = list(round_results(now, [disk], dict(zip(trials, tried, strict=True))))
         assert all(one.is_expected for one in done), [one for one in done if not one.is_expected]
         if now.phase is Phase.CONTEST and now.operations[0].kind is DiskTestOp.RESERVE:
-            assert [one.tried.outcome for one in done].count(DiskTestOutcome.DONE) == 1
+            assert [one.test_result.outcome for one in done].count(DiskTestOutcome.DONE) == 1
 
     found = await machines.look(disk)
     assert (found.keys, found.reason) == (0, "")

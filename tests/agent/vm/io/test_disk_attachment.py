@@ -346,10 +346,10 @@ async def test_what_is_asked_while_the_guest_stands_for_an_attempt_is_refused_an
         writes = volume.writes
         for slot in (0, 1):
             ring.submit(slot, DiskOp.WRITE_THROUGH, 0, 4096, E)
-        os.eventfd_write(worker.asked_fd, 1)
+        os.eventfd_write(worker.doorbell_fd, 1)
 
         refused = await here.heard(VmDiskRequestRejected)
-        os.eventfd_write(worker.asked_fd, 1)
+        os.eventfd_write(worker.doorbell_fd, 1)
         await here.vms.destroy(VM)
 
         assert refused == VmDiskRequestRejected(VM, E, "write_through")

@@ -265,12 +265,12 @@ async def test_a_share_that_hangs_fails_in_time_and_its_late_answer_is_nobodys(
     way.timers[0]()
     failed = await way.next()
     assert isinstance(failed, WitnessFailed)
-    assert failed.begun_at == 1.0
+    assert failed.started_at == 1.0
     assert f"did not respond within {OPERATION_TIMEOUT_S:g} s" in failed.reason
     way.read(2.0)
     again = await way.next()
     assert isinstance(again, WitnessFailed)
-    assert again.begun_at == 2.0, "one at a time"
+    assert again.started_at == 2.0, "one at a time"
 
     slow.may_answer.set()
     while threads := [thread for thread in threading.enumerate() if thread.name == "witness"]:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from coordinator.actions import Transact
 from coordinator.requests import CreateVm, MoveClusterDisk
 from coordinator.storage.disks import fencing
-from coordinator.storage.disks.fencing import Admit, Banish, TakeFenced
+from coordinator.storage.disks.fencing import MarkForFencing, RecordFence, RecordRegistration
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.store.interface import Applied, Indefinite, Result
 from coordinator.store.rows import VIEW, ViewRow
@@ -182,7 +182,7 @@ def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
     )
     row = stage.state.cache.disks[DISK]
 
-    assert fencing.departed(stage.state, row) == [
+    assert fencing.pending_fences(stage.state, row) == [
         FenceTarget(life("b", 7), GENERATION_LAST),
         FenceTarget(life("c"), 3),
     ]
@@ -192,31 +192,33 @@ def test_who_is_in_no_held_view_has_to_go_with_every_key() -> None:
 def test_only_what_was_fenced_far_enough_is_taken_off_and_who_lives_on_stays() -> None:
     stage = staged(Registrant(life("b", 7), 1), Registrant(life("c"), 1, 3))
 
-    assert TakeFenced(DISK, (FenceTarget(life("c"), 2),)).prepare(stage.state) is None
-    stage.write(TakeFenced(DISK, (FenceTarget(life("c"), 3), FenceTarget(life("a")))))
+    assert RecordFence(DISK, (FenceTarget(life("c"), 2),)).prepare(stage.state) is None
+    stage.write(RecordFence(DISK, (FenceTarget(life("c"), 3), FenceTarget(life("a")))))
     registrants = stage.state.cache.disks[DISK].registrants
     assert registrants == (Registrant(life("b", 7), 1), Registrant(life("c"), 1))
-    stage.write(TakeFenced(DISK, (FenceTarget(life("b", 7)),)))
+    stage.write(RecordFence(DISK, (FenceTarget(life("b", 7)),)))
     assert stage.state.cache.disks[DISK].registrants == (Registrant(life("c"), 1),)
 
 
 def test_only_members_are_admitted_and_the_view_is_compared() -> None:
     stage = staged()
 
-    assert Admit(DISK, life("a", 2), 1).prepare(stage.state) is None
-    assert VIEW in stage.compared(Admit(DISK, life("a"), 1))
-    stage.write(Admit(DISK, life("a"), 1))
-    assert Admit(DISK, life("a"), 1).prepare(stage.state) is None
-    stage.write(Admit(DISK, life("a"), 2))
+    assert RecordRegistration(DISK, life("a", 2), 1).prepare(stage.state) is None
+    assert VIEW in stage.compared(RecordRegistration(DISK, life("a"), 1))
+    stage.write(RecordRegistration(DISK, life("a"), 1))
+    assert RecordRegistration(DISK, life("a"), 1).prepare(stage.state) is None
+    stage.write(RecordRegistration(DISK, life("a"), 2))
     assert stage.state.cache.disks[DISK].registrants == (Registrant(life("a"), 2),)
 
 
 def test_who_is_to_be_fenced_is_not_admitted_again_before() -> None:
     stage = staged(Registrant(life("a"), 1))
-    stage.write(Banish(DISK, life("a")))
+    stage.write(MarkForFencing(DISK, life("a")))
 
-    assert Admit(DISK, life("a"), 2).prepare(stage.state) is None
-    assert fencing.departed(stage.state, stage.state.cache.disks[DISK]) == [FenceTarget(life("a"))]
+    assert RecordRegistration(DISK, life("a"), 2).prepare(stage.state) is None
+    assert fencing.pending_fences(stage.state, stage.state.cache.disks[DISK]) == [
+        FenceTarget(life("a"))
+    ]
 
 
 @pytest.mark.parametrize("state", list(DiskState))

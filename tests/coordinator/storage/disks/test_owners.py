@@ -5,9 +5,15 @@ from typing import Any
 
 import pytest
 
-from coordinator.storage.disks.owners import LoseOwner, Own, TakeFormatted, TakeOwned, TakeReleased
-from coordinator.storage.disks.plans import MoveDisk, Release
-from coordinator.storage.disks.states import MOVES, moved
+from coordinator.storage.disks.owners import (
+    AssignOwner,
+    RecordFormatted,
+    RecordOwned,
+    RecordReleased,
+    RevokeOwner,
+)
+from coordinator.storage.disks.plans import MoveDisk, ResumeRemoval
+from coordinator.storage.disks.states import TRANSITIONS, transition
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from coordinator.txn.writer import Plan, WriteSet
 from protocol.disks import DiskContent, DiskId, DiskRole, DiskStatus, registration_key
@@ -16,7 +22,7 @@ from protocol.names import Epoch, NodeName, Term, VolumeName
 from tests.coordinator.stage import LAB, Stage, ids_of, life
 
 DISK = DiskId("6001")
-EVENTS = sorted({event for _, event in MOVES})
+EVENTS = sorted({event for _, event in TRANSITIONS})
 E3 = Epoch(3)
 
 
@@ -42,15 +48,15 @@ def row_of(stage: Stage) -> DiskRow:
 @pytest.mark.parametrize("state", list(DiskState))
 @pytest.mark.parametrize("event", EVENTS)
 def test_each_event_moves_each_state_as_the_table_says(state: DiskState, event: str) -> None:
-    after = moved(DiskRow(DISK, 1, 1, state=state), event)
+    after = transition(DiskRow(DISK, 1, 1, state=state), event)
 
-    assert (None if after is None else after.state) == MOVES.get((state, event))
+    assert (None if after is None else after.state) == TRANSITIONS.get((state, event))
 
 
 PLANS: dict[str, Plan] = {
-    "give": Own(DISK),
-    "owned": TakeOwned(DISK, life("a"), E3),
-    "released": TakeReleased(DISK, life("a"), E3, is_clean=False, generation=1),
+    "give": AssignOwner(DISK),
+    "owned": RecordOwned(DISK, life("a"), E3),
+    "released": RecordReleased(DISK, life("a"), E3, is_clean=False, generation=1),
     "move": MoveDisk(None, DISK, NodeName("b")),
 }
 
@@ -61,10 +67,10 @@ def test_plans_write_what_the_table_says_and_nothing_else(state: DiskState, even
     stage = staged(state)
     write_set = PLANS[event].prepare(stage.state)
 
-    assert isinstance(write_set, WriteSet) is ((state, event) in MOVES)
+    assert isinstance(write_set, WriteSet) is ((state, event) in TRANSITIONS)
     if isinstance(write_set, WriteSet):
         stage.write(PLANS[event])
-        assert row_of(stage).state is MOVES[state, event]
+        assert row_of(stage).state is TRANSITIONS[state, event]
 
 
 @pytest.mark.parametrize("state", [DiskState.PENDING, DiskState.ONLINE, DiskState.RELEASING])
@@ -74,26 +80,26 @@ def test_only_the_owner_under_its_very_epoch_is_believed(
 ) -> None:
     stage, (name, epoch) = staged(state), life_and_epoch
     for plan in (
-        TakeOwned(DISK, life(name), Epoch(epoch)),
-        TakeOwned(DISK, life(name), Epoch(epoch), "no"),
-        TakeReleased(DISK, life(name), Epoch(epoch), is_clean=True),
-        TakeFormatted(DISK, life(name), Epoch(epoch), "label"),
+        RecordOwned(DISK, life(name), Epoch(epoch)),
+        RecordOwned(DISK, life(name), Epoch(epoch), "no"),
+        RecordReleased(DISK, life(name), Epoch(epoch), is_clean=True),
+        RecordFormatted(DISK, life(name), Epoch(epoch), "label"),
     ):
         assert plan.prepare(stage.state) is None
 
 
 def test_an_owner_in_the_held_view_is_not_lost() -> None:
     stage = staged(DiskState.ONLINE)
-    assert LoseOwner(DISK, life("a")).prepare(stage.state) is None
+    assert RevokeOwner(DISK, life("a")).prepare(stage.state) is None
 
     stage = staged(DiskState.ONLINE, number=7)
-    assert ids_of(stage.write(LoseOwner(DISK, life("a", 7)))) == [9066]
+    assert ids_of(stage.write(RevokeOwner(DISK, life("a", 7)))) == [9066]
     assert row_of(stage).state is DiskState.OFFLINE
 
 
 def test_a_clean_release_gives_the_disk_on_in_the_same_transaction() -> None:
     stage = staged(DiskState.RELEASING, move_to=NodeName("c"))
-    stage.write(TakeReleased(DISK, life("a"), E3, is_clean=True))
+    stage.write(RecordReleased(DISK, life("a"), E3, is_clean=True))
 
     row = row_of(stage)
     assert (row.state, row.owner, row.epoch, row.move_to) == (DiskState.PENDING, "c", 4, None)
@@ -101,10 +107,10 @@ def test_a_clean_release_gives_the_disk_on_in_the_same_transaction() -> None:
 
 def test_after_an_unclean_release_nobody_is_given_it_before_the_fence() -> None:
     stage = staged(DiskState.ONLINE)
-    stage.write(TakeReleased(DISK, life("a"), E3, is_clean=False, generation=2))
+    stage.write(RecordReleased(DISK, life("a"), E3, is_clean=False, generation=2))
 
     assert row_of(stage).registrant(life("a")) == Registrant(life("a"), 1, fenced_to=2)
-    assert Own(DISK).prepare(stage.state) is None
+    assert AssignOwner(DISK).prepare(stage.state) is None
 
 
 def test_an_epoch_on_the_disk_is_gone_above() -> None:
@@ -113,15 +119,15 @@ def test_an_epoch_on_the_disk_is_gone_above() -> None:
     assert report is not None
     seen = replace(report.disks[0], epoch=Epoch(41))
     stage.agent("b").storage = replace(report, disks=(seen,))
-    stage.write(Own(DISK))
+    stage.write(AssignOwner(DISK))
 
     assert row_of(stage).epoch == 42
 
 
 def test_a_disk_that_leaves_is_online_first_and_then_released() -> None:
     stage = staged(DiskState.ONLINE, leaving=True)
-    stage.write(Release(DISK))
-    stage.write(TakeReleased(DISK, life("a"), E3, is_clean=False, generation=1))
+    stage.write(ResumeRemoval(DISK))
+    stage.write(RecordReleased(DISK, life("a"), E3, is_clean=False, generation=1))
 
     assert DISK not in stage.state.cache.disks
     assert [r.incarnation for r in stage.state.cache.gone_disks[DISK].registrants]
@@ -129,10 +135,10 @@ def test_a_disk_that_leaves_is_online_first_and_then_released() -> None:
 
 def test_a_disk_is_mounted_only_after_it_was_formatted() -> None:
     stage = staged(DiskState.PENDING, format_as="label")
-    assert TakeOwned(DISK, life("a"), E3).prepare(stage.state) is None
-    assert TakeFormatted(DISK, life("a"), E3, "another").prepare(stage.state) is None
-    stage.write(TakeFormatted(DISK, life("a"), E3, "label"))
-    stage.write(TakeOwned(DISK, life("a"), E3))
+    assert RecordOwned(DISK, life("a"), E3).prepare(stage.state) is None
+    assert RecordFormatted(DISK, life("a"), E3, "another").prepare(stage.state) is None
+    stage.write(RecordFormatted(DISK, life("a"), E3, "label"))
+    stage.write(RecordOwned(DISK, life("a"), E3))
 
     assert row_of(stage).state is DiskState.ONLINE
 
@@ -141,11 +147,11 @@ def test_a_disk_that_was_not_formatted_is_in_available_storage_again_and_says_wh
     stage = staged(
         DiskState.PENDING, role=DiskRole.CSV, volume=VolumeName("Volume1"), format_as="label"
     )
-    assert ids_of(stage.write(TakeFormatted(DISK, life("a"), E3, "label", "It holds more."))) == [
+    assert ids_of(stage.write(RecordFormatted(DISK, life("a"), E3, "label", "It holds more."))) == [
         5150
     ]
     row = row_of(stage)
     assert (row.role, row.volume, row.format_as) == (DiskRole.AVAILABLE, "", "")
 
-    stage.write(TakeOwned(DISK, life("a"), E3))
+    stage.write(RecordOwned(DISK, life("a"), E3))
     assert (row_of(stage).state, row_of(stage).reason) == (DiskState.ONLINE, "It holds more.")

@@ -11,7 +11,7 @@ from coordinator.requests import (
     RemoveSharedVolume,
     StopVm,
 )
-from coordinator.storage.vm.delete_cleanup import TakeFilesRemoved
+from coordinator.storage.vm.delete_cleanup import RecordFilesRemoved
 from coordinator.store.tombstones import DeletedRow
 from protocol.disks import DiskId
 from protocol.messages import FilesRemoved
@@ -142,13 +142,13 @@ def test_a_late_word_of_an_older_vm_or_of_no_owner_counts_for_nothing() -> None:
     state = world.core._context.state
 
     for said in (
-        TakeFilesRemoved(disk, SQL, Epoch(0), owner, epoch),
-        TakeFilesRemoved(disk, SQL, Epoch(1), Incarnation("x-1"), epoch),
-        TakeFilesRemoved(disk, SQL, Epoch(1), owner, Epoch(epoch - 1)),
-        TakeFilesRemoved(DiskId("other"), SQL, Epoch(1), owner, epoch),
+        RecordFilesRemoved(disk, SQL, Epoch(0), owner, epoch),
+        RecordFilesRemoved(disk, SQL, Epoch(1), Incarnation("x-1"), epoch),
+        RecordFilesRemoved(disk, SQL, Epoch(1), owner, Epoch(epoch - 1)),
+        RecordFilesRemoved(DiskId("other"), SQL, Epoch(1), owner, epoch),
     ):
         assert said.prepare(state) is None, said
-    assert TakeFilesRemoved(disk, SQL, Epoch(1), owner, epoch).prepare(state) is not None
+    assert RecordFilesRemoved(disk, SQL, Epoch(1), owner, epoch).prepare(state) is not None
     agent = world[str(row["owner"])]
     head = agent.known, agent.term, agent.incarnation
     agent.say(FilesRemoved(*head, disk, epoch, SQL, Epoch(1), "no"))

@@ -17,7 +17,7 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
-from coordinator.storage.vm.moves import SwitchMove
+from coordinator.storage.vm.moves import CommitMove
 from coordinator.store.rows import VmRow
 from protocol.disks import DiskId
 from protocol.messages import (
@@ -204,7 +204,7 @@ def test_consent_of_another_life_or_another_move_counts_for_nothing() -> None:
     assert row(world).spec.volumes == (V1,)
     says(world, "a", StorageMirrored, 7)
     assert row(world).spec.volumes == (V1,)
-    assert SwitchMove(SQL, 1, world["b"].incarnation).prepare(world.core._context.state) is None
+    assert CommitMove(SQL, 1, world["b"].incarnation).prepare(world.core._context.state) is None
 
 
 def test_a_move_and_a_live_migration_exclude_each_other() -> None:

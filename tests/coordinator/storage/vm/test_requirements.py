@@ -55,7 +55,7 @@ def reports(stage: Stage, name: str, access: VolumeAccess, epoch: int = 3, **fie
 def test_a_vm_that_has_no_files_on_volumes_needs_nothing_of_them() -> None:
     stage = staged(state=DiskState.OFFLINE)
 
-    assert requirements.why_waits(stage.state, spec()) == ""
+    assert requirements.start_blocker(stage.state, spec()) == ""
     assert requirements.may_run(stage.state, A, spec())
 
 
@@ -72,7 +72,7 @@ def test_a_vm_that_has_no_files_on_volumes_needs_nothing_of_them() -> None:
 def test_what_it_waits_for_is_said(fields: dict[str, Any], words: str) -> None:
     stage = staged(**fields)
 
-    assert words in requirements.why_waits(stage.state, STORED)
+    assert words in requirements.start_blocker(stage.state, STORED)
     assert not requirements.may_run(stage.state, A, STORED)
 
 
@@ -98,9 +98,9 @@ def test_an_older_epoch_or_a_volume_that_cannot_be_written_does_not_count() -> N
 def test_direct_access_needs_a_registration_that_is_in_the_row() -> None:
     stage = staged(registrants=(Registrant(life("a"), 1), Registrant(life("c"), 1)))
 
-    assert not requirements.is_reached(stage.state, B, STORED)
+    assert not requirements.has_access(stage.state, B, STORED)
     reports(stage, "b", VolumeAccess.REDIRECTED)
-    assert requirements.is_reached(stage.state, B, STORED)
+    assert requirements.has_access(stage.state, B, STORED)
 
 
 SQL, Q1 = VmName("sql01"), RequestId(1)

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from coordinator.requests import Accepted, CreateVm, Declined
-from coordinator.storage.volumes.placement import proposed
+from coordinator.storage.volumes.placement import assign_volume
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
 from protocol.disks import DiskId, DiskRole, VolumeAccess, VolumeStatus
 from protocol.messages import DiskReport
@@ -43,7 +43,7 @@ def staged(*free_bytes: int, **fields: Any) -> Stage:
 
 
 def chosen(stage: Stage, wanted: VmSpec = WITH_DISK) -> str:
-    found = proposed(stage.state, wanted)
+    found = assign_volume(stage.state, wanted)
     assert isinstance(found, VmSpec), found
     assert {disk.volume for disk in found.disks} <= {found.home}
     return found.home
@@ -70,7 +70,7 @@ def test_a_volume_on_which_nothing_can_be_made_is_not_proposed(fields: dict[str,
 
 
 def test_without_room_anywhere_it_is_refused_and_the_way_out_named() -> None:
-    found = proposed(staged(MIB, 7 * MIB).state, WITH_DISK)
+    found = assign_volume(staged(MIB, 7 * MIB).state, WITH_DISK)
 
     assert isinstance(found, Declined)
     assert (found.status, found.code) == (409, "no-volume")

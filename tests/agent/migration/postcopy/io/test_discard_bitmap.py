@@ -30,7 +30,7 @@ async def test_what_is_named_again_is_missing_too_and_need_not_travel_in_the_pau
 
         here.source.rescan_dirty(A)
         missing = await taken_out(here, there)
-        here.source.send_late_pages(SendLatePages(A, 1, most_pages=0))
+        here.source.send_late_pages(SendLatePages(A, 1, pages_max=0))
 
         assert (await there.heard(LatePagesArrived)).pages == missing, (
             "nothing else was left to name"

@@ -49,7 +49,7 @@ async def pulled(here: Machine, there: Machine, epoch: Epoch, attempt: AttemptId
     there.target.finish_discard(attempt)
     assert (await there.heard(PagesDiscarded)).reason == ""
     stands = await stood(here, epoch)
-    here.source.send_late_pages(SendLatePages(attempt, 1, most_pages=epoch % 2 * 10_000))
+    here.source.send_late_pages(SendLatePages(attempt, 1, pages_max=epoch % 2 * 10_000))
     await there.heard(LatePagesArrived)
     there.target.open_storage(OpenStorage(attempt, VM, Epoch(epoch + 1)))
     await there.heard(StorageReady)

@@ -316,7 +316,7 @@ async def test_a_guest_that_cannot_be_held_at_a_missing_page_does_not_come(tmp_p
 
         counted = await there.heard(PagesDiscarded)
         assert "cannot block a guest" in counted.reason
-        assert (counted.pages, counted.is_whole) == (0, True)
+        assert (counted.pages, counted.is_intact) == (0, True)
         assert not there.vms[VM].has_missing_pages, "its pages come before the switch"
         if taken is not None:
             taken.close()
@@ -333,7 +333,7 @@ async def test_a_map_that_lies_is_told_and_takes_no_page(
 
         counted = await there.heard(PagesDiscarded)
         assert "map" in counted.reason
-        assert not counted.is_whole
+        assert not counted.is_intact
 
 
 def batch(

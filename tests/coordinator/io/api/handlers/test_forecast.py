@@ -37,8 +37,8 @@ async def test_an_estimate_has_the_shape_that_is_documented() -> None:
         assert status == 200, said
         check_shape(forecast.Estimate, said)
         (order,) = [one for one in node.heard if isinstance(one, SampleWrites)]
-        assert (order.longest_s, order.travel.rate_bytes_per_s) == (2.0, 118_000_000)
-        assert order.travel.marking.value == "round"
+        assert (order.longest_s, order.options.rate_bytes_per_s) == (2.0, 118_000_000)
+        assert order.options.marking.value == "round"
         assert said["target"] == "node2"
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.migration.limiting import SetLimit
+from coordinator.migration.rate_limit import SetLimit
 from coordinator.networks.network_plans import ChangeNetwork
 from coordinator.requests import SetNetwork
 from protocol.names import NetworkName, NodeName
