@@ -5,13 +5,16 @@ the unit in which limits are set. The `exact_*` functions produce text that pars
 value.
 """
 
+import math
 import re
 from fractions import Fraction
 
 MIB = 2**20
 MB = 10**6
+SECTOR_BYTES = 512
+"""Virtual disk sizes are multiples of this."""
 
-SIZE_PATTERN = r"(-?[0-9]{1,20}(?:\.[0-9]{1,9})?) ?([A-Za-z]*)"
+_QUANTITY = re.compile(r"(-?[0-9]{1,20}(?:\.[0-9]{1,9})?)\s*([A-Za-zµμ/]*)")
 BYTES_MAX = 2**63 - 1
 
 SIZE_UNITS = {
@@ -28,57 +31,102 @@ SIZE_UNITS = {
     "TiB": 2**40,
 }
 
-RATE_UNITS = {
-    "bit/s": 1 / 8,
-    "kbit/s": 1e3 / 8,
-    "Mbit/s": 1e6 / 8,
-    "Gbit/s": 1e9 / 8,
-    "B/s": 1,
-    "kB/s": 1e3,
-    "MB/s": 1e6,
-    "GB/s": 1e9,
-    "KiB/s": 2**10,
-    "MiB/s": 2**20,
-    "GiB/s": 2**30,
+_SIZE_UNITS_TYPED = {
+    **{unit.lower(): size for unit, size in SIZE_UNITS.items()},
+    **{prefix.lower(): SIZE_UNITS[f"{prefix}iB"] for prefix in "KMGT"},
+    **{f"{prefix.lower()}i": SIZE_UNITS[f"{prefix}iB"] for prefix in "KMGT"},
 }
-"""The units of a link's rate, in bytes per second."""
+"""Size units in lower case. A bare prefix is binary, as in QEMU and Docker."""
+
+_BIT_PREFIXES = {"": 1, "k": 10**3, "m": 10**6, "g": 10**9}
+_TIME_UNITS = {"us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 1e-3, "s": 1.0, "sec": 1.0, "min": 60.0}
+_SECONDS_MAX = 10**9
+
+SIZE_SCHEMA_PATTERN = r"^[0-9]+(\.[0-9]+)?\s*([kKmMgGtT][iI]?)?[bB]?$"
+RATE_SCHEMA_PATTERN = r"^[0-9.]+\s*[A-Za-z]+(/s|/sec|ps|[bB]its?)$"
+DURATION_SCHEMA_PATTERN = r"^[0-9.]+\s*([uµμmM]?[sS]|sec|min)$"
+"""Patterns for JSON schemas, which editors use for hints. The parsers decide what is valid."""
 
 NO_VALUE = "-"
 
 
-def parse_size(text: str) -> int:
-    """Parse `1GiB`, `50MB` or `4096` into bytes. Raises ValueError with the expected form."""
-    return _parse_bytes(
-        text.strip(), f"invalid size {text!r}", "1GiB, 512MiB, 50MB or 4096 (bytes)"
-    )
+def parse_size(text: str, block_bytes: int = 1) -> int:
+    """Parse `1GiB`, `1G`, `50MB` or `4096` into bytes. Raises ValueError with the expected form.
 
-
-def parse_rate(text: str) -> int:
-    """Parse `50MB/s`, or just `50MB`, into bytes per second. Raises ValueError."""
-    size = text.strip().removesuffix("/s").strip()
-    return _parse_bytes(size, f"invalid rate {text!r}", "50MB/s or 64MiB/s")
-
-
-def _parse_bytes(text: str, invalid: str, examples: str) -> int:
-    match = re.fullmatch(SIZE_PATTERN, text)
-    if match is None or match[2] not in SIZE_UNITS:
-        raise ValueError(f"{invalid}: expected a value such as {examples}")
-    size = Fraction(match[1]) * SIZE_UNITS[match[2]]
-    if match[1].startswith("-"):
-        raise ValueError(f"{invalid}: must not be negative")
+    A size in decimal units or with a fraction, such as `1GB` or `1.3G`, is rounded up to a multiple
+    of `block_bytes`. Any other size is exact, and the caller checks its alignment.
+    """
+    invalid = f"invalid size {text!r}"
+    number, unit = _split(text)
+    unit_bytes = _size_unit(unit)
+    if number is None or unit_bytes is None:
+        raise ValueError(f"{invalid}: expected a value such as 1GiB, 512MiB, 50MB or 4096 (bytes)")
+    size = number * unit_bytes
+    is_approximate = unit_bytes % 1000 == 0 or (unit_bytes > 1 and number.denominator != 1)
+    if block_bytes > 1 and is_approximate and size > 0:
+        size = Fraction(math.ceil(size / block_bytes) * block_bytes)
+    _check_range(size, invalid)
     if size.denominator != 1:
         raise ValueError(f"{invalid}: must be a whole number of bytes")
-    if size > BYTES_MAX:
-        raise ValueError(f"{invalid}: must be at most {BYTES_MAX} bytes")
     return int(size)
 
 
+def parse_rate(text: str, *, of_link: bool = False) -> int:
+    """Parse `50MB/s`, `1Gbit/s`, `1Gbps` or just `50MB` into bytes per second. Raises ValueError.
+
+    The rate of a link needs a full unit, because `1G` could mean bits or bytes there.
+    """
+    invalid = f"invalid rate {text!r}"
+    number, unit = _split(text)
+    amount = re.sub(r"(/s|/sec|(?<=[bB])ps)$", "", unit)
+    bits = re.fullmatch(r"([kmg]?)bits?", unit.lower().partition("/")[0]) or re.fullmatch(
+        r"([kKmMgG]?)bps|([KMG])b(?:/s|/sec)?", unit
+    )
+    unit_bytes: Fraction | int | None
+    if bits and "/" not in amount:
+        unit_bytes = Fraction(_BIT_PREFIXES[(bits[bits.lastindex or 1]).lower()], 8)
+    elif number is not None and re.fullmatch("[kmg]?b", amount):
+        raise ValueError(f"{invalid}: could be bits or bytes: use a unit such as Mbit/s or MB/s")
+    elif of_link and (amount == unit or not amount.endswith("B")):
+        unit_bytes = None
+    else:
+        unit_bytes = _size_unit(amount)
+    if number is None or unit_bytes is None:
+        examples = "1Gbit/s, 100Mbit/s or 118MB/s" if of_link else "50MB/s, 64MiB/s or 1Gbit/s"
+        raise ValueError(f"{invalid}: expected a value such as {examples}")
+    rate = number * unit_bytes
+    _check_range(rate, invalid)
+    if rate and not round(rate):  # 0 would mean no limit
+        raise ValueError(f"{invalid}: must be at least 1 byte per second")
+    return round(rate)
+
+
 def parse_seconds(text: str) -> float:
-    """Parse `20ms` or `1.5s` into seconds. Raises ValueError."""
-    match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]{1,9})?) ?(ms|s)", text.strip())
-    if match is None:
+    """Parse `500us`, `20ms`, `1.5s` or `2min` into seconds. Raises ValueError."""
+    number, unit = _split(text)
+    if number is None or not 0 <= number < _SECONDS_MAX or unit.lower() not in _TIME_UNITS:
         raise ValueError(f"invalid duration {text!r}: expected a value such as 20ms or 1.5s")
-    return float(match[1]) * (0.001 if match[2] == "ms" else 1.0)
+    return float(number) * _TIME_UNITS[unit.lower()]
+
+
+def _split(text: str) -> tuple[Fraction | None, str]:
+    """Return the number and the unit. The number is None if the text has another form."""
+    match = _QUANTITY.fullmatch(text.strip())
+    return (None, "") if match is None else (Fraction(match[1]), match[2])
+
+
+def _size_unit(unit: str) -> int | None:
+    """Return the unit's size in bytes. Case is ignored, except that `Gb` and `Gib` are bits."""
+    if unit.endswith("b") and not unit.islower():
+        return None
+    return _SIZE_UNITS_TYPED.get(unit.lower())
+
+
+def _check_range(size_bytes: Fraction, invalid: str) -> None:
+    if size_bytes < 0:
+        raise ValueError(f"{invalid}: must not be negative")
+    if size_bytes > BYTES_MAX:
+        raise ValueError(f"{invalid}: must be at most {BYTES_MAX} bytes")
 
 
 def exact_size(size_bytes: int) -> str:

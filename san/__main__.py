@@ -79,7 +79,7 @@ def _parse_lun(text: str) -> tuple[str, int]:
     found = re.fullmatch(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})[=:](.+)", text)
     if found is None:
         raise ValueError(f"invalid LUN {text!r}: expected NAME=SIZE, such as data=1GiB")
-    size_bytes = int(found[2]) if found[2].isdigit() else parse_size(found[2])
+    size_bytes = int(found[2]) if found[2].isdigit() else parse_size(found[2], BLOCK_BYTES)
     if size_bytes < BLOCK_BYTES or size_bytes % BLOCK_BYTES:
         raise ValueError(
             f"invalid LUN {text!r}: the size must be a positive multiple of {BLOCK_BYTES} bytes"

@@ -63,8 +63,6 @@ def read_script(session: Session, command: str | None, file: str | None) -> str:
         return session.read(file)
     except OSError as exc:
         raise UsageError(f"cannot read {file}: {exc.strerror}") from exc
-    except UnicodeError as exc:
-        raise UsageError(f"{file} is not a text file") from exc
 
 
 def add_to(app: typer.Typer) -> None:

@@ -13,10 +13,12 @@ from typing import Any
 
 import rich.console
 
-from cli.errors import Interrupted
+from cli.errors import Interrupted, UsageError
 from cli.io.client import Client
 from cli.session import CommonOptions, Complete, Renderables
+from protocol.io.text_file import read_input_line, read_text_file
 
+FILE_BYTES_MAX = 4 * 2**20
 POLL_INTERVAL_S = 0.1
 
 BACKGROUND_DELAY_S = 0.2
@@ -36,6 +38,13 @@ def interruptible_read() -> Iterator[None]:
         raise Interrupted("stopped") from None
     finally:
         signal.signal(signal.SIGINT, previous_handler)
+
+
+def _read_stdin() -> str:
+    try:
+        return read_input_line(sys.stdin)
+    except OSError as exc:
+        raise UsageError(f"cannot read standard input: {exc.strerror}") from exc
 
 
 class CtrlCCounter:
@@ -98,7 +107,7 @@ class LiveSession:
         self._presses.woken.clear()
 
     def read(self, file: str) -> str:
-        return Path(file).read_text()
+        return read_text_file(Path(file), FILE_BYTES_MAX)
 
     def write(self, file: str, text: str, append: bool) -> None:
         with Path(file).open("a" if append else "w") as opened:
@@ -106,7 +115,7 @@ class LiveSession:
 
     async def read_line(self, prompt: str, complete: Complete) -> str | None:
         if not sys.stdin.isatty():
-            return sys.stdin.readline() or None
+            return _read_stdin() or None
         if self._read_line is None:
             from cli.io.prompt import Prompt  # slow to import, and rarely needed
 
@@ -118,7 +127,7 @@ class LiveSession:
         with interruptible_read():
             try:
                 self.out.print(question, end=" ", markup=False, highlight=False, soft_wrap=True)
-                answer = sys.stdin.readline()
+                answer = _read_stdin()
             finally:
                 if not (answer and sys.stdin.isatty()):  # a terminal has already echoed it
                     self.out.print(answer.strip(), markup=False, highlight=False, soft_wrap=True)

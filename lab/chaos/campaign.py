@@ -18,7 +18,7 @@ from lab.chaos.result import ChaosResult
 from lab.chaos.schedule import Schedule, as_timed_lines, parse_schedule
 from lab.chaos.shrinking import shrink_schedule
 from lab.scenarios.conditions import StepReached
-from lab.scenarios.execution import load_script, script_file
+from lab.scenarios.execution import load_script, read_script, script_file
 from lab.scenarios.live.lab import DELAY_S, THRESHOLD
 from lab.scenarios.triggers import Trigger
 from lab.simulation.cluster import SimConfig
@@ -112,7 +112,7 @@ def load_schedule(path: Path, *, is_live: bool) -> Schedule:
                     f"{script_file(path)}, line {line.number}: on a live lab, chaos can replay "
                     "only timed lines and triggers on migration steps: use hvlab play"
                 )
-    return parse_schedule(script_file(path).read_text(encoding="utf-8"))
+    return parse_schedule(read_script(path))
 
 
 def until_failure(results: Iterable[ChaosResult]) -> Iterator[ChaosResult]:

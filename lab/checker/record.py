@@ -6,13 +6,19 @@ omitted.
 """
 
 import dataclasses
+import itertools
 import json
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Literal, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
+
+RECORD_BYTES_MAX = 2**30
+LINE_CHARS_MAX = 2**20
+DEPTH_MAX = 32
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -284,6 +290,14 @@ def read_record(text: Iterable[str]) -> Record:
             raise torn
         if not raw.strip():
             continue
+        if len(raw) > LINE_CHARS_MAX:
+            raise InvalidRecord(
+                f"line {number} is too long: the limit is {LINE_CHARS_MAX:,} characters"
+            )
+        if _is_too_deep(raw):
+            raise InvalidRecord(
+                f"line {number} is nested too deeply: the limit is {DEPTH_MAX} levels"
+            )
         try:
             lines.append(_parse_line(raw, number))
         except InvalidRecord as exc:
@@ -295,6 +309,15 @@ def read_record(text: Iterable[str]) -> Record:
     return Record(lines)
 
 
+def _is_too_deep(raw: str) -> bool:
+    """Return whether JSON text nests more than `DEPTH_MAX` levels, without parsing it."""
+    if raw.count("[") + raw.count("{") <= DEPTH_MAX:
+        return False
+    outside_strings = re.sub(r'"(?:[^"\\]|\\.)*+"?', "", raw)
+    steps = (1 if char in "[{" else -1 for char in outside_strings if char in "[]{}")
+    return any(depth > DEPTH_MAX for depth in itertools.accumulate(steps))
+
+
 def _parse_line(raw: str, number: int) -> Line:
     try:
         data = json.loads(raw)
@@ -303,7 +326,7 @@ def _parse_line(raw: str, number: int) -> Line:
     if not isinstance(data, dict):
         raise InvalidRecord(f"line {number} is not a JSON object")
     what = data.get("what", Event.what)
-    if what not in KINDS:
+    if not isinstance(what, str) or what not in KINDS:
         raise InvalidRecord(
             f"line {number} has the unknown type {what!r}: expected one of {', '.join(KINDS)}"
         )

@@ -17,6 +17,7 @@ from cli.session import Json, examples
 from lab.commands.labs import ReapingRunner, print_json
 from lab.errors import LabError
 from lab.process.fork_server import use_fork_server
+from protocol.io.text_file import read_input_line
 
 KNOWN_ERRORS = (CliError, LabError)
 
@@ -53,7 +54,10 @@ def _read_commands() -> Iterator[list[str]]:
     while True:
         for number in (signal.SIGTERM, signal.SIGHUP):  # the previous command may have changed them
             signal.signal(number, signal.default_int_handler)
-        line = sys.stdin.readline()
+        try:
+            line = read_input_line(sys.stdin)
+        except OSError as exc:
+            raise UsageError(f"cannot read the commands: {exc.strerror}") from exc
         if not line:
             return
         try:

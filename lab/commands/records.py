@@ -3,6 +3,7 @@ invariants.
 """
 
 import asyncio
+import re
 import signal
 from collections.abc import Callable
 from pathlib import Path
@@ -16,6 +17,7 @@ from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
 from lab.home import LabRecord
+from protocol.io.text_file import read_text_file
 
 if TYPE_CHECKING:
     from lab.checker.record import Line
@@ -73,16 +75,14 @@ def check(
     decide.
     """
     from lab.checker.invariants import check_record  # deferred: slow to import
-    from lab.checker.record import InvalidRecord, read_record
+    from lab.checker.record import RECORD_BYTES_MAX, InvalidRecord, read_record
     from lab.checker.report import as_data, format_report
 
     try:
-        with file.open(encoding="utf-8") as lines:
-            text = list(lines)
+        text = re.findall(r"[^\n]*\n|[^\n]+", read_text_file(file, RECORD_BYTES_MAX))
         result = check_record(read_record(text))
-    except (OSError, UnicodeDecodeError) as exc:
-        reason = exc.strerror if isinstance(exc, OSError) else "not UTF-8 text"
-        raise UsageError(f"cannot read {file}: {reason}") from exc
+    except OSError as exc:
+        raise UsageError(f"cannot read {file}: {exc.strerror}") from exc
     except InvalidRecord as exc:
         raise UsageError(f"{file} is not a valid record: {exc}") from exc
     if as_json:

@@ -26,7 +26,9 @@ from lab.scenarios.script_checks import find_error
 from lab.scenarios.simulated.runner import HEALTHY, SimScenarioRunner
 from lab.simulation.cluster import ClusterHook, no_hook
 from lab.simulation.invariants.votes import Violation
+from protocol.io.text_file import read_text_file
 
+SCRIPT_BYTES_MAX = 4 * 2**20
 SIMULATED = "simulated"
 MAX_TRIES = 3
 """On a busy host a migration may finish before its step is observed; the run is then retried."""
@@ -68,23 +70,29 @@ def script_file(path: Path) -> Path:
     return path / "script" if path.is_dir() else path
 
 
+def read_script(path: Path) -> str:
+    """Return the text of a script, given its file or its folder."""
+    file = script_file(path)
+    try:
+        return read_text_file(file, SCRIPT_BYTES_MAX)
+    except OSError as exc:
+        raise LabError(f"cannot read the script {file}: {exc.strerror}") from exc
+
+
 def load_script(path: Path) -> Script:
     """Load and validate a script, given its file or its folder.
 
     The usage error for an invalid script names the file and line.
     """
-    file = script_file(path)
-    try:
-        text = file.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as exc:
-        reason = exc.strerror if isinstance(exc, OSError) else "it is not UTF-8 text"
-        raise LabError(f"cannot read the script {file}: {reason}") from exc
+    file, text = script_file(path), read_script(path)
     try:
         script = parse(text)
         if error := find_error(script):
             raise error
     except ScriptError as exc:
         raise UsageError(f"{file}, line {exc.line}: {exc}") from exc
+    if not (script.lines or script.expectations or script.setting_lines):
+        raise UsageError(f"{file}: the scenario is empty: add a command such as '1 kill node1'")
     return script
 
 

@@ -13,7 +13,12 @@ KeyPath = tuple[str | int, ...]
 """A path into a document, such as ("nodes", "node1", "memory")."""
 
 FILE_CHARS_MAX = 1_000_000
+FILE_BYTES_MAX = 4 * 2**20
+"""Enough for `FILE_CHARS_MAX` characters in any encoding."""
+
 ENTRIES_MAX = 20_000
+DEPTH_MAX = 32
+TOO_DEEP = f"nested too deeply: the limit is {DEPTH_MAX} levels"
 
 _KEY_TAGS = ("tag:yaml.org,2002:str", "tag:yaml.org,2002:merge")
 
@@ -55,8 +60,10 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
         raise TopologyError(
             f"{source}, line {line}: invalid YAML: {exc.problem or exc.context}"
         ) from exc
-    except (yaml.YAMLError, ValueError, RecursionError) as exc:
-        reason = str(exc).splitlines()[0] if str(exc) else "nested too deeply"
+    except RecursionError as exc:
+        raise TopologyError(f"{source}, line 1: invalid YAML: {TOO_DEEP}") from exc
+    except (yaml.YAMLError, ValueError) as exc:
+        reason = str(exc).partition("\n")[0]
         raise TopologyError(f"{source}, line 1: invalid YAML: {reason}") from exc
     return MarkedYaml(source, data, lines)
 
@@ -72,6 +79,8 @@ def _record_lines(
     line = node.start_mark.line + 1
     if id(node) in ancestors:
         raise TopologyError(f"{source}, line {line}: an alias must not contain itself")
+    if len(place) > DEPTH_MAX:
+        raise TopologyError(f"{source}, line {line}: invalid YAML: {TOO_DEEP}")
     if len(lines) > ENTRIES_MAX:  # nested aliases can expand exponentially
         raise TopologyError(
             f"{source}, line {line}: the file expands to too many entries: use fewer aliases"

@@ -8,7 +8,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema
 from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import Part
 from protocol.disks import WITNESS_BYTES_MIN
-from protocol.units import exact_size, parse_size
+from protocol.units import SIZE_SCHEMA_PATTERN, exact_size, parse_size
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -24,7 +24,7 @@ SECRET_CHARS = range(12, 257)
 
 LUN_SIZE_SCHEMA = {
     "anyOf": [
-        {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)? ?(B|[kKMGT]B|[KMGT]iB)?$"},
+        {"type": "string", "pattern": SIZE_SCHEMA_PATTERN},
         {"type": "integer", "minimum": LUN_BYTES_MIN},
     ],
     "examples": ["1GiB", "64MiB"],
@@ -36,7 +36,7 @@ def _size(value: object) -> int:
         raise ValueError(
             f"invalid size {value!r}: expected a value such as 1GiB, 512MiB or 4194304 (bytes)"
         )
-    size_bytes = parse_size(str(value))
+    size_bytes = parse_size(str(value), LUN_BLOCK_BYTES)
     if size_bytes < LUN_BYTES_MIN or size_bytes % LUN_BLOCK_BYTES:
         raise ValueError(
             f"invalid LUN size of {size_bytes} bytes: expected a multiple of {LUN_BLOCK_BYTES} "

@@ -16,7 +16,14 @@ from lab.errors import TopologyError
 from lab.faults.clock_control import CLOCK_DRIFT
 from lab.topology.checks import check
 from lab.topology.installation import BARE, Installed
-from lab.topology.marked_yaml import KeyPath, MarkedYaml, did_you_mean, dotted, read_yaml
+from lab.topology.marked_yaml import (
+    FILE_BYTES_MAX,
+    KeyPath,
+    MarkedYaml,
+    did_you_mean,
+    dotted,
+    read_yaml,
+)
 from lab.topology.networks import (
     LIST_TAG,
     MAPPING_TAG,
@@ -41,6 +48,7 @@ from lab.topology.values import (
     check_name,
 )
 from protocol import names
+from protocol.io.text_file import read_text_file
 from protocol.processors import DEFAULT_PROCESSOR
 from protocol.units import exact_size
 from protocol.workload import format_workload, parse_workload
@@ -288,10 +296,9 @@ def parse_topology(text: str, source: str = "topology") -> Topology:
 def load_topology(path: Path) -> Topology:
     """Load the topology file at `path` and resolve the paths of its policy files."""
     try:
-        text = path.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as exc:
-        reason = exc.strerror if isinstance(exc, OSError) else "not UTF-8 text"
-        raise TopologyError(f"cannot read the topology {path}: {reason}") from exc
+        text = read_text_file(path, FILE_BYTES_MAX)
+    except OSError as exc:
+        raise TopologyError(f"cannot read the topology {path}: {exc.strerror}") from exc
     topology = parse_topology(text, str(path))
     found = [str((path.parent / policy).resolve()) for policy in topology.policies]
     for policy in found:

@@ -9,7 +9,16 @@ from lab.faults.clock_control import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
 from protocol.processors import PROCESSORS
-from protocol.units import RATE_UNITS, exact_bit_rate, exact_seconds, parse_size
+from protocol.units import (
+    DURATION_SCHEMA_PATTERN,
+    RATE_SCHEMA_PATTERN,
+    SIZE_SCHEMA_PATTERN,
+    exact_bit_rate,
+    exact_seconds,
+    parse_rate,
+    parse_seconds,
+    parse_size,
+)
 
 DELAY_S_MAX = 10.0
 RATE_BYTES_PER_S_MAX = 10**12
@@ -30,7 +39,7 @@ def _size(value: object) -> int:
         raise ValueError(
             f"invalid size {value!r}: expected a value such as 1GiB, 512MiB or 4096 (bytes)"
         )
-    return parse_size(str(value))
+    return parse_size(str(value), names.PAGE_BYTES)
 
 
 def _memory(size_bytes: int) -> int:
@@ -42,33 +51,35 @@ def _memory(size_bytes: int) -> int:
     return size_bytes
 
 
+def _duration(value: object, examples: str) -> float:
+    try:
+        return parse_seconds(str(value))
+    except ValueError:
+        raise ValueError(
+            f"invalid duration {value!r}: expected a value such as {examples}"
+        ) from None
+
+
 def _seconds(value: object) -> float:
-    match = re.fullmatch(r"(\d{1,6}(?:\.\d{1,6})?) ?(ms|s)", str(value))
-    if match is None:
-        raise ValueError(f"invalid duration {value!r}: expected a value such as 1000ms or 1s")
-    seconds = float(match[1]) * (0.001 if match[2] == "ms" else 1.0)
+    seconds = _duration(value, "1000ms or 1s")
     if not 0.02 <= seconds <= 60:
         raise ValueError(f"{value} is out of range: choose 20ms to 60s")
     return seconds
 
 
 def parse_delay(value: object) -> float:
-    match = re.fullmatch(r"(\d{1,9}(?:\.\d{1,9})?) ?(us|ms|s)", str(value))
-    if match is None:
-        raise ValueError(f"invalid duration {value!r}: expected a value such as 2ms, 500us or 0.1s")
-    delay_s = round(float(match[1]) * {"us": 1e-6, "ms": 1e-3, "s": 1.0}[match[2]], 9)
+    delay_s = round(_duration(value, "2ms, 500us or 0.1s"), 9)
     if delay_s > DELAY_S_MAX:
         raise ValueError(f"{value} is out of range: choose 0ms to {DELAY_S_MAX:g}s")
     return delay_s
 
 
 def parse_link_rate(value: object) -> int:
-    match = re.fullmatch(r"(\d{1,15}(?:\.\d{1,9})?) ?([kMGKi]*(?:bit|B)/s)", str(value))
-    if match is None or match[2] not in RATE_UNITS:
+    if not isinstance(value, str):
         raise ValueError(
             f"invalid rate {value!r}: expected a value such as 1Gbit/s, 100Mbit/s or 118MB/s"
         )
-    rate = round(float(match[1]) * RATE_UNITS[match[2]])
+    rate = parse_rate(value, of_link=True)
     if not 1 <= rate <= RATE_BYTES_PER_S_MAX:
         raise ValueError(
             f"{value} is out of range: choose 8bit/s to {RATE_BYTES_PER_S_MAX // 10**9}GB/s, or "
@@ -130,16 +141,16 @@ def _processor(name: object) -> str:
 
 _SIZE_SCHEMA = {
     "anyOf": [
-        {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)? ?(B|[kKMGT]B|[KMGT]iB)?$"},
+        {"type": "string", "pattern": SIZE_SCHEMA_PATTERN},
         {"type": "integer", "minimum": 1},
     ],
     "examples": ["1GiB", "512MiB", 4294967296],
 }
-_TIME_SCHEMA = {"type": "string", "pattern": r"^[0-9.]+ ?(ms|s)$", "examples": ["1000ms"]}
-_DELAY_SCHEMA = {"type": "string", "pattern": r"^[0-9.]+ ?(us|ms|s)$", "examples": ["2ms", "500us"]}
+_TIME_SCHEMA = {"type": "string", "pattern": DURATION_SCHEMA_PATTERN, "examples": ["1000ms"]}
+_DELAY_SCHEMA = {"type": "string", "pattern": DURATION_SCHEMA_PATTERN, "examples": ["2ms", "500us"]}
 _RATE_SCHEMA = {
     "type": "string",
-    "pattern": r"^[0-9.]+ ?([kMG]?bit|[kMG]?B|[KMG]iB)/s$",
+    "pattern": RATE_SCHEMA_PATTERN,
     "examples": ["1Gbit/s", "118MB/s"],
 }
 _PART_OF_RATE_SCHEMA = {

@@ -34,7 +34,7 @@ def test_parse_size(text: str, size_bytes: int) -> None:
         ("", "such as 1GiB"),
         ("GiB", "such as 1GiB"),
         ("1Gib", "such as 1GiB"),
-        ("1G", "such as 1GiB"),
+        ("1Gb", "such as 1GiB"),
         ("1GiB/s", "such as 1GiB"),
         ("1GiB!", "such as 1GiB"),
         ("1e9", "such as 1GiB"),

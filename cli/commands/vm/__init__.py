@@ -24,8 +24,8 @@ from cli.session import (
     get_runner,
 )
 from cli.waiting import wait_for_vm
-from protocol.names import Fill
-from protocol.units import parse_size
+from protocol.names import PAGE_BYTES, Fill
+from protocol.units import SECTOR_BYTES, format_size, parse_size
 from protocol.workload import WORKLOADS, parse_workload
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
@@ -59,9 +59,9 @@ def request_body(
 ) -> Data:
     """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
-        memory_bytes = parse_size(memory)
+        memory_bytes = parse_size(memory, PAGE_BYTES)
         parse_workload(workload)
-        sizes = [parse_size(size) for size in disks or ()]
+        sizes = [parse_size(size, SECTOR_BYTES) for size in disks or ()]
     except ValueError as exc:
         raise UsageError(str(exc)) from exc
     if local and (sizes or volume is not None):
@@ -185,7 +185,8 @@ def create(
 
     async def command(session: Session) -> int:
         await session.api.post("/vms", body)
-        return await report(session, name, None if off or no_wait else "Online", "was created")
+        done = f"was created with {format_size(body['memory'])} of memory"
+        return await report(session, name, None if off or no_wait else "Online", done)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

@@ -174,7 +174,10 @@ def test_the_volume_of_a_vm_is_in_what_its_creation_says(api: FakeApi) -> None:
 
     said = call(api.url, "vm", "create", "x", "--memory", "1MiB")
 
-    assert said.out.strip() == "x was created: Online on node1, with its files on V2."
+    assert (
+        said.out.strip()
+        == "x was created with 1 MiB of memory: Online on node1, with its files on V2."
+    )
     assert "volume" not in api.bodies("POST /vms")[0]
     call(api.url, "vm", "create", "x", "--memory", "1MiB", "--local")
     assert api.bodies("POST /vms")[1]["local"] is True

@@ -18,8 +18,17 @@ from pydantic import (
 )
 
 from protocol.migration_options import Compress, Marking
-from protocol.names import Fill, Personality, Priority, QuorumMode, Verify, WitnessKind, Workload
-from protocol.units import parse_rate, parse_seconds, parse_size
+from protocol.names import (
+    PAGE_BYTES,
+    Fill,
+    Personality,
+    Priority,
+    QuorumMode,
+    Verify,
+    WitnessKind,
+    Workload,
+)
+from protocol.units import SECTOR_BYTES, parse_rate, parse_seconds, parse_size
 from protocol.workload import parse_workload
 
 NAME_CHARS_MAX = 64
@@ -39,6 +48,14 @@ DISKS_MAX = 16
 
 def _parse_size(value: object) -> object:
     return parse_size(_check_length(value)) if isinstance(value, str) else value
+
+
+def _parse_memory(value: object) -> object:
+    return parse_size(_check_length(value), PAGE_BYTES) if isinstance(value, str) else value
+
+
+def _parse_disk_size(value: object) -> object:
+    return parse_size(_check_length(value), SECTOR_BYTES) if isinstance(value, str) else value
 
 
 def _parse_rate(value: object) -> object:
@@ -91,13 +108,11 @@ def _check_length(text: str) -> str:
 
 Name = Annotated[str, Field(min_length=1, max_length=NAME_CHARS_MAX)]
 PolicyName = Annotated[str, Field(min_length=1, max_length=POLICY_CHARS_MAX)]
-Size = Annotated[
-    int,
-    BeforeValidator(_parse_size),
-    WithJsonSchema(
-        {"anyOf": [{"type": "string"}, {"type": "integer", "minimum": 1}], "examples": ["1GiB"]}
-    ),
-]
+_SIZE_SCHEMA = WithJsonSchema(
+    {"anyOf": [{"type": "string"}, {"type": "integer", "minimum": 1}], "examples": ["1GiB"]}
+)
+MemorySize = Annotated[int, BeforeValidator(_parse_memory), _SIZE_SCHEMA]
+DiskSize = Annotated[int, BeforeValidator(_parse_disk_size), _SIZE_SCHEMA]
 Bytes = Annotated[
     int,
     BeforeValidator(_parse_size),
@@ -206,7 +221,7 @@ class CreateBody(Body):
     name: Name = Field(
         description="1 to 64 letters, digits, hyphens, underscores and dots, such as sql01"
     )
-    memory: Size = Field(
+    memory: MemorySize = Field(
         description="a multiple of 4096 bytes, such as 1GiB, 512MiB or a number of bytes"
     )
     node: Name | None = Field(
@@ -232,7 +247,7 @@ class CreateBody(Body):
         description="a disk in Available Storage for the VM's files, such as Cluster Disk 2; the "
         "disk moves with the VM",
     )
-    disks: Annotated[list[Size], Field(max_length=DISKS_MAX)] = Field(
+    disks: Annotated[list[DiskSize], Field(max_length=DISKS_MAX)] = Field(
         [], description="a list of virtual disk sizes, such as [1GiB]"
     )
     switch: Name | None = Field(

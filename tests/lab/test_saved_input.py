@@ -1,0 +1,71 @@
+"""Topologies, scenarios and records as editors save them, and beyond their limits."""
+
+import pytest
+
+from cli.errors import UsageError
+from coordinator.io.api.schemas.requests import CreateBody
+from lab.checker.record import InvalidRecord, read_record
+from lab.errors import LabError, TopologyError
+from lab.scenarios.execution import load_script
+from lab.topology.topology import load_topology, parse_topology
+
+TOPOLOGY = """# Zürich
+name: small
+networks:
+  lan: {subnet: 10.0.1.0/24, rate: 1Gbps}
+nodes:
+  node1: {memory: 1G}
+vms:
+  a: {memory: 32 MB}
+"""
+SCRIPT = "# Zürich\nwith nodes 3\n1 kill node1\n"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+def test_files_saved_on_windows_load(tmp_path, encoding):
+    (tmp_path / "lab.yaml").write_text(TOPOLOGY, encoding, newline="\r\n")
+    (tmp_path / "script").write_text(SCRIPT, encoding, newline="\r\n")
+
+    assert load_topology(tmp_path / "lab.yaml") == parse_topology(TOPOLOGY)
+    assert load_script(tmp_path).description == "Zürich"
+
+
+def test_topology_and_api_round_memory_alike():
+    body = CreateBody.model_validate({"name": "a", "memory": "32 MB", "disks": ["1MB", "1GB"]})
+
+    assert parse_topology(TOPOLOGY).vms["a"].memory == body.memory == 7813 * 4096
+    assert body.disks == [1954 * 512, 10**9]
+
+
+@pytest.mark.parametrize("load", [load_topology, load_script])
+def test_huge_file_is_refused(tmp_path, load):
+    with (tmp_path / "huge").open("wb") as file:
+        file.truncate(3 * 10**9)
+    with pytest.raises(LabError, match="the limit is 4MiB"):
+        load(tmp_path / "huge")
+
+
+@pytest.mark.parametrize("text", ["", "\ufeff\r\n", "# only a comment\n"])
+def test_empty_scenario_is_an_error(tmp_path, text):
+    (tmp_path / "script").write_text(text, "utf-8")
+    with pytest.raises(UsageError, match="is empty"):
+        load_script(tmp_path)
+
+
+@pytest.mark.parametrize("depth", [40, 100_000])
+def test_deep_nesting_is_refused(depth):
+    nested = "[" * depth + "]" * depth
+    with pytest.raises(TopologyError, match="32 levels"):
+        parse_topology(f"name: {nested}")
+    with pytest.raises(InvalidRecord, match="32 levels"):
+        read_record([f'{{"at": {nested}}}'])
+
+
+def test_brackets_in_a_string_are_not_nesting():
+    name = "[" * 100
+    assert read_record([f'{{"what": "lab", "at": 0, "name": "\\"{name}"}}\n']).lab.name[1:] == name
+
+
+def test_record_line_whose_type_is_not_a_string_is_refused():
+    with pytest.raises(InvalidRecord, match="unknown type"):
+        read_record(['{"what": []}\n'])
