@@ -60,7 +60,12 @@ def status(data: Row) -> Renderables:
     head = "\n".join(heading(data))
     parts: list[Any] = [head, nodes(data["nodes"]), networks(data["networks"])]
     if data["groups"]:
-        parts.append(groups(data["groups"]))
+        saved = set(data.get("saved") or ())
+        parts.append(groups({**row, "saved": row["name"] in saved} for row in data["groups"]))
+    if data.get("migrations"):
+        fields = ("attempt", "vm", "source", "target", "state")
+        rows = [_cells(one, *fields) for one in data["migrations"]]
+        parts.append(table("Migrations", (">attempt", "VM", "source", "target", "state"), rows))
     if data.get("volumes"):
         rows = [_cells(one, "name", "state", "owner", "path") for one in data["volumes"]]
         parts.append(table("Volumes", ("name", "state", "owner", "path"), rows))
@@ -104,6 +109,10 @@ def _cells(row: Row, *fields: str) -> list[str]:
     return [text(row.get(field)) for field in fields]
 
 
+def _state(row: Row) -> str:
+    return text(row.get("state")) + (" (saved)" if row.get("saved") else "")
+
+
 def nodes(rows: Iterable[Row]) -> rich.table.Table:
     cells = [_cells(row, "name", "state", "votes", "vms") for row in rows]
     return table("Nodes", ("name", "state", ">votes", "VMs"), cells)
@@ -116,14 +125,16 @@ def networks(rows: Iterable[Row]) -> rich.table.Table:
 
 
 def groups(rows: Iterable[Row]) -> rich.table.Table:
-    cells = [_cells(row, "name", "state", "owner", "epoch") for row in rows]
+    cells = [[text(row["name"]), _state(row), *_cells(row, "owner", "epoch")] for row in rows]
     return table("Groups", ("name", "state", "owner", ">epoch"), cells)
 
 
 def vms(rows: Iterable[Row]) -> rich.table.Table:
     cells = [
         [
-            *_cells(row, "name", "state", "node", "epoch"),
+            text(row["name"]),
+            _state(row),
+            *_cells(row, "node", "epoch"),
             format_size(row.get("memory_bytes")),
             text(row.get("workload")),
             format_count(row.get("steps")),
@@ -138,7 +149,7 @@ def vms(rows: Iterable[Row]) -> rich.table.Table:
 def vm(row: Row) -> rich.table.Table:
     """Render one VM, with a line for each field."""
     rows = [
-        ["state", text(row.get("state")) + (" (saved)" if row.get("saved") else "")],
+        ["state", _state(row)],
         ["node", text(row.get("node"))],
         ["epoch", text(row.get("epoch"))],
         ["memory", format_size(row.get("memory_bytes"))],

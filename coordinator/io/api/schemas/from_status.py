@@ -16,7 +16,13 @@ LIVE_FIELDS = ("step", "round", "pages_sent", "pages_total")
 def status(snapshot: StatusSnapshot) -> Data:
     available = [node["name"] for node in snapshot.available]
     more = {"available": available, "waiting": snapshot.waiting, "view": snapshot.view}
-    return {**snapshot.status, **more}
+    migrations = [
+        {key: data[key] for key in ("attempt", "vm", "source", "target", "state")}
+        for data in snapshot.attempts
+        if data["outcome"] is None or "since_s" in data
+    ]
+    saved = [data["name"] for data in snapshot.vms if data["saved"]]
+    return {**snapshot.status, **more, "migrations": migrations, "saved": saved}
 
 
 def cluster(snapshot: StatusSnapshot) -> Data | None:

@@ -304,6 +304,14 @@ class Waiting(Answered):
     reason: str
 
 
+class MigrationInStatus(Answered):
+    attempt: int
+    vm: str
+    source: str
+    target: str | None
+    state: str
+
+
 class Status(Answered):
     cluster: str | None
     cluster_id: str | None
@@ -320,6 +328,8 @@ class Status(Answered):
     followers: list[str] = Field(description="known standby coordinators")
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None
+    migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
+    saved: list[str] = Field(description="VMs that resume from a saved state when they start")
 
 
 class StorageMove(Answered):
