@@ -102,7 +102,7 @@ def drain(data: Row) -> Renderables:
 def compare_duration(data: Row, took_s: float) -> str:
     """Compare a drain's actual duration with the prediction."""
     total = data["total_s"]
-    error = (took_s - total["likely"]) / max(took_s, 1e-9)
+    error = (took_s - total["likely"]) / max(total["likely"], 1e-9)
     inside = "within" if total["least"] <= took_s <= total["most"] else "outside"
     bounds = f"{format_duration(total['least'])} to {format_duration(total['most'])}"
     return (

@@ -99,8 +99,8 @@ def measured_figures(row: AttemptRow) -> dict[str, float]:
 
 
 def _relative_error(actual: float, likely: float) -> float:
-    """Return (measured - predicted) / measured."""
-    return (actual - likely) / max(actual, 1e-9)
+    """Return (measured - predicted) / predicted."""
+    return (actual - likely) / max(likely, 1e-9)
 
 
 def _is_within_bounds(actual: float, figure: Figure) -> bool:

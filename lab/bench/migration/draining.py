@@ -53,7 +53,7 @@ class DrainResult:
 
     @property
     def error(self) -> float:
-        return abs(self.told["likely"] - self.took_s) / self.took_s
+        return abs(self.told["likely"] - self.took_s) / self.told["likely"]
 
     @property
     def is_within(self) -> bool:
@@ -132,7 +132,7 @@ def _number(row: dict[str, Any]) -> int:
 
 def _error(record: dict[str, Any]) -> float:
     predicted = float(record["predicted"]["total_s"])
-    return abs(predicted - float(record["total_s"])) / float(record["total_s"])
+    return abs(predicted - float(record["total_s"])) / predicted
 
 
 async def _is_empty(cluster: Cluster) -> bool | None:
@@ -158,7 +158,7 @@ def as_table(found: Drains) -> rich.table.Table:
     size = exact_size(found.vm_bytes)
     table = rich.table.Table(
         title=f"Drain of {len(LOADS)} VMs of {size} at 1 Gbit/s",
-        caption="median (min to max); errors are relative to the measured time",
+        caption="median (min to max); errors are relative to the predicted time",
     )
     table.add_column("concurrent")
     heads = (

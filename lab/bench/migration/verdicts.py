@@ -266,9 +266,9 @@ def forecast_rows(index: CaseIndex) -> list[GoalResult]:
 
 def _error(run: Measurement, key: str, measured: float, from_s: float) -> float | None:
     values = (run.predicted or {}).get(key)
-    if values is None or not measured or (from_s and measured < from_s):
+    if not values or not measured or (from_s and measured < from_s):
         return None
-    return float(abs(values - measured) / measured)
+    return float(abs(values - measured) / values)
 
 
 def verify_rows(index: CaseIndex) -> list[GoalResult]:

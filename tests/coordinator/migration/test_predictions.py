@@ -61,7 +61,7 @@ def test_what_came_as_foretold_needs_no_explanation() -> None:
     assert found is not None
     assert (found["within_bounds"], found["outside"]) == (True, [])
     assert found["sentence"] == "As predicted."
-    assert found["errors"]["total_s"] == pytest.approx(-0.1 / 1.4)
+    assert found["errors"]["total_s"] == pytest.approx(-0.1 / 1.5)
 
 
 def test_a_slower_wire_and_a_busier_guest_explain_a_longer_migration() -> None:
@@ -77,7 +77,7 @@ def test_a_slower_wire_and_a_busier_guest_explain_a_longer_migration() -> None:
     assert found["outside"] == ["total_s"]
     assert (found["goodput_ratio"], found["dirtying_ratio"]) == (0.5, 3.0)
     assert found["sentence"] == (
-        "Total time +40% against the prediction: throughput was 50% of the estimate, and"
+        "Total time +67% against the prediction: throughput was 50% of the estimate, and"
         " the guest dirtied 300% of the predicted memory in the first round."
     )
 

@@ -24,14 +24,14 @@ def shown(found: Drains) -> str:
 
 
 def test_a_drain_is_scored_by_its_time_its_bounds_and_its_order() -> None:
-    assert a_drain(4.0).error == pytest.approx(0.25)
+    assert a_drain(4.0).error == pytest.approx(0.2)
     assert a_drain(4.0).is_within
     assert not a_drain(6.5).is_within
 
     text = shown(Drains(1 << 27, {1: [a_drain(4.0), a_drain(6.5, ORDER[::-1])], 2: []}))
 
     assert text.count("1 of 2") == 2
-    assert "0.24 (0.23 to 0.25)" in text
+    assert "0.25 (0.20 to 0.30)" in text
 
 
 def test_two_at_once_stand_beside_one_after_the_other() -> None:

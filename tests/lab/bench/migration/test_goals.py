@@ -174,8 +174,8 @@ def test_deltas_are_judged_by_the_rounds_after_the_first() -> None:
 def test_a_forecast_is_judged_by_how_far_off_it_was_and_short_blackouts_do_not_count() -> None:
     found = rows(book(FORECASTS))
 
-    assert found["forecast: error of total"].figures[0] == pytest.approx(0.05)
-    assert found["forecast: error of bytes"].figures[0] == pytest.approx(1.0)
+    assert found["forecast: error of total"].figures[0] == pytest.approx(0.05 / 1.05)
+    assert found["forecast: error of bytes"].figures[0] == pytest.approx(0.5)
     assert found["forecast: error of blackout over 50 ms"].verdict.startswith("not available")
 
 

@@ -1,0 +1,39 @@
+"""Status shows migrations and saved VMs, and errors are relative to the forecast."""
+
+import io
+from dataclasses import replace
+
+from rich.console import Console
+
+from cli.render import forecasts, tables
+from coordinator.io.api.schemas import from_status, responses
+from tests.coordinator.driver import formed
+
+
+def test_status_lists_unfinished_migrations_and_saved_vms():
+    snapshot = formed().core.snapshot()
+    route = {"source": "a", "target": "b"}
+    attempts = (
+        {"attempt": 1, "vm": "old", **route, "state": "Closed", "outcome": "completed"},
+        {"attempt": 2, "vm": "web", **route, "state": "Copying", "outcome": None, "since_s": 1.0},
+    )
+    groups = [
+        {"name": "web", "state": "Online", "owner": "a", "epoch": 1},
+        {"name": "sql", "state": "Offline", "owner": "a", "epoch": 1},
+    ]
+    vms = ({"name": "web", "saved": False}, {"name": "sql", "saved": True})
+    status = {**snapshot.status, "groups": groups}
+
+    data = from_status.status(replace(snapshot, status=status, attempts=attempts, vms=vms))
+
+    assert [one.attempt for one in responses.Status.model_validate(data).migrations] == [2]
+    out = io.StringIO()
+    Console(file=out, width=100).print(*tables.status(data))
+    lines = [" ".join(line.split()) for line in out.getvalue().splitlines()]
+    assert {"2 web a b Copying", "sql Offline (saved) a 1", "web Online a 1"} <= set(lines)
+
+
+def test_drain_error_is_relative_to_the_forecast():
+    predicted = {"total_s": {"likely": 0.254, "least": 0.2, "most": 0.3}}
+
+    assert "+2189%" in forecasts.compare_duration(predicted, 5.815)
