@@ -69,7 +69,7 @@ class PostCopyAfter(Policy):
 
     def decide(self, seen: Seen) -> Decision:
         if stop := short_enough(seen, seen.downtime_s):
-            return stop
+            return Stop(f"Pre-copy was enough, so post-copy was not used. {stop.reason}")
         if len(seen.rounds) >= self.rounds:
             rounds = "1 round" if self.rounds == 1 else f"{self.rounds} rounds"
             return PostCopy(

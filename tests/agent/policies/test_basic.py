@@ -11,8 +11,12 @@ def three(*rounds: RoundRecord) -> Seen:
 def test_pre_copy_ends_when_what_is_left_travels_in_the_allowed_blackout() -> None:
     enough = three(a_round(0, 1000, left=50))
 
-    for policy in (Windows2008R2(), Downtime(), PostCopyAfter()):
+    for policy in (Windows2008R2(), Downtime()):
         assert policy.decide(enough) == Stop("The remaining 50 pages can be sent within 50.0 ms.")
+    assert PostCopyAfter().decide(enough) == Stop(
+        "Pre-copy was enough, so post-copy was not used. "
+        "The remaining 50 pages can be sent within 50.0 ms."
+    )
 
 
 def test_2008_r2_goes_on_while_too_much_is_left_even_if_it_does_not_shrink() -> None:
