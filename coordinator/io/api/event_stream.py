@@ -137,8 +137,26 @@ class EventStream:
             await stream.prepare(request)
             with contextlib.suppress(ConnectionResetError, TimeoutError):
                 async with stream:
-                    await self._send_to(stream, subscriber)
+                    resume_after = await self._find_gap(after)
+                    if resume_after is None:
+                        await self._send_to(stream, subscriber)
+                    else:
+                        await stream.send(to_json({"after": resume_after}), event="gap")
         return stream
+
+    async def _find_gap(self, after: int | None) -> int | None:
+        """Return where to resume if the log cannot be continued after `after`, otherwise None.
+
+        An index beyond the end belongs to another log, such as the one before a restore.
+        """
+        if not after:
+            return None
+        try:
+            newest = await self.newest_index()
+        except (StoreError, StoreIndefinite) as exc:
+            self._log.error("store-failed", reason=str(exc))
+            return after
+        return newest if after > newest else None
 
     @contextlib.contextmanager
     def _subscribe(self) -> Iterator[_Subscriber]:
