@@ -60,7 +60,10 @@ async def with_validation_override(
 
 
 def validation_warning(cluster: Data, only: str | None = None) -> str:
-    """Return a warning about members that joined without validation, or "" if there are none."""
+    """Return a warning about members that were not validated with all others, or "".
+
+    Such a node may still have been validated alone, or with only some of the members.
+    """
     nodes = [
         node["name"]
         for node in cluster["nodes"]
@@ -69,7 +72,10 @@ def validation_warning(cluster: Data, only: str | None = None) -> str:
     if not nodes:
         return ""
     names = ", ".join(nodes)
-    return f"Joined without validation: {names}. Run hvlab validate to test all members."
+    return (
+        f"No validation covered all members together when {names} joined. "
+        "Run hvlab validate to test the whole cluster."
+    )
 
 
 async def remove(session: Session) -> Data:

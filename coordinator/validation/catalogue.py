@@ -327,7 +327,15 @@ def resolve_names(names: Iterable[str]) -> frozenset[str]:
     return frozenset(found)
 
 
-def select_tests(include: Collection[str], ignore: Collection[str]) -> frozenset[str]:
+def applicable_tests(has_cluster: bool) -> tuple[ValidationTest, ...]:
+    """Return the tests of a report. Unclustered nodes have no Cluster Configuration section."""
+    return tuple(test for test in TESTS if has_cluster or test.category is not Category.CLUSTER)
+
+
+def select_tests(
+    include: Collection[str], ignore: Collection[str], has_cluster: bool = True
+) -> frozenset[str]:
     """Return the tests to run: those included (default: all) minus those ignored."""
-    included = resolve_names(include) if include else frozenset(test.name for test in TESTS)
+    applicable = frozenset(test.name for test in applicable_tests(has_cluster))
+    included = resolve_names(include) & applicable if include else applicable
     return included - resolve_names(ignore)

@@ -36,15 +36,19 @@ def select_nodes(state: CoreState, named: tuple[NodeName, ...]) -> tuple[NodeNam
     return tuple(sorted(chosen))
 
 
+def has_cluster(state: CoreState, nodes: tuple[NodeName, ...]) -> bool:
+    """Return whether any of the nodes is a member of the cluster."""
+    return state.cache.cluster is not None and bool(state.cache.nodes.keys() & set(nodes))
+
+
 def gather(state: CoreState, nodes: tuple[NodeName, ...]) -> Facts:
     """Return the facts that need no measurement."""
-    has_cluster = state.cache.cluster is not None and bool(state.cache.nodes.keys() & set(nodes))
     return Facts(
         tuple(_node(state, node) for node in nodes),
         current_networks(state),
         state.cache.timing,
         disks_in_use(state),
-        cluster=_cluster(state) if has_cluster else None,
+        cluster=_cluster(state) if has_cluster(state, nodes) else None,
         advice=configuration_warnings(state),
     )
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from coordinator.store.interface import pack
 from coordinator.store.validation_row import RUNNING
-from coordinator.validation.catalogue import TESTS, ValidationTest
+from coordinator.validation.catalogue import ValidationTest, applicable_tests
 from coordinator.validation.findings import (
     APPROVAL_MESSAGES,
     Category,
@@ -51,9 +51,12 @@ def initial_row(number: int, name: str, nodes: Collection[str], at: float, term:
     }
 
 
-def final_row(row: Data, state: str, results: Mapping[str, Data], at: float) -> Data:
-    """Return the final row, with all tests, including unselected ones, and the overall result."""
-    tests = _fit_to_row([results.get(test.name) or _unselected(test) for test in TESTS])
+def final_row(
+    row: Data, state: str, results: Mapping[str, Data], at: float, has_cluster: bool = True
+) -> Data:
+    """Return the final row, with all applicable tests, selected or not, and the overall result."""
+    listed = applicable_tests(has_cluster)
+    tests = _fit_to_row([results.get(test.name) or _unselected(test) for test in listed])
     verdicts = [Verdict(test["result"]) for test in tests]
     overall = approval(verdicts)
     return {
@@ -89,6 +92,8 @@ def categories(tests: Collection[Data]) -> list[Data]:
     found = []
     for category in Category:
         verdicts = {Verdict(t["result"]) for t in tests if t["category"] == category.value}
+        if not verdicts:
+            continue
         selected = verdicts - {Verdict.NOT_SELECTED}
         found.append({"category": category.value, "result": worst(selected or verdicts).value})
     return found

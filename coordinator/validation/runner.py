@@ -51,6 +51,10 @@ class StartValidation(RequestPlan):
                 return Declined(422, "no-tests", message)
         except UnknownTest as error:
             return Declined(422, "unknown-test", str(error))
+        has_cluster = gathering.has_cluster(core_state, nodes)
+        if not select_tests(self.body.include, self.body.ignore, has_cluster):
+            message = "The selected tests need a cluster: form one first, or include other tests."
+            return Declined(422, "no-tests", message)
         known = core_state.cache.validations
         number = max(known, default=0) + 1
         row = results.initial_row(
@@ -129,8 +133,8 @@ class ValidationRunner:
         state = self._context.state
         number = max(state.cache.validations)
         row = state.cache.validations[number].data
-        selected = select_tests(plan.body.include, plan.body.ignore)
         facts = gathering.gather(state, tuple(map(NodeName, row["nodes"])))
+        selected = select_tests(plan.body.include, plan.body.ignore, facts.cluster is not None)
         last = max(test.stage for test in TESTS if test.name in selected)
         state.validating = {**row, "total": len(selected)}
         self._run = ValidationRun(facts, selected, measurement_steps(facts, last), state.wall)
@@ -246,7 +250,11 @@ class ValidationRunner:
         assert core_state.validating is not None, "a validation has a status until it is stored"
         self._run = None
         core_state.validating = results.final_row(
-            core_state.validating, state, run.results, core_state.wall
+            core_state.validating,
+            state,
+            run.results,
+            core_state.wall,
+            run.facts.cluster is not None,
         )
         self._context.writer.put(SaveResults(core_state.validating["validation"]))
 

@@ -26,7 +26,7 @@ def test_a_cluster_is_created_of_the_nodes_that_are_named(api: FakeApi) -> None:
     said = call(api.url, "cluster", "create", "C2", "node3")
 
     assert (said.code, said.out) == (EXIT_OK, "Created cluster C2 with node3.\n")
-    assert "Joined without validation: node3" in said.err
+    assert "No validation covered all members together when node3 joined" in said.err
     assert api.bodies("POST /clusters") == [{"name": "C2", "nodes": ["node3"]}]
 
 

@@ -81,7 +81,7 @@ def test_nodes_that_nobody_has_validated_are_taken_with_a_warning(cluster: FakeA
 
     said = ps(cluster, "New-Cluster C1")
 
-    assert (said.code, "WARNING: Joined without validation" in said.out + said.err) == (
+    assert (said.code, "WARNING: No validation covered all members" in said.out + said.err) == (
         EXIT_OK,
         True,
     )

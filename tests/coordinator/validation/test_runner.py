@@ -65,10 +65,19 @@ def test_nodes_are_validated_before_there_is_a_cluster() -> None:
         line for test in row["tests"] for line in test["lines"] if line["result"] != "Success"
     ]
     assert result(row, "Validate Disk Failover") == "Success"
-    assert result(row, "Validate Quorum Configuration") == "Not Applicable"
+    assert "Cluster Configuration" not in {
+        one["category"] for one in (*row["categories"], *row["tests"])
+    }
     assert not disks.holders
     assert not any(disks.keys.values()), "no key is left"
     assert isinstance(world.ask(FormCluster("test", (A, B, C), TIMING)), Accepted | None)
+
+
+def test_cluster_tests_alone_are_refused_for_unclustered_nodes() -> None:
+    refusal = waiting().ask(ValidateNodes((A, B), include=("Cluster Configuration",)))
+
+    assert isinstance(refusal, Declined)
+    assert (refusal.code, "need a cluster" in refusal.message) == ("no-tests", True)
 
 
 def test_a_member_brings_all_others_along() -> None:
