@@ -13,6 +13,10 @@ from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, example
 from cli.times import format_clock, parse_time
 
 PAGE_EVENTS = 500
+GAP_WARNING = (
+    "Warning: the event log is shorter than before, as after a restore. Following it from its end; "
+    "run hvlab events to see its earlier entries."
+)
 LEVELS = ("info", "warning", "error", "critical")
 
 
@@ -78,6 +82,8 @@ async def print_log(session: Session, after: int, follow: bool, only: Filter = A
         print_event(session, row)
     if follow:
         async for event in session.api.events(last):
+            if event.event == "gap":
+                session.stderr.print(GAP_WARNING, markup=False, highlight=False, soft_wrap=True)
             row = json.loads(event.data) if event.event == "event" else {}
             if row and only.matches(row):
                 print_event(session, row)

@@ -2,6 +2,7 @@
 
 import asyncio
 import copy
+import json
 from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Self
@@ -139,7 +140,10 @@ class Client:
         return str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
 
     async def events(self, after: int) -> AsyncIterator[ServerEvent]:
-        """Stream events. After a disconnect or a gap, resume from the last event received."""
+        """Stream events. After a disconnect or a gap, resume from the last event received.
+
+        If the log now ends before that event, yield the gap and resume from the log's end.
+        """
         last = after
         loop = asyncio.get_running_loop()
         last_event_at = loop.time()
@@ -148,6 +152,10 @@ class Client:
                 async for event in self._http.events(self.url, f"{self._prefix}/events", last):
                     last_event_at = loop.time()
                     if event.event == "gap":
+                        end = json.loads(event.data or "{}").get("after", last)
+                        if end < last:
+                            last = end
+                            yield event
                         break
                     if event.event == "event" and event.id.isdecimal():
                         last = int(event.id)

@@ -47,6 +47,17 @@ def test_followed_events_go_on_after_a_gap_and_a_broken_stream(api: FakeApi) -> 
     assert asked[:3] == ["1", "2", "3"]
 
 
+def test_following_warns_and_resumes_at_the_end_of_a_shorter_log(api: FakeApi) -> None:
+    api.say("GET /log", (200, [happened(9)]), (200, []))
+    api.streams = [b'event: gap\ndata: {"after": 2}\n\n']
+
+    said = call(api.url, "events", "--follow")
+
+    assert "shorter than before" in said.err
+    asked = [query["after"] for question, query in api.asked if question == "GET /events"]
+    assert asked[:2] == ["9", "2"]
+
+
 def test_the_log_is_asked_for_by_time_level_node_id_and_group(api: FakeApi) -> None:
     api.say("GET /log", (200, [happened(1)]), (200, []))
     words = ("--since", "2023-11-14T00:00:00+00:00", "--until", "0s", "--level", "warning")
