@@ -42,5 +42,5 @@ def report_and_result(validation: ValidationSummary | None) -> tuple[str, str]:
 def describe(validation: ValidationSummary | None) -> str:
     """Describe the validation in one sentence for the event log."""
     if validation is None:
-        return "No validation was run beforehand."
+        return "No validation covered all members together."
     return f"The last validation ended with {validation.result}: {validation.report}."

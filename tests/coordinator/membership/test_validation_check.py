@@ -43,7 +43,7 @@ def test_nodes_that_nobody_has_validated_are_taken_and_that_is_written_down() ->
     form(world, A, C)
 
     assert world.node("a")["validation"] is None, "that one was not of both"
-    assert formation(world).endswith("No validation was run beforehand.")
+    assert formation(world).endswith("No validation covered all members together.")
 
 
 def test_nodes_whose_last_validation_has_failed_are_taken_by_force_alone() -> None:
