@@ -58,7 +58,7 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
         mark = exc.problem_mark or exc.context_mark
         line = mark.line + 1 if mark else 1
         raise TopologyError(
-            f"{source}, line {line}: invalid YAML: {exc.problem or exc.context}"
+            f"{source}, line {line}: invalid YAML: {exc.problem or exc.context}{_space_hint(text)}"
         ) from exc
     except RecursionError as exc:
         raise TopologyError(f"{source}, line 1: invalid YAML: {TOO_DEEP}") from exc
@@ -66,6 +66,14 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
         reason = str(exc).partition("\n")[0]
         raise TopologyError(f"{source}, line 1: invalid YAML: {reason}") from exc
     return MarkedYaml(source, data, lines)
+
+
+def _space_hint(text: str) -> str:
+    """Point out a no-break space, which text copied from a web page often has."""
+    for number, line in enumerate(text.split("\n"), 1):
+        if "\N{NO-BREAK SPACE}" in line.partition("#")[0]:
+            return f"; line {number} has a no-break space: replace it with a plain space"
+    return ""
 
 
 def _record_lines(

@@ -61,6 +61,11 @@ def test_deep_nesting_is_refused(depth):
         read_record([f'{{"at": {nested}}}'])
 
 
+def test_syntax_error_points_out_a_no_break_space():
+    with pytest.raises(TopologyError, match="line 2 has a no-break space"):
+        parse_topology(TOPOLOGY.replace("name: ", "name:\u00a0"))
+
+
 def test_brackets_in_a_string_are_not_nesting():
     name = "[" * 100
     assert read_record([f'{{"what": "lab", "at": 0, "name": "\\"{name}"}}\n']).lab.name[1:] == name
