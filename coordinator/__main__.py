@@ -15,6 +15,7 @@ import structlog
 import uvloop
 
 from coordinator.config import Network
+from coordinator.io.api.auth import load_tokens
 from coordinator.io.program import Settings, run
 from coordinator.store.io import sqlite_backup
 from coordinator.store.io.etcd import check_prefix
@@ -71,6 +72,19 @@ def build_parser() -> argparse.ArgumentParser:
         default=[],
         metavar="HOST",
         help="host name that the API accepts in addition to IP addresses and localhost",
+    )
+    add(
+        "--token-file",
+        type=Path,
+        metavar="FILE",
+        help="file of mode 600 with the token that gives other users full access to the API "
+        "(default: $HVLAB_TOKEN); without any token, the API is open to everyone",
+    )
+    add(
+        "--read-only-token-file",
+        type=Path,
+        metavar="FILE",
+        help="file of mode 600 with the token that allows only GET requests",
     )
     add(
         "--network",
@@ -158,6 +172,7 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         etcd=tuple(check_endpoint(url) for url in options.etcd),
         cluster_prefix=options.cluster_prefix,
         node_folders=tuple(options.node_folder),
+        tokens=load_tokens(options.token_file, options.read_only_token_file, os.environ),
     )
 
 

@@ -13,8 +13,9 @@ from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
 import h11
 
-from cli.errors import Inconclusive, NoApi, error_for_response
+from cli.errors import Inconclusive, NoApi, UsageError, error_for_response
 from cli.sse import EventReader, ServerEvent, StreamTooLong
+from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
 
@@ -44,7 +45,7 @@ class Http:
 
         Otherwise raises a CliError; it is Inconclusive if the request may have taken effect.
         """
-        headers = {} if body is None else {"Content-Type": "application/json"}
+        headers = _token_header() | ({} if body is None else {"Content-Type": "application/json"})
         content = b"" if body is None else json.dumps(body).encode()
         async with self._connect(base) as exchange:
             try:
@@ -66,7 +67,7 @@ class Http:
     async def events(self, base: str, path: str, after: int) -> AsyncIterator[ServerEvent]:
         """Stream the events after index `after`. Raises NoApi if the connection is lost."""
         reader = EventReader()
-        headers = {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
+        headers = _token_header() | {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
         async with self._connect(base, STREAM_IDLE_TIMEOUT_S) as exchange:
             try:
                 status = await exchange.send("GET", path, {"after": str(after)}, headers, b"")
@@ -131,7 +132,7 @@ class Exchange:
         """Send the request and return the response's status."""
         target = f"{self._url.path}{path}" + (f"?{urlencode(params)}" if params else "")
         always = {"Content-Length": str(len(body)), "Connection": "close"}
-        all_headers = _host_headers(self._url) | always | headers
+        all_headers = headers | _host_headers(self._url) | always
         request = h11.Request(method=method, target=target, headers=[*all_headers.items()])
         for part in (request, h11.Data(data=body), h11.EndOfMessage()):
             self._writer.write(self._http.send(part) or b"")
@@ -167,6 +168,15 @@ async def _close(writer: asyncio.StreamWriter) -> None:
             await writer.wait_closed()
     except OSError:  # includes TimeoutError
         writer.transport.abort()
+
+
+def _token_header() -> dict[str, str]:
+    """Return the Authorization header for $HVLAB_TOKEN. Credentials in the URL override it."""
+    try:
+        token = parse_token(os.environ.get(TOKEN_VARIABLE, ""), TOKEN_VARIABLE)
+    except ValueError as exc:
+        raise UsageError(str(exc)) from None
+    return {"Authorization": f"Bearer {token}"} if token else {}
 
 
 def _host_headers(url: SplitResult) -> dict[str, str]:

@@ -7,6 +7,7 @@ import itertools
 import json
 import logging
 import os
+import re
 import signal
 import socket
 import stat
@@ -21,8 +22,11 @@ import structlog
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
+from coordinator.access import Tokens
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
+from coordinator.io.api.auth import Authenticator
+from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.server import application
 from coordinator.leadership.io.role import RoleSwitch
 from coordinator.multicluster.io.cluster_host import ClusterHost
@@ -36,6 +40,11 @@ from protocol.names import Timing
 
 SHUTDOWN_TIMEOUT_S = 2.0
 """How long responses in flight may take during shutdown."""
+
+OPEN_API = (
+    "no token is set, so anyone who can reach the API can operate the cluster and write files as "
+    "this user: pass --token-file or set HVLAB_TOKEN"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +68,9 @@ class Settings:
 
     node_folders: tuple[str, ...] = ()
 
+    tokens: Tokens | None = None
+    """None leaves the API open to everyone who can reach it."""
+
 
 async def run(settings: Settings) -> None:
     """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
@@ -76,9 +88,17 @@ async def run(settings: Settings) -> None:
             await stack.enter_async_context(server)
             control.append(format_address(server.host, server.port))
         first = slots.first
-        app = application(first.routes.values(), first.feed, settings.api_names, slots.of)
+        authenticator = None
+        if settings.tokens is not None:
+            peers = stack.enter_context(contextlib.closing(PeerOwners.open(settings.api[0])))
+            authenticator = Authenticator(settings.tokens, os.geteuid(), peers)
+        app = application(
+            first.routes.values(), first.feed, settings.api_names, slots.of, authenticator
+        )
         close, api = await serve_http(app, *settings.api)
         stack.push_async_callback(close)
+        if authenticator is None:
+            structlog.get_logger(part="program").warning("api-open", api=api, reason=OPEN_API)
         if settings.ready_fd is not None:
             _report_ready(settings.ready_fd, control, api)
         structlog.get_logger(part="program").info("ready", control=control, api=api)
@@ -157,7 +177,9 @@ class _HttpLog(logging.Handler):
         log = structlog.get_logger(part="api")
         error = record.exc_info[1] if record.exc_info else None
         if isinstance(error, HttpProcessingError):
-            log.info("no-http", code=error.code, reason=" ".join(error.message.split())[:100])
+            # The parser goes on to quote the offending line, which may hold a token.
+            reason = re.split(r"""[:\n]|b?['"]""", error.message, maxsplit=1)[0]
+            log.info("no-http", code=error.code, reason=" ".join(reason.split())[:100])
         else:
             log.error(record.getMessage(), exc_info=record.exc_info)
 

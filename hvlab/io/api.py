@@ -1,6 +1,8 @@
 """The client for a lab's HTTP API. It retries only requests that certainly had no effect."""
 
 import asyncio
+import os
+import re
 from collections import deque
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -55,6 +57,7 @@ class Api:
         """Send one request and return (status, body). Status 0 means no response and no effect."""
         import aiohttp  # takes 0.1 s, and pytest imports this module on every start
 
+        headers = _token_header()
         # Use a new connection for each request. If a reused connection closes, there is no way to
         # know whether the request arrived.
         connector = aiohttp.TCPConnector(force_close=True)
@@ -62,7 +65,7 @@ class Api:
         try:
             async with (
                 aiohttp.ClientSession(connector=connector, timeout=timeout) as session,
-                session.request(method, url, **content) as reply,
+                session.request(method, url, headers=headers, **content) as reply,
             ):
                 return reply.status, await reply.json(content_type=None)
         except aiohttp.ClientConnectorError as exc:
@@ -74,6 +77,17 @@ class Api:
             raise Inconclusive(
                 f"{lost}: the operation may have happened, so check before retrying"
             ) from exc
+
+
+def _token_header() -> dict[str, str]:
+    """Return the Authorization header for $HVLAB_TOKEN, if that is set."""
+    token = os.environ.get("HVLAB_TOKEN", "").strip()
+    if not re.fullmatch("[!-~]*", token):
+        raise Refused(
+            "invalid token in HVLAB_TOKEN: expected printable ASCII characters without spaces",
+            "invalid-token",
+        )
+    return {"Authorization": f"Bearer {token}"} if token else {}
 
 
 def _error(status: int, data: Any) -> LabError:

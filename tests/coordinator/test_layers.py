@@ -11,6 +11,7 @@ ROOT = Path(__file__).parents[2]
 # Folders and top-level modules, lowest first. Each may import itself and those before it.
 # The `io` folders of all subjects count as the layer "io".
 LAYERS = (
+    "access",
     "config",
     "requests",
     "store",

@@ -14,6 +14,7 @@ from coordinator.io.api.schemas.responses import Error
 
 REFS = "#/components/schemas/{model}"
 COMMON_ERRORS = (
+    HTTPStatus.UNAUTHORIZED,
     HTTPStatus.FORBIDDEN,
     HTTPStatus.UNPROCESSABLE_ENTITY,
     HTTPStatus.SERVICE_UNAVAILABLE,
@@ -29,7 +30,8 @@ STATUS_DESCRIPTIONS = {
     HTTPStatus.OK: "Success",
     HTTPStatus.CREATED: "Created",
     HTTPStatus.ACCEPTED: "Accepted and stored; the change takes effect asynchronously",
-    HTTPStatus.FORBIDDEN: "The Host or Origin header is not allowed",
+    HTTPStatus.UNAUTHORIZED: "The bearer token is missing or invalid",
+    HTTPStatus.FORBIDDEN: "The Host or Origin header is not allowed, or the token is read-only",
     HTTPStatus.NOT_FOUND: "Not found",
     HTTPStatus.CONFLICT: "Not allowed in the current state; nothing was changed",
     HTTPStatus.REQUEST_ENTITY_TOO_LARGE: "The body is too large",
@@ -45,8 +47,17 @@ API_DESCRIPTION = (
     "where the code is stable and the message is for people. Responses may gain fields, but no "
     "field is renamed. Sizes are in bytes, durations in seconds, and `at` and `..._at` in "
     "seconds since 1970. Paths address the first cluster; prefix them with /clusters/{name} for "
-    "another, as in /api/v1/clusters/C2/nodes."
+    "another, as in /api/v1/clusters/C2/nodes. The lab's owner needs no token on the lab's "
+    "machine. Everyone else sends 'Authorization: Bearer TOKEN', unless the coordinator was "
+    "started without a token."
 )
+
+BEARER_SCHEME = {
+    "type": "http",
+    "scheme": "bearer",
+    "description": "`hvlab token` prints the full token, and `hvlab token --read-only` one that "
+    "allows only GET requests.",
+}
 
 STREAM_DESCRIPTION = (
     "Server-sent events: `event` (an event log entry, with its index as the id), `progress` (an "
@@ -67,7 +78,11 @@ def document(routes: Collection[Route]) -> dict[str, Any]:
         "openapi": "3.1.0",
         "info": {"title": "hvlab coordinator", "version": "1", "description": API_DESCRIPTION},
         "paths": paths,
-        "components": {"schemas": _schemas(routes)},
+        "security": [{"bearerToken": []}, {}],  # the empty alternative: the owner needs no token
+        "components": {
+            "schemas": _schemas(routes),
+            "securitySchemes": {"bearerToken": BEARER_SCHEME},
+        },
     }
 
 

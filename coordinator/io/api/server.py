@@ -1,8 +1,8 @@
 """The HTTP server: routing, request validation, and JSON responses and errors.
 
-Anyone who can reach the port can operate the cluster, and a browser can reach it on behalf of any
-page. So a request must address this server by IP address or by an allowed name (against DNS
-rebinding), must not come from another origin, and must have a JSON body or none.
+The lab's owner needs no token, and the owner's browser can reach the port on behalf of any page. So
+a request must address this server by IP address or by an allowed name (against DNS rebinding), must
+not come from another origin, and must have a JSON body or none.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ import structlog
 from aiohttp import hdrs, web
 from pydantic import BaseModel, ValidationError
 
+from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.docs_page import docs_page
 from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, EventStream
 from coordinator.io.api.metrics_page import MetricsPage
@@ -58,14 +59,17 @@ def application(
     stream: EventStream,
     allowed_names: Collection[str] = (),
     clusters: ClusterLookup = lambda name: None,
+    authenticator: Authenticator | None = None,
 ) -> web.Application:
     """Build the application.
 
     `allowed_names` are the host names accepted in the Host header. Each route is also served under
-    /clusters/NAME for the cluster that `clusters` returns.
+    /clusters/NAME for the cluster that `clusters` returns. Without an `authenticator`, the API is
+    open to everyone.
     """
     app = web.Application(
-        client_max_size=BODY_BYTES_MAX, middlewares=[_error_middleware(allowed_names)]
+        client_max_size=BODY_BYTES_MAX,
+        middlewares=[_error_middleware(allowed_names, authenticator)],
     )
     for route in routes:
         app.router.add_route(route.method, BASE + route.path, _handler(route))
@@ -191,7 +195,7 @@ def _validate(model: type[BaseModel], given: bytes | dict[str, str]) -> Any:
         raise RequestRejected(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-request", message) from None
 
 
-def _error_middleware(allowed_names: Collection[str]) -> Any:
+def _error_middleware(allowed_names: Collection[str], authenticator: Authenticator | None) -> Any:
     """Return the middleware that checks each request's sender and turns failures into JSON
     errors.
     """
@@ -201,7 +205,8 @@ def _error_middleware(allowed_names: Collection[str]) -> Any:
     async def answer(request: web.Request, handler: NextHandler) -> web.StreamResponse:
         try:
             _check_sender(request, allowed_names)
-            response = await handler(request)
+            refusal = None if authenticator is None else authenticator.refusal(request)
+            response = await handler(request) if refusal is None else _json_response(refusal)
         except RequestRejected as exc:
             response = _json_response(exc.reply)
         except web.HTTPException as exc:
@@ -218,6 +223,8 @@ def _error_middleware(allowed_names: Collection[str]) -> Any:
             response = _json_response(error(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", message))
         if not response.prepared:
             response.headers.update(HEADERS)
+            if response.status == HTTPStatus.UNAUTHORIZED:
+                response.headers[hdrs.WWW_AUTHENTICATE] = 'Bearer realm="hvlab"'
         log.debug("request", method=request.method, path=request.path, status=response.status)
         return response
 

@@ -1,0 +1,88 @@
+"""Loads the API's tokens, and checks each request against them and against its peer's owner."""
+
+import os
+import stat
+from collections.abc import Mapping
+from dataclasses import dataclass
+from http import HTTPStatus
+from pathlib import Path
+
+from aiohttp import hdrs, web
+
+from coordinator.access import Tokens, Verdict, authorize
+from coordinator.io.api.peer_owner import PeerOwners
+from coordinator.io.api.route import Reply, error
+from protocol.tokens import TOKEN_CHARS_MAX, TOKEN_VARIABLE, parse_token
+
+REMEDY = (
+    f"the lab's owner prints one with hvlab token. Set {TOKEN_VARIABLE} to it, or send the header "
+    "'Authorization: Bearer TOKEN'."
+)
+REFUSALS = {
+    Verdict.NO_TOKEN: error(
+        HTTPStatus.UNAUTHORIZED,
+        "token-required",
+        f"This connection is not known to come from the lab's owner, so it needs a token: {REMEDY}",
+    ),
+    Verdict.WRONG_TOKEN: error(
+        HTTPStatus.UNAUTHORIZED, "invalid-token", f"The token is not valid for this lab: {REMEDY}"
+    ),
+    Verdict.READ_ONLY: error(
+        HTTPStatus.FORBIDDEN,
+        "read-only-token",
+        "The token is read-only and allows only GET requests: use the full token, which hvlab "
+        "token prints.",
+    ),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Authenticator:
+    """Admits the holders of `tokens`, and the user `owner_uid` without a token."""
+
+    tokens: Tokens
+    owner_uid: int
+    peers: PeerOwners
+
+    def refusal(self, request: web.Request) -> Reply | None:
+        """Return the error to answer with, or None if the request is allowed."""
+        header = request.headers.get(hdrs.AUTHORIZATION, "")
+        verdict = authorize(self.tokens, request.method, header, lambda: self._is_owner(request))
+        return None if verdict is Verdict.ALLOWED else REFUSALS[verdict]
+
+    def _is_owner(self, request: web.Request) -> bool:
+        peer, local = request.get_extra_info("peername"), request.get_extra_info("sockname")
+        return bool(peer and local) and self.peers.uid(peer[:2], local[:2]) == self.owner_uid
+
+
+def load_tokens(
+    full_file: Path | None, read_only_file: Path | None, env: Mapping[str, str]
+) -> Tokens | None:
+    """Return the configured tokens, or None if there are none. Raises ValueError.
+
+    The environment supplies the full token unless a file does.
+    """
+    if full_file is None:
+        full = parse_token(env.get(TOKEN_VARIABLE, ""), TOKEN_VARIABLE)
+    else:
+        full = _read_token(full_file)
+    read_only = "" if read_only_file is None else _read_token(read_only_file)
+    if full and full == read_only:
+        raise ValueError("the full and the read-only token are the same: use two different tokens")
+    return Tokens(full, read_only) if full or read_only else None
+
+
+def _read_token(path: Path) -> str:
+    try:
+        with path.open(encoding="utf-8-sig", errors="replace") as file:
+            mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
+            text = file.read(2 * TOKEN_CHARS_MAX)
+    except OSError as exc:
+        raise ValueError(f"cannot read the token file {path}: {exc.strerror}") from exc
+    if mode & (stat.S_IRWXG | stat.S_IRWXO):
+        raise ValueError(
+            f"other users have access to the token file {path} (mode {mode:o}): run chmod 600 on it"
+        )
+    if not (token := parse_token(text, str(path))):
+        raise ValueError(f"the token file {path} is empty: write a token to it")
+    return token

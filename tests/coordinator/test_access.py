@@ -1,0 +1,62 @@
+"""Who may call the API."""
+
+import pytest
+
+from coordinator import access
+from coordinator.access import Tokens, Verdict, authorize
+from tests.mutants import instead
+
+TOKENS = Tokens(full="full-secret", read_only="read-secret")
+CASES = [
+    # method, Authorization, is the owner, verdict
+    ("POST", "", True, Verdict.ALLOWED),
+    ("POST", "Bearer of-another-lab", True, Verdict.ALLOWED),
+    ("POST", "Bearer read-secret", True, Verdict.READ_ONLY),
+    ("GET", "", False, Verdict.NO_TOKEN),
+    ("GET", "Bearer ", False, Verdict.NO_TOKEN),
+    ("GET", "Basic full-secret", False, Verdict.NO_TOKEN),
+    ("GET", "Bearer full-secre", False, Verdict.WRONG_TOKEN),
+    ("GET", "Bearer FULL-SECRET", False, Verdict.WRONG_TOKEN),
+    ("GET", "Bearer caf\xe9\udcff", False, Verdict.WRONG_TOKEN),
+    ("DELETE", "Bearer full-secret", False, Verdict.ALLOWED),
+    ("POST", "bearer  full-secret ", False, Verdict.ALLOWED),
+    ("GET", "Bearer read-secret", False, Verdict.ALLOWED),
+    ("HEAD", "Bearer read-secret", False, Verdict.ALLOWED),
+    *(
+        (method, "Bearer read-secret", False, Verdict.READ_ONLY)
+        for method in ("POST", "PUT", "PATCH", "DELETE")
+    ),
+]
+
+
+def wrong_verdicts():
+    return [
+        (method, header, is_owner)
+        for method, header, is_owner, verdict in CASES
+        if authorize(TOKENS, method, header, is_owner.__bool__) is not verdict
+    ]
+
+
+def test_tokens_and_ownership_decide():
+    assert wrong_verdicts() == []
+
+
+@pytest.mark.parametrize(
+    ("name", "mutant"),
+    [
+        ("READ_METHODS", {"GET", "HEAD", "POST"}),
+        ("_matches", lambda given, token: bool(given) and token.startswith(given)),
+    ],
+)
+def test_mutant_is_caught(name, mutant):
+    with instead(access, name, lambda _: mutant):
+        assert wrong_verdicts()
+
+
+@pytest.mark.parametrize("tokens", [Tokens(full="a"), Tokens(read_only="a")])
+def test_unset_token_does_not_match_a_missing_one(tokens):
+    assert authorize(tokens, "GET", "Bearer ", lambda: False) is Verdict.NO_TOKEN
+
+
+def test_repr_hides_the_tokens():
+    assert "secret" not in repr(TOKENS)
