@@ -14,6 +14,7 @@ from typing import Any
 from lab.deploy import etcd
 from lab.deploy import san as san_launching
 from lab.deploy.relay import RELAY, relay_argv, relay_record
+from lab.deploy.tokens import token_options
 from lab.errors import StartFailed
 from lab.fabric.layout import Layout
 from lab.faults.clock_control import create_clock
@@ -104,11 +105,14 @@ class Programs:
         api: str,
         etcd: Sequence[str] = (),
         vms: Mapping[str, "relay_plan.VmNetwork"] | None = None,
+        *,
+        token_files: bool = True,
     ) -> tuple[str, ...]:
-        """Return the command line of a coordinator.
+        """Return the command line of a coordinator, and create the lab's token files if missing.
 
         `etcd` lists the store's endpoints; if empty, the store is a file in `state_dir`. `vms`
-        gives, by network, the VM subnet where it differs from the hosts'.
+        gives, by network, the VM subnet where it differs from the hosts'. Containers pass
+        `token_files=False` and take their token from the environment.
         """
         metrics = topology.metrics()
         networks = {
@@ -127,6 +131,7 @@ class Programs:
         return (
             *self.coordinator,
             *("--state-dir", str(state_dir), "--name", topology.name, "--api", api),
+            *(token_options(state_dir.parent) if token_files else ()),
             *_repeat_option("--listen", listen),
             *_repeat_option(
                 "--network", (f"{name}={json.dumps(net)}" for name, net in networks.items())
