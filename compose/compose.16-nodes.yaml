@@ -124,11 +124,13 @@ services:
       - CMD
       - /opt/hvlab/bin/python
       - -c
-      - import urllib.request as web; web.urlopen('http://10.199.77.2:8480/api/v1/status', timeout=3)
+      - import os, urllib.request as web; web.urlopen(web.Request('http://10.199.77.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
       interval: 3s
       timeout: 5s
       retries: 5
       start_period: 60s
+    environment:
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
     ports:
     - 127.0.0.1:${HVLAB_PORT:-8480}:8480
   node1:

@@ -28,6 +28,7 @@ from lab.home import witness_path
 from lab.netns.naming import OPERATORS
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology
+from protocol.tokens import TOKEN_VARIABLE
 
 PYTHON = "/opt/hvlab/bin/python"
 PROGRAMS = Programs(agent=("agent",), coordinator=("coordinator",), san=("san",))
@@ -148,10 +149,14 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
     api = f"{layout.api_addresses[name]}:{port}"
     listen = tuple(f"{address}:{layout.ports.control}" for address in addresses.values())
     health_check = (
-        f"import urllib.request as web; web.urlopen('http://{api}/api/v1/status', timeout=3)"
+        "import os, urllib.request as web; "
+        f"web.urlopen(web.Request('http://{api}/api/v1/status', headers="
+        f"dict(Authorization='Bearer ' + os.environ['{TOKEN_VARIABLE}'].strip())), timeout=3)"
     )
     etcd = tuple(member.url for member in stores.members(topology))
-    args = PROGRAMS.coordinator_argv(topology, name, state / name, listen, api, etcd)
+    args = PROGRAMS.coordinator_argv(
+        topology, name, state / name, listen, api, etcd, token_files=False
+    )
     number = list(layout.coordinators).index(name)
     spec = _service(
         topology,
@@ -162,6 +167,7 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
         {OPERATORS: layout.api_addresses[name], **stores.address(topology, number)},
     )
     spec["networks"][OPERATORS]["aliases"] = [API]
+    spec["environment"] = {TOKEN_VARIABLE: f"${{{TOKEN_VARIABLE}:-}}"}
     setting = f"HVLAB_PORT_{number + 1}" if number else "HVLAB_PORT"
     return {**spec, "ports": [f"127.0.0.1:${{{setting}:-{port + number}}}:{port}"]}
 
