@@ -62,4 +62,12 @@ class PublishProgress:
     attempt: AttemptId
 
 
-Action = TakeTerm | Transact | ReadRows | Send | CloseLink | Answer | PublishProgress
+@dataclass(frozen=True, slots=True)
+class LogPlanError:
+    """Log the traceback of a bug in a plan."""
+
+    plan: str
+    error: Exception
+
+
+Action = TakeTerm | Transact | ReadRows | Send | CloseLink | Answer | PublishProgress | LogPlanError

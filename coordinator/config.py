@@ -70,6 +70,12 @@ class CoordinatorConfig:
     drain_tries: int = 2
     """Maximum migration attempts per VM during a drain."""
 
+    survives_plan_errors: bool = False
+    """Whether a bug in a plan fails only that plan. Otherwise the exception leaves the core.
+
+    The coordinator program sets it. Tests and the simulation do not, so that no bug goes unnoticed.
+    """
+
     def __post_init__(self) -> None:
         names = [network.name for network in self.networks]
         if len(set(names)) != len(names):

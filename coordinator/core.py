@@ -47,8 +47,9 @@ from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
 from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.plan_errors import partly_applied
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import Committed, Dropped, Outcome, TermLost
+from coordinator.txn.writer import Committed, Dropped, Failed, Outcome, TermLost
 from protocol.messages import (
     FromAgent,
     Hello,
@@ -200,7 +201,7 @@ class CoordinatorCore:
     def _handle_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         state = self._context.state
         for outcome in outcomes:
-            match outcome:
+            match self._on_plan_failed(outcome) if isinstance(outcome, Failed) else outcome:
                 case Committed(plan, write_set):
                     self._term_confirmed_at = state.now
                     self._hooks.on_committed(plan, write_set)
@@ -212,6 +213,8 @@ class CoordinatorCore:
                         # The next ping was scheduled with the default timing, and a short lease
                         # could expire before it.
                         self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
+                case Dropped(plan, Declined(message=reason), is_partly_applied=True):
+                    self._context.answer(plan.request, partly_applied(reason))
                 case Dropped(plan, why):
                     self._hooks.on_dropped(plan, why)
                     self._db_restore.on_dropped(plan)
@@ -222,6 +225,13 @@ class CoordinatorCore:
                     self._leadership.depose()
                     self._depose()
                     return
+
+    def _on_plan_failed(self, failed: Failed) -> Dropped:
+        """Turn a bug in a plan into a refusal. Preparing a plan changes no rows."""
+        if not self._leadership.leads:
+            raise failed.error  # a database restore must not continue without one of its batches
+        refusal = self._hooks.plan_errors.report(failed.plan, failed.error)
+        return Dropped(failed.plan, refusal, failed.is_partly_applied)
 
     # ---- Leadership
 
@@ -293,7 +303,11 @@ class CoordinatorCore:
 
     def _on_request(self, request: RequestId, body: Request) -> None:
         if self._leadership.leads:
-            self._context.writer.put(dispatch.plan_for(request, body))
+            plan = dispatch.plan_for(request, body)
+            try:
+                self._context.writer.put(plan)
+            except TypeError as error:  # the plan holds a value that is not hashable
+                self._context.answer(request, self._hooks.plan_errors.report(plan, error))
         elif isinstance(body, ForceQuorum) and self._leadership.phase is Phase.GATHERING:
             refusal = force.check_force(self._context.state, body)
             if refusal is None:

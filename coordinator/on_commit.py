@@ -32,6 +32,7 @@ from coordinator.quorum.force import Force
 from coordinator.requests import Accepted, Declined, Unknown
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.context import CoreContext
+from coordinator.txn.plan_errors import PlanErrors
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.validation import runner
 from protocol.messages import Evicted, InstallationChanged, Measured, ProposeView, Welcome
@@ -60,6 +61,7 @@ class CommitHooks:
         self.waiting = QueueScheduler(context)
         self.validations = runner.ValidationRunner(context)
         self.installations = Installations(context)
+        self.plan_errors = PlanErrors(context)
         self._deferred_responses: list[tuple[RequestId, dict[str, object]]] = []
         """Responses that are deferred until the newest view is committed."""
 
@@ -67,7 +69,7 @@ class CommitHooks:
         request = plan.request
         if write_set.answer is not None and not isinstance(plan, Open):
             self._context.answer(request, write_set.answer)
-        elif (response := plan.answer(self._context.state)) is not None:
+        elif (response := self._response_body(plan)) is not None:
             self._respond(request, response, plan)
         match plan:
             case Form() | Join():
@@ -144,6 +146,14 @@ class CommitHooks:
                 self.validations.cancel(plan)
             case runner.SaveResults():
                 self.validations.on_saved()
+
+    def _response_body(self, plan: Plan) -> dict[str, object] | None:
+        try:
+            return plan.answer(self._context.state)
+        except Exception as error:
+            reason = self.plan_errors.report(plan, error).message
+            self._context.answer(plan.request, Unknown(f"The change was stored. {reason}"))
+            return None
 
     def _respond(self, request: RequestId | None, body: dict[str, object], plan: Plan) -> None:
         row = self._context.state.cache.view

@@ -20,6 +20,9 @@ from protocol.names import (
 )
 from protocol.units import exact_size, format_size, plural
 
+NAMES_MAX = 100
+"""The most VMs that one entry lists by name, because an entry must fit into a row."""
+
 
 @dataclass(frozen=True, slots=True)
 class LogEntry:
@@ -65,6 +68,14 @@ def cluster_removed(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
 
 def leader_elected(leader: str, term: Term) -> LogEntry:
     return LogEntry(9001, "info", f"Coordinator {leader} became the leader in term {term}.")
+
+
+def plan_failed(plan: str, error: str) -> LogEntry:
+    text = (
+        f"The operation {plan} failed with an internal error ({error}). The coordinator's log has "
+        "the details."
+    )
+    return LogEntry(9097, "error", text)
 
 
 def node_configured(node: NodeName, validated: str) -> LogEntry:
@@ -237,7 +248,9 @@ def node_evicted(node: NodeName) -> LogEntry:
 
 def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
     if left:
-        text = f"The drain of node {node} ended; {', '.join(left)} could not be moved."
+        names = ", ".join(left[:NAMES_MAX])
+        more = f" and {len(left) - NAMES_MAX} more" if len(left) > NAMES_MAX else ""
+        text = f"The drain of node {node} ended; {names}{more} could not be moved."
         return LogEntry(1137, "error", text, node)
     return LogEntry(9025, "info", f"The drain of node {node} is complete.", node)
 

@@ -11,6 +11,7 @@ from coordinator.actions import (
     Action,
     Answer,
     CloseLink,
+    LogPlanError,
     PublishProgress,
     ReadRows,
     Send,
@@ -97,8 +98,8 @@ class Backend(Protocol):
 class Driver:
     """Connects one core to its store, its agents and its operators.
 
-    All state changes happen in `_dispatch`, on the event loop, one event at a time. An exception in
-    the core ends `run`, because a leader with inconsistent state must not keep leading.
+    All state changes happen in `_dispatch`, on the event loop, one event at a time. An exception that
+    leaves the core ends `run`, because a leader with inconsistent state must not keep leading.
     """
 
     def __init__(
@@ -280,6 +281,8 @@ class Driver:
                 case PublishProgress(attempt):
                     if self._observer is not None:
                         self._observer.on_progress(attempt)
+                case LogPlanError(plan, error):
+                    self._log.error("plan-failed", plan=plan, exc_info=error)
 
     def _send(self, link: LinkId, message: ToAgent) -> None:
         outbox = self._outboxes.get(link)

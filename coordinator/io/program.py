@@ -189,6 +189,7 @@ def _config(settings: Settings, secret: bytes, slot: int) -> CoordinatorConfig:
         secret=secret,
         node_folders=settings.node_folders,
         forecasts=True,
+        survives_plan_errors=True,
     )
 
 

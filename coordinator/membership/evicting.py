@@ -14,13 +14,17 @@ from coordinator.store.rows import VIEW, DroppedMember, ViewRow, VmRow, node_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
 from protocol.names import NodeName, NodeState, View
 
 
 @dataclass(frozen=True, slots=True)
 class Evict(RequestPlan):
-    """Delete the node's row and vote and write a view without it, in one transaction."""
+    """Delete the node's row and vote and write a view without it, in one transaction.
+
+    Stopped VMs that do not fit into that transaction are reassigned before it. An interrupted
+    eviction therefore leaves the node in the cluster, with fewer stopped VMs.
+    """
 
     request: RequestId
     node: NodeName
@@ -32,6 +36,11 @@ class Evict(RequestPlan):
         if refusal is not None:
             return refusal
         assert row is not None
+        stopped = _stopped_vms(core_state, node)
+        reassigned = _reassign_vms(core_state, node, stopped[:PART_ROWS])
+        vm_puts = tuple((vm_key(vm.name), vm.data()) for vm in reassigned)
+        if len(stopped) > PART_ROWS:
+            return WriteSet(puts=vm_puts, is_partial=True)
         members = tuple(member for member in row.view.members if member.node != node)
         dropped = tuple(
             DroppedMember(member.node, member.incarnation, OPERATOR_EVICTED)
@@ -51,7 +60,7 @@ class Evict(RequestPlan):
         )
         evicted = EvictedRow(node, core_state.wall, core_state.term)
         puts = [(VIEW, written.data()), (evicted_key(node), evicted.data())]
-        puts += [(vm_key(vm.name), vm.data()) for vm in _reassign_vms(core_state, node)]
+        puts += vm_puts
         return WriteSet(
             puts=tuple(puts), deletes=(node_key(node),), log_entries=(entries.node_evicted(node),)
         )
@@ -80,13 +89,18 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
     return assignment.check_quorum_without(state, node, evict=True)
 
 
-def _reassign_vms(state: CoreState, node: NodeName) -> list[VmRow]:
-    """Return the node's VMs that are not live, each reassigned to another node."""
+def _stopped_vms(state: CoreState, node: NodeName) -> list[VmRow]:
+    """Return the node's VMs that are not live. Saved ones are last: their memory is on the node."""
+    stopped = (vm for vm in state.cache.vms.values() if vm.owner == node and not vm.live)
+    return sorted(stopped, key=lambda vm: vm.spec.saved is not None)
+
+
+def _reassign_vms(state: CoreState, node: NodeName, vms: list[VmRow]) -> list[VmRow]:
+    """Return `vms`, each reassigned to a node other than `node`."""
     others = sorted(state.cache.nodes.keys() - {node})
     return [
         replace(vm, owner=best_node(state, vm.spec.memory_bytes, avoid={node}) or others[0])
-        for vm in state.cache.vms.values()
-        if vm.owner == node and not vm.live
+        for vm in vms
     ]
 
 

@@ -15,14 +15,15 @@ from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.rows import CLUSTER, VIEW, node_key
 from coordinator.store.tombstones import ClusterTombstone, cluster_tombstone_key, evicted_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
 
 
 @dataclass(frozen=True, slots=True)
 class DestroyCluster(RequestPlan):
     """Delete the cluster, view, node and settings rows.
 
-    The event log is kept. Recently evicted nodes may join the next cluster immediately.
+    The event log is kept. Recently evicted nodes may join the next cluster immediately. If their
+    tombstones do not fit into the transaction, they are deleted before it.
     """
 
     request: RequestId
@@ -38,6 +39,8 @@ class DestroyCluster(RequestPlan):
             node for node in cache.evicted if check_evict_delay(core_state, node) is not None
         ]
         deletes = [CLUSTER, VIEW, *map(node_key, cache.nodes), *map(network_key, cache.networks)]
+        if waiting and len(deletes) + len(waiting) > PART_ROWS:
+            return WriteSet(deletes=tuple(map(evicted_key, waiting[:PART_ROWS])), is_partial=True)
         deletes += map(evicted_key, waiting)
         deletes += [] if cache.migration is None else [MIGRATION_NETWORKS]
         return WriteSet(

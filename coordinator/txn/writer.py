@@ -7,10 +7,13 @@ After an indefinite result the writer retries the identical transaction, with ex
 The retry is idempotent: either it applies now, or it conflicts and the counter row carries this
 transaction's stamp, which proves that an earlier try applied. A read alone never decides the
 outcome.
+
+A transaction has a size limit. A plan whose rows may exceed it returns them in parts
+(`WriteSet.is_partial`). Log entries that do not fit are written by the next transaction.
 """
 
 from collections import deque
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, Protocol, final
 
 from coordinator.actions import Transact
@@ -18,6 +21,7 @@ from coordinator.eventlog.entries import LogEntry
 from coordinator.events import RequestId, WorkId
 from coordinator.requests import Declined
 from coordinator.store.interface import (
+    ROWS_MAX,
     Applied,
     Compare,
     Conflict,
@@ -27,6 +31,7 @@ from coordinator.store.interface import (
     Result,
     Row,
     Txn,
+    encode_writes,
 )
 from coordinator.store.rows import COUNTER, CounterRow, event_key
 from coordinator.txn.state import CoreState
@@ -34,6 +39,11 @@ from protocol.names import AttemptId
 
 RETRY_BACKOFF_MIN_S = 0.05
 RETRY_BACKOFF_MAX_S = 1.0
+RETRY_DOUBLINGS_MAX = 16
+"""Caps the exponent of the backoff, which would otherwise overflow a float after 1,024 tries."""
+
+PART_ROWS = 100
+"""Rows per part of a large plan. It leaves room for the plan's fixed rows and the counter."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +59,13 @@ class WriteSet:
 
     answer: Declined | None = None
     """A refusal to send after the commit, for plans that record a refusal."""
+
+    is_partial: bool = False
+    """Whether this is only a part of the plan's changes, so that it is prepared again afterwards.
+
+    Other plans run between the parts, and the coordinator may die there. Each part must therefore
+    leave a valid state from which the same request can finish, and must reduce the remaining work.
+    """
 
 
 class Plan(Protocol):
@@ -96,6 +113,16 @@ class InternalPlan:
         return None
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class _RemainingEntries(InternalPlan):
+    """The log entries that did not fit into the transaction of their plan."""
+
+    log_entries: tuple[LogEntry, ...]
+
+    def prepare(self, core_state: CoreState) -> WriteSet:
+        return WriteSet(log_entries=self.log_entries)
+
+
 @dataclass(frozen=True, slots=True)
 class Committed:
     """The plan was committed."""
@@ -106,10 +133,21 @@ class Committed:
 
 @dataclass(frozen=True, slots=True)
 class Dropped:
-    """Nothing was written: the plan was declined, or had become obsolete (`refusal` is None)."""
+    """The plan was declined, or had become obsolete (`refusal` is None)."""
 
     plan: Plan
     refusal: Declined | None
+    is_partly_applied: bool = False
+    """Whether earlier parts of the plan were committed. Otherwise nothing was written."""
+
+
+@dataclass(frozen=True, slots=True)
+class Failed:
+    """The plan raised an exception or produced an invalid transaction, which is a bug."""
+
+    plan: Plan
+    error: Exception
+    is_partly_applied: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +157,7 @@ class TermLost:
     term: int
 
 
-Outcome = Committed | Dropped | TermLost
+Outcome = Committed | Dropped | Failed | TermLost
 
 
 @dataclass(slots=True)
@@ -129,6 +167,7 @@ class _InFlight:
     txn: Txn
     stamp: list[int]
     work: WorkId | None
+    remaining_entries: tuple[LogEntry, ...]
     tries: int = 1
     retry_at: float = field(default=float("inf"))
 
@@ -139,6 +178,7 @@ class TxnWriter:
     def __init__(self) -> None:
         self._queue: deque[Plan] = deque()
         self._pending: set[Plan] = set()
+        self._partly_applied: set[Plan] = set()
         self._in_flight: _InFlight | None = None
         self._seq = 0
 
@@ -165,11 +205,12 @@ class TxnWriter:
 
     def clear(self) -> tuple[tuple[Plan, bool], ...]:
         """Drop all plans. Return each with a flag for whether it may have been committed anyway."""
-        plans = [(plan, False) for plan in self._queue]
+        plans = [(plan, plan in self._partly_applied) for plan in self._queue]
         if self._in_flight is not None:
             plans.insert(0, (self._in_flight.plan, True))
         self._queue.clear()
         self._pending.clear()
+        self._partly_applied.clear()
         self._in_flight = None
         return tuple(plans)
 
@@ -184,17 +225,30 @@ class TxnWriter:
         while self._queue:
             plan = self._queue.popleft()
             self._pending.discard(plan)
-            write_set = plan.prepare(state)
-            if not isinstance(write_set, WriteSet):
-                outcomes.append(Dropped(plan, write_set))
-                continue
-            self._pending.add(plan)
-            self._seq += 1
-            stamp = [int(state.term), self._seq]
-            txn = _build_txn(write_set, state, stamp)
-            self._in_flight = _InFlight(plan, write_set, txn, stamp, work)
-            return outcomes, Transact(work, txn)
+            is_partly_applied = plan in self._partly_applied
+            try:
+                write_set = plan.prepare(state)
+                if isinstance(write_set, WriteSet):
+                    return outcomes, self._start(plan, write_set, state, work)
+                outcomes.append(Dropped(plan, write_set, is_partly_applied))
+            except Exception as error:
+                if not state.config.survives_plan_errors:
+                    raise  # also for callers without a core, which could overlook the outcome
+                outcomes.append(Failed(plan, error, is_partly_applied))
+            self._partly_applied.discard(plan)
         return outcomes, None
+
+    def _start(self, plan: Plan, write_set: WriteSet, state: CoreState, work: WorkId) -> Transact:
+        """Put the write set in flight. Raises ValueError if no store would accept it."""
+        stamp = [int(state.term), self._seq + 1]
+        room = max(0, ROWS_MAX - len(write_set.puts) - len(write_set.deletes) - 1)  # 1: the counter
+        fitting = replace(write_set, log_entries=write_set.log_entries[:room])
+        txn = _build_txn(fitting, state, stamp)
+        encode_writes(txn)  # fail here, and not in the driver, if it is too large or not plain data
+        self._seq += 1
+        self._pending.add(plan)
+        self._in_flight = _InFlight(plan, write_set, txn, stamp, work, write_set.log_entries[room:])
+        return Transact(work, txn)
 
     def on_result(self, work: WorkId, result: Result, state: CoreState) -> list[Outcome]:
         """Handle a transaction's result. Results of abandoned transactions are ignored."""
@@ -203,20 +257,20 @@ class TxnWriter:
             return []
         match result:
             case Applied(revision):
-                return [self._on_applied(in_flight, revision, state)]
+                return self._on_applied(in_flight, revision, state)
             case Indefinite():
                 in_flight.work = None
                 backoff_s = (
                     0.0
                     if in_flight.tries == 1
-                    else RETRY_BACKOFF_MIN_S * 2 ** (in_flight.tries - 2)
+                    else RETRY_BACKOFF_MIN_S * 2 ** min(in_flight.tries - 2, RETRY_DOUBLINGS_MAX)
                 )
                 in_flight.retry_at = state.now + min(backoff_s, RETRY_BACKOFF_MAX_S)
                 return []
             case Conflict(rows):
                 for row in rows:
                     if row.key == COUNTER and _stamp(row) == in_flight.stamp:
-                        return [self._on_applied(in_flight, row.revision, state)]
+                        return self._on_applied(in_flight, row.revision, state)
                 for row in rows:
                     state.cache.apply_row(row)
                 self._in_flight = None
@@ -237,14 +291,21 @@ class TxnWriter:
         in_flight.retry_at = float("inf")
         return Transact(work, in_flight.txn)
 
-    def _on_applied(self, in_flight: _InFlight, revision: int, state: CoreState) -> Outcome:
+    def _on_applied(self, in_flight: _InFlight, revision: int, state: CoreState) -> list[Outcome]:
         for put in in_flight.txn.puts:
             state.cache.apply(put.key, revision, put.value)
         for delete in in_flight.txn.deletes:
             state.cache.apply(delete.key, revision, None)
-        self._pending.discard(in_flight.plan)
         self._in_flight = None
-        return Committed(in_flight.plan, in_flight.write_set)
+        if in_flight.remaining_entries:
+            self.put(_RemainingEntries(in_flight.remaining_entries), urgent=True)
+        if in_flight.write_set.is_partial:
+            self._partly_applied.add(in_flight.plan)
+            self._queue.append(in_flight.plan)  # at the back, so that it delays no failover
+            return []
+        self._pending.discard(in_flight.plan)
+        self._partly_applied.discard(in_flight.plan)
+        return [Committed(in_flight.plan, in_flight.write_set)]
 
 
 def _stamp(row: Row) -> list[int]:

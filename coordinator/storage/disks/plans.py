@@ -14,7 +14,7 @@ from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import DiskRow, DiskState, disk_key, disk_tombstone_key
 from coordinator.store.rows import CLUSTER, vm_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import PART_ROWS, InternalPlan, RequestPlan, WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.names import NodeName
 
@@ -191,7 +191,8 @@ class ResumeRemoval(InternalPlan):
 class SetMaintenance(RequestPlan):
     """Turn maintenance mode on or off.
 
-    VMs with files on the disk are turned off and must be restarted manually.
+    VMs with files on the disk are turned off and must be restarted manually. Those that do not
+    fit into the transaction are turned off before it, so no VM is on once the mode is set.
     """
 
     request: RequestId
@@ -208,13 +209,20 @@ class SetMaintenance(RequestPlan):
         if row.maintenance == self.on:
             message = f"Maintenance mode is already {'on' if self.on else 'off'} for {row.name}."
             return Declined(409, "as-it-was", message)
-        puts = [(disk_key(row.id), replace(row, maintenance=self.on).data())]
+        running = []
         for name in queries.users_of(core_state, row.volume) if self.on else ():
             vm = core_state.cache.vms[name]
             if refusal := preconditions.check_vm_idle(vm):
                 return refusal
             if vm.on:
-                puts.append((vm_key(name), replace(vm, on=False, waiting="").data()))
+                running.append(vm)
+        puts = [
+            (vm_key(vm.name), replace(vm, on=False, waiting="").data())
+            for vm in running[:PART_ROWS]
+        ]
+        if len(running) > PART_ROWS:
+            return WriteSet(puts=tuple(puts), is_partial=True)
+        puts.insert(0, (disk_key(row.id), replace(row, maintenance=self.on).data()))
         log_entry = entries.maintenance_set(row.name, row.volume, self.on)
         return WriteSet(puts=tuple(puts), log_entries=(log_entry,))
 

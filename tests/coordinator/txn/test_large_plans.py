@@ -1,0 +1,197 @@
+"""Plans whose size grows with the cluster, on a store that enforces the transaction limits."""
+
+from dataclasses import replace
+
+import pytest
+
+from coordinator.actions import Transact
+from coordinator.eventlog import entries
+from coordinator.events import RequestId, WorkId
+from coordinator.membership.evicting import Evict
+from coordinator.membership.removing import DestroyCluster
+from coordinator.membership.views import CommitView
+from coordinator.requests import Accepted, EvictNode, MaintainDisk, PauseNode, Unknown
+from coordinator.storage.disks.plans import SetMaintenance
+from coordinator.store.interface import Applied, Put, StaleTerm, Txn, pack
+from coordinator.store.rows import VIEW, DroppedMember, VmRow, vm_key
+from coordinator.store.tombstones import EvictedRow, evicted_key
+from coordinator.txn.writer import PART_ROWS, Committed, TxnWriter
+from protocol.names import NodeName, SavedState, VmName
+from tests.coordinator.driver import another, formed
+from tests.coordinator.ground import MIB, spec
+from tests.coordinator.stage import Stage, life, member
+from tests.coordinator.storage.stories import on_volume, shared
+
+VMS = 8000
+C = NodeName("c")
+
+
+def stopped_vms(count, owner=C):
+    return [VmRow(VmName(f"v{number}"), spec(MIB), owner) for number in range(count)]
+
+
+def seed(world, rows):
+    """Write VM rows to the store and to the leader's cache."""
+    for row in rows:
+        put = Put(vm_key(row.name), row.data())
+        applied = world.store.apply(Txn(world.store.term, puts=(put,)))
+        world.core._context.state.cache.apply(put.key, applied.revision, put.value)
+
+
+def with_stopped_vms(count):
+    world = formed()
+    world.after(10)
+    seed(world, stopped_vms(count))
+    return world
+
+
+def owners(world):
+    return [row.value["owner"] for row in world.store.range("vm/", limit=VMS)]
+
+
+def transactions(state, plan):
+    """Commit the plan, and yield after each of its transactions."""
+    writer, outcomes = TxnWriter(), []
+    writer.put(plan)
+    for work in map(WorkId, range(1, 1000)):
+        dropped, action = writer.poll(state, work)
+        assert dropped == []
+        if action is None:
+            break
+        outcomes += writer.on_result(work, Applied(100_000 + work), state)
+        yield action.txn
+    assert writer.idle
+    assert [type(outcome) for outcome in outcomes if outcome.plan == plan] == [Committed]
+
+
+@pytest.mark.parametrize("count", [PART_ROWS, PART_ROWS + 1, 117, VMS])
+def test_evict_reassigns_any_number_of_stopped_vms(count):
+    world = with_stopped_vms(count)
+
+    world.ask(EvictNode(C))
+    world.after(2)
+
+    assert world.answers[max(world.answers)] == Accepted({"node": "c"})
+    assert len(owners(world)) == count
+    assert set(owners(world)) <= {"a", "b"}
+    assert world.store.get("node/c").value is None
+    assert world.events().count(1011) == 1
+
+
+@pytest.mark.parametrize("parts", [1, 2])
+def test_the_next_leader_finishes_an_interrupted_eviction(parts):
+    world = with_stopped_vms(2 * PART_ROWS + 1)
+    allowed = iter(range(parts))
+    world.spoil = lambda _, apply: StaleTerm(9) if next(allowed, None) is None else apply()
+
+    assert isinstance(world.ask(EvictNode(C)), Unknown)
+    assert world.store.get("node/c").value is not None
+    assert owners(world).count("c") == (2 - parts) * PART_ROWS + 1
+
+    second = another(world)
+    second.begin()
+    second.connect()
+    second.after(10)
+    second.ask(EvictNode(C))
+    second.after(2)
+    assert second.answers[1] == Accepted({"node": "c"})
+    assert "c" not in owners(second)
+
+
+def test_other_requests_run_between_the_parts():
+    world = with_stopped_vms(3 * PART_ROWS)
+    world.actions.clear()
+
+    world.ask_later(EvictNode(C))
+    world.ask(PauseNode(NodeName("a"), False))
+
+    written = [action.txn for action in world.actions if isinstance(action, Transact)]
+    assert [txn.puts[0].key for txn in written[:2]] == ["vm/v0", "node/a"]
+
+
+def test_a_refusal_after_the_first_part_does_not_claim_that_nothing_changed():
+    world = with_stopped_vms(3 * PART_ROWS)
+
+    world.ask_later(EvictNode(C))
+    evict_c = RequestId(world._requests)
+    world.ask(EvictNode(NodeName("b")))
+
+    assert isinstance(world.answers[evict_c], Unknown)
+    assert "only in part" in world.answers[evict_c].message
+
+
+def test_saved_vms_keep_their_owner_until_the_node_is_evicted():
+    stage = Stage()
+    saved = replace(spec(MIB), saved=SavedState(1, C))
+    for row in [VmRow(VmName("saved"), saved, C), *stopped_vms(PART_ROWS)]:
+        stage.put(vm_key(row.name), row.data())
+
+    first = stage.draft(Evict(RequestId(1), C))
+
+    assert first.is_partial
+    assert "vm/saved" not in dict(first.puts)
+
+
+def test_maintenance_mode_is_set_only_when_all_vms_on_the_volume_are_off():
+    world, _, disk = shared()
+    seed(world, [replace(row, spec=on_volume(), on=True) for row in stopped_vms(VMS)])
+    state = world.core._context.state
+    plan = SetMaintenance(RequestId(1), state.cache.disks[disk].name, True)
+
+    for _ in transactions(state, plan):
+        assert state.cache.disks[disk].maintenance != any(vm.on for vm in state.cache.vms.values())
+
+    assert state.cache.disks[disk].maintenance
+
+
+def test_a_maintenance_request_in_parts_is_answered_and_logged_once():
+    world, _, disk = shared()
+    seed(world, [replace(row, spec=on_volume(), on=True) for row in stopped_vms(250)])
+    logged = len(world.events())
+
+    answer = world.ask(MaintainDisk(disk, True, False))
+
+    assert isinstance(answer, Accepted)
+    assert world.events()[logged:].count(entries.maintenance_set("d", "v", True).id) == 1
+    assert not any(row.value["on"] for row in world.store.range("vm/"))
+
+
+def test_a_cluster_is_removed_atomically_after_any_number_of_evictions():
+    stage = Stage("a")
+    for number in range(63):
+        stage.node(f"n{number}")
+    for number in range(300):
+        row = EvictedRow(NodeName(f"gone{number}"), stage.state.wall, stage.state.term)
+        stage.put(evicted_key(row.node), row.data())
+    cache = stage.state.cache
+
+    for _ in transactions(stage.state, DestroyCluster(RequestId(1))):
+        assert len(cache.nodes) == (0 if cache.cluster is None else 64)
+
+    assert (cache.cluster, cache.evicted) == (None, {})
+
+
+def test_a_view_in_which_64_nodes_restarted_logs_every_event_in_order():
+    names = [chr(0x100 + number) for number in range(64)]
+    stage = Stage(names)
+    held = stage.state.committed_view
+    for name in names:
+        stage.connect(name, 2)
+    view = stage.view(*(f"{name}2" for name in names), number=2, held=held)
+    dropped = tuple(DroppedMember(member(name).node, life(name), "it restarted") for name in names)
+    stage.put(VIEW, replace(stage.state.cache.view, dropped=dropped).data())
+    for agent in stage.state.agents:
+        agent.acked = view.number
+
+    puts = [put for txn in transactions(stage.state, CommitView(view.number)) for put in txn.puts]
+
+    events = sorted((put.key, put.value["id"]) for put in puts if put.key.startswith("event/"))
+    assert [number for _, number in events] == [1135] * 64 + [1062] * 64
+    assert stage.state.cache.view.is_committed
+
+
+def test_the_event_of_a_failed_drain_does_not_grow_with_the_vms():
+    entry = entries.drain_ended(C, tuple(VmName(f"{number:063}") for number in range(VMS)))
+
+    assert "7900 more" in entry.text
+    assert len(pack(entry.data(0.0, 1))) < 10_000
