@@ -32,10 +32,11 @@ def stopped_vms(count, owner=C):
 
 def seed(world, rows):
     """Write VM rows to the store and to the leader's cache."""
-    for row in rows:
-        put = Put(vm_key(row.name), row.data())
-        applied = world.store.apply(Txn(world.store.term, puts=(put,)))
-        world.core._context.state.cache.apply(put.key, applied.revision, put.value)
+    for first in range(0, len(rows), PART_ROWS):
+        puts = tuple(Put(vm_key(row.name), row.data()) for row in rows[first : first + PART_ROWS])
+        applied = world.store.apply(Txn(world.core.term, puts=puts))
+        for put in puts:
+            world.core._context.state.cache.apply(put.key, applied.revision, put.value)
 
 
 def with_stopped_vms(count):
@@ -153,7 +154,7 @@ def test_a_maintenance_request_in_parts_is_answered_and_logged_once():
 
     assert isinstance(answer, Accepted)
     assert world.events()[logged:].count(entries.maintenance_set("d", "v", True).id) == 1
-    assert not any(row.value["on"] for row in world.store.range("vm/"))
+    assert {row.value["wish"] for row in world.store.range("vm/")} == {"off"}
 
 
 def test_a_cluster_is_removed_atomically_after_any_number_of_evictions():
