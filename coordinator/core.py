@@ -14,6 +14,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import (
     AgentMessage,
+    DiskSpaceMeasured,
     Event,
     LinkClosed,
     LinkId,
@@ -48,6 +49,7 @@ from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
 from coordinator.txn.context import CoreContext, LogEvents
 from coordinator.txn.plan_errors import partly_applied
+from coordinator.txn.space import SpaceMonitor
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Committed, Dropped, Failed, Outcome, TermLost
 from protocol.messages import (
@@ -85,6 +87,7 @@ class CoordinatorCore:
         )
         self._db_restore = DbRestore(self._context, self._registration.admit)
         self._db_copies = DbReplicator()
+        self._space = SpaceMonitor(self._context)
         vm_tasks = self._orchestrator.tick, self._reconciler.reconcile_all, self._hooks.waiting.tick
         move_tasks = self._draining.tick, self._failback.tick
         self._periodic_tasks = (*vm_tasks, *move_tasks, self._networks.tick, self._storage.tick)
@@ -119,12 +122,17 @@ class CoordinatorCore:
                 state.agents.forget(link)
                 self._context.membership_dirty = True
             case TermTaken(work, term):
+                self._space.on_store_writable()
                 self._leadership.on_term_taken(work, term, self._context)
             case RowsRead(work, rows):
                 self._leadership.on_rows_read(work, rows, self._context)
                 self._try_to_lead()
-            case StoreFailed(work):
+            case StoreFailed(work, reason, is_full):
+                if is_full:
+                    self._space.on_store_full(reason)
                 self._leadership.on_store_failed(work, self._context)
+            case DiskSpaceMeasured(folder, free_bytes):
+                self._space.on_disk_measured(folder, free_bytes)
             case NeighboursUpdated(neighbours):
                 state.neighbours = neighbours
             case _:
@@ -196,6 +204,7 @@ class CoordinatorCore:
         if self._leadership.phase is Phase.DEPOSED:
             self._depose()
         if self._may_write:
+            self._space.on_result(result)
             self._handle_outcomes(self._context.writer.on_result(work, result, self._context.state))
 
     def _handle_outcomes(self, outcomes: Sequence[Outcome]) -> None:
@@ -302,7 +311,9 @@ class CoordinatorCore:
         return Declined(503, "no-quorum", message)
 
     def _on_request(self, request: RequestId, body: Request) -> None:
-        if self._leadership.leads:
+        if (full := self._space.refusal) is not None:
+            self._context.answer(request, full)
+        elif self._leadership.leads:
             plan = dispatch.plan_for(request, body)
             try:
                 self._context.writer.put(plan)
@@ -327,6 +338,7 @@ class CoordinatorCore:
         if not self._leadership.leads or state.now < self._ping_at:
             return
         self._hooks.tick()
+        self._space.tick()
         timing = state.cache.timing
         self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
         if state.cache.cluster is None:

@@ -69,6 +69,15 @@ class StoreFailed:
 
     work: WorkId
     reason: str
+    is_full: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DiskSpaceMeasured:
+    """The free space on the disk of the coordinator's state folder."""
+
+    folder: str
+    free_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +103,7 @@ Event = (
     | TxnCompleted
     | RowsRead
     | StoreFailed
+    | DiskSpaceMeasured
     | RequestReceived
     | NeighboursUpdated
 )

@@ -14,6 +14,7 @@ from coordinator.requests import Declined
 from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.interface import TERM_KEY, Row, parse_term
+from coordinator.txn.space import STORE, store_full_refusal
 from coordinator.txn.state import CoreState
 from protocol.messages import Hello, RouteReport
 from protocol.names import Term, View
@@ -31,6 +32,7 @@ class FollowerCore:
         self._term = Term(0)
         self._leader_of_term = ""
         self._holder: Candidate | None = None
+        self._out_of_space: dict[str, str] = {}
 
     def reset(self, rows: tuple[Row, ...]) -> None:
         """Replace the mirror with a complete set of rows."""
@@ -51,6 +53,12 @@ class FollowerCore:
 
     def set_election_holder(self, holder: Candidate | None) -> None:
         self._holder = holder
+        if holder is not None:
+            self._out_of_space.clear()  # a campaign has succeeded, which needs space
+
+    def set_store_full(self, reason: str) -> None:
+        """Record that nobody can be elected because etcd is full."""
+        self._out_of_space[STORE] = reason
 
     @property
     def leader(self) -> Candidate | None:
@@ -77,6 +85,8 @@ class FollowerCore:
 
     def refusal(self) -> Declined:
         """Return the response to any request that would change the cluster."""
+        if STORE in self._out_of_space:
+            return store_full_refusal(self._out_of_space[STORE])
         if self.leader is None:
             return Declined(503, "no-leader", self.redirect_message())
         return Declined(421, "not-leader", self.redirect_message())
@@ -87,7 +97,9 @@ class FollowerCore:
         return "There is no leader yet." if leader is None else f"The leader is {leader.name}."
 
     def snapshot(self, now: float) -> StatusSnapshot:
-        state = CoreState(self._config, now, self._cache, term=self._term)
+        state = CoreState(
+            self._config, now, self._cache, term=self._term, out_of_space=self._out_of_space
+        )
         committed = state.committed_view
         if committed is not None:
             _synthesize_agents(state, committed)

@@ -10,6 +10,7 @@ from pathlib import Path
 import structlog
 
 from protocol.errors import ClusterError
+from protocol.io.log_stream import lossy
 from protocol.units import parse_size
 from san.config import TARGET_NAME
 
@@ -90,7 +91,7 @@ def _parse_lun(text: str) -> tuple[str, int]:
 def main() -> int:
     args = parse_args()
     structlog.configure(
-        logger_factory=structlog.WriteLoggerFactory(sys.stderr),
+        logger_factory=structlog.WriteLoggerFactory(lossy(sys.stderr)),
         wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
     )
     os.umask(0o077)

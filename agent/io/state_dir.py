@@ -1,5 +1,7 @@
 """A node's state folder: the persistent node record, and a lock that keeps a second agent out."""
 
+import contextlib
+import errno
 import fcntl
 import os
 from pathlib import Path
@@ -15,6 +17,8 @@ from protocol.names import ClusterId, Term, Timing, ViewNumber, VoteConfig
 from protocol.schema import Schema
 
 FORMAT = 2
+SPARE = "node.msgpack.spare"
+SPARE_BYTES = 16 * 1024
 _SHAPES = Schema(PROTOCOL_VERSION)
 _VOTES, _TIMING, _OUTLAST = (
     _SHAPES.serializer(VoteConfig),
@@ -64,19 +68,50 @@ class StateFolder:
 
     def save(self, record: NodeRecord) -> None:
         """Replace the record atomically. Both the file and the folder are fsynced on return."""
+        content = msgpack.packb(_record_to_dict(record))
         temporary = self.path / "node.msgpack.new"
-        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
-            os.write(fd, msgpack.packb(_record_to_dict(record)))
-            os.fsync(fd)
-        finally:
-            os.close(fd)
-        temporary.replace(self.path / "node.msgpack")
+            _overwrite(temporary, content)
+            temporary.replace(self.path / "node.msgpack")
+        except OSError as error:
+            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+                raise
+            self._save_to_spare(content)
+        self._sync()
+        self._allocate_spare()
+
+    def _save_to_spare(self, content: bytes) -> None:
+        """Replace the record without allocating blocks: the old file becomes the next spare."""
+        current, previous = self.path / "node.msgpack", self.path / "node.msgpack.old"
+        _overwrite(self.path / SPARE, content)
+        (self.path / "node.msgpack.new").unlink(missing_ok=True)
+        previous.unlink(missing_ok=True)
+        previous.hardlink_to(current)
+        (self.path / SPARE).replace(current)
+        self._sync()  # the old file must not be overwritten while a crash could bring it back
+        previous.replace(self.path / SPARE)
+
+    def _allocate_spare(self) -> None:
+        """Reserve the blocks that a save needs on a full disk, if there is space now."""
+        spare = self.path / SPARE
+        with contextlib.suppress(OSError):
+            if not spare.exists() or spare.stat().st_size < SPARE_BYTES:
+                _overwrite(spare, bytes(SPARE_BYTES))
+
+    def _sync(self) -> None:
         folder = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             os.fsync(folder)
         finally:
             os.close(folder)
+
+
+def _overwrite(path: Path, content: bytes) -> None:
+    """Write and fsync a file, reusing the blocks that it already has."""
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600), "wb") as file:
+        file.write(content)
+        file.truncate()
+        os.fsync(file.fileno())
 
 
 def read_record(folder: Path) -> NodeRecord:

@@ -70,6 +70,14 @@ def leader_elected(leader: str, term: Term) -> LogEntry:
     return LogEntry(9001, "info", f"Coordinator {leader} became the leader in term {term}.")
 
 
+def out_of_space(reason: str, since: float) -> LogEntry:
+    return LogEntry(9095, "critical", f"Out of space: {reason}.", since=since)
+
+
+def space_available(subject: str) -> LogEntry:
+    return LogEntry(9096, "info", f"{subject} has free space again.")
+
+
 def plan_failed(plan: str, error: str) -> LogEntry:
     text = (
         f"The operation {plan} failed with an internal error ({error}). The coordinator's log has "

@@ -2,7 +2,9 @@
 
 import asyncio
 import itertools
+import os
 from collections.abc import Callable
+from pathlib import Path
 from typing import Protocol
 
 import structlog
@@ -21,6 +23,7 @@ from coordinator.actions import (
 from coordinator.core import CoordinatorCore
 from coordinator.events import (
     AgentMessage,
+    DiskSpaceMeasured,
     Event,
     LinkClosed,
     LinkId,
@@ -37,7 +40,8 @@ from coordinator.events import (
 from coordinator.multicluster.neighbours import Neighbours
 from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.status.snapshot import StatusSnapshot
-from coordinator.store.interface import Applied, Indefinite, Row, Store, Txn
+from coordinator.store.interface import Applied, Indefinite, Row, Store, StoreFull, Txn
+from coordinator.txn.space import RECOVERED_BYTES
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.clock import boottime
 from protocol.io.link import Link
@@ -98,8 +102,8 @@ class Backend(Protocol):
 class Driver:
     """Connects one core to its store, its agents and its operators.
 
-    All state changes happen in `_dispatch`, on the event loop, one event at a time. An exception that
-    leaves the core ends `run`, because a leader with inconsistent state must not keep leading.
+    All state changes happen in `_dispatch`, on the event loop, one event at a time. An exception
+    from the core ends `run`, because a leader with inconsistent state must not keep leading.
     """
 
     def __init__(
@@ -108,6 +112,7 @@ class Driver:
         store: Store,
         leader: str,
         clock: Callable[[], float] = boottime,
+        state_dir: Path | None = None,
     ) -> None:
         self.core = core
         self.store = store
@@ -115,6 +120,8 @@ class Driver:
         self._observer: Observer | None = None
         self._snapshot: StatusSnapshot | None = None
         self._clock = clock
+        self._state_dir = state_dir
+        self._free_bytes = RECOVERED_BYTES
         self._log = structlog.get_logger(part="coordinator")
         self._loop = asyncio.get_running_loop()
         self._group = asyncio.TaskGroup()
@@ -255,10 +262,20 @@ class Driver:
 
     def _tick(self) -> None:
         self._timer = None
+        self._measure_disk()
         if self.core.wake_at() <= self._clock():
             self._dispatch(Tick())
         else:
             self._schedule_tick()
+
+    def _measure_disk(self) -> None:
+        """Report the free space of the state folder's disk if it is, or was, scarce."""
+        if self._state_dir is None:
+            return
+        free_bytes = _free_bytes(self._state_dir)
+        if free_bytes is not None and min(free_bytes, self._free_bytes) < RECOVERED_BYTES:
+            self._free_bytes = free_bytes
+            self._dispatch(DiskSpaceMeasured(str(self._state_dir), free_bytes))
 
     def _perform(self, actions: tuple[Action, ...]) -> None:
         for action in actions:
@@ -306,7 +323,7 @@ class Driver:
             result = await self.store.transact(txn)
         except (StoreError, StoreIndefinite) as exc:
             # A definite failure is also safe to retry, so both are reported as indefinite.
-            result = Indefinite(str(exc))
+            result = Indefinite(str(exc), isinstance(exc, StoreFull))
         self._dispatch(TxnCompleted(work, result))  # before logging: a paused guest may be waiting
         match result:
             case Applied():
@@ -348,4 +365,14 @@ class Driver:
 
     def _on_store_error(self, work: WorkId, error: Exception) -> None:
         self._log.error("store-failed", reason=str(error))
-        self._dispatch(StoreFailed(work, str(error)))
+        self._dispatch(StoreFailed(work, str(error), isinstance(error, StoreFull)))
+
+
+def _free_bytes(folder: Path) -> int | None:
+    """Return the space that this user can use, or None if the file system does not tell."""
+    try:
+        found = os.statvfs(folder)
+    except OSError:
+        return None
+    blocks = found.f_bfree if os.geteuid() == 0 else found.f_bavail
+    return blocks * found.f_frsize if found.f_blocks else None

@@ -109,9 +109,10 @@ async def _open_slot(
         await store.close()
         raise
     if isinstance(store, EtcdStore):
-        return store, RoleSwitch(store, config, boottime)
+        return store, RoleSwitch(store, config, boottime, settings.state_dir)
     core = CoordinatorCore(config(), boottime())
-    return store, StandaloneDriver(core, store, _leader_name(settings, slot))
+    leader = _leader_name(settings, slot)
+    return store, StandaloneDriver(core, store, leader, state_dir=settings.state_dir)
 
 
 async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:

@@ -40,6 +40,10 @@ class StoreLocked(StoreError):
     """Another coordinator holds the store."""
 
 
+class StoreFull(StoreError):
+    """The store has no space for the write. The message names the remedy."""
+
+
 class Compacted(StoreError):
     """A watch starts before the oldest retained deletion. Read the range again."""
 
@@ -134,6 +138,8 @@ class Indefinite:
     """The transaction may have been applied, or may be later. Only an identical retry is safe."""
 
     reason: str
+    is_full: bool = False
+    """Whether the store lacks space, so that retries will fail until an operator frees some."""
 
 
 Result = Applied | Conflict | StaleTerm | Indefinite

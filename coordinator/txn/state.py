@@ -60,6 +60,9 @@ class CoreState:
     neighbours: Neighbours = field(default_factory=Neighbours)
     """Resources held by this coordinator's other clusters."""
 
+    out_of_space: dict[str, str] = field(default_factory=dict)
+    """Cause and remedy for each thing that is full. `SpaceMonitor` maintains it."""
+
     regroup: Regroup = field(default_factory=Regroup)
     rejoin_backoff: RejoinBackoff = field(default_factory=RejoinBackoff)
 

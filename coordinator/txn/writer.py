@@ -190,6 +190,11 @@ class TxnWriter:
     def idle(self) -> bool:
         return self._in_flight is None and not self._queue
 
+    @property
+    def requests(self) -> list[RequestId]:
+        """The requests whose plans are queued or in flight."""
+        return sorted(plan.request for plan in self._pending if plan.request is not None)
+
     def put(self, plan: Plan, urgent: bool = False) -> None:
         """Queue a plan unless an equal one is pending.
 

@@ -140,7 +140,7 @@ class WriteLog:
         try:
             count = os.write(self._file, entry)
             if count != len(entry):
-                raise OSError(None, "the entry was only partly written")
+                raise OSError(None, "the entry was only partly written; the disk may be full")
         except OSError:
             if count:
                 os.ftruncate(self._file, self._bytes)
@@ -148,13 +148,20 @@ class WriteLog:
         self._bytes += count
 
     def _rotate(self) -> None:
-        self._number += 1
-        path = self.folder / f"{PREFIX}{self._number:08}{SUFFIX}"
+        path = self.folder / f"{PREFIX}{self._number + 1:08}{SUFFIX}"
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC
         fresh = os.open(path, flags, 0o600)
-        os.write(fresh, MAGIC)
+        try:
+            if os.write(fresh, MAGIC) != len(MAGIC):
+                raise OSError(None, "the header was only partly written")
+            if self._file >= 0:
+                os.fdatasync(self._file)
+        except OSError:  # the next entry tries again, so leave nothing behind
+            os.close(fresh)
+            path.unlink()
+            raise
+        self._number += 1
         if self._file >= 0:
-            os.fdatasync(self._file)
             os.close(self._file)
         self._file = fresh
         self._bytes = len(MAGIC)

@@ -8,7 +8,7 @@ import structlog
 
 from coordinator.leadership import candidacy
 from coordinator.leadership.candidacy import Candidacy, Candidate, ElectionRole
-from coordinator.store.interface import pack, unpack
+from coordinator.store.interface import StoreFull, pack, unpack
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import from_base64, to_base64
 from protocol.errors import StoreError, StoreIndefinite
@@ -26,7 +26,7 @@ class Election:
     """Executes a `Candidacy`'s actions under a store's prefix.
 
     `begin` is called on winning and `end` on stepping down. `seen` receives each observed holder,
-    or None if there is none.
+    or None if there is none. `full` receives the reason if etcd has no space for a campaign.
     """
 
     def __init__(
@@ -38,9 +38,11 @@ class Election:
         begin: Callable[[], None],
         end: Callable[[str], None],
         seen: Callable[[Candidate | None], None],
+        full: Callable[[str], None] | None = None,
     ) -> None:
         self._store, self._me, self._clock = store, me, clock
         self._begin, self._end, self._seen = begin, end, seen
+        self._full = full
         self._candidacy = Candidacy(LEASE_S, clock())
         self._log = structlog.get_logger(part="election", coordinator=me.name)
         self._lease: str | None = None
@@ -98,6 +100,8 @@ class Election:
             await work()
         except (StoreError, StoreIndefinite) as exc:
             self._log.info("etcd-failed", asked=kind, reason=str(exc))
+            if isinstance(exc, StoreFull) and self._full is not None:
+                self._full(str(exc))
             if kind == "look":
                 self._seen(None)  # the last known leader may be outdated
             elif kind == "campaign":

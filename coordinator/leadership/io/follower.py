@@ -74,6 +74,10 @@ class Follower:
         self._core.set_election_holder(holder)
         self._observer.on_change()
 
+    def on_store_full(self, reason: str) -> None:
+        self._core.set_store_full(reason)
+        self._observer.on_change()
+
     def snapshot(self) -> StatusSnapshot:
         return self._core.snapshot(self._clock())
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
+from pathlib import Path
 
 import structlog
 
@@ -30,7 +31,9 @@ class RoleSwitch:
         store: EtcdStore,
         config: Callable[[], CoordinatorConfig],
         clock: Callable[[], float],
+        state_dir: Path | None = None,
     ) -> None:
+        self._state_dir = state_dir
         self._store, self._config, self._clock = store, config, clock
         self._log = structlog.get_logger(part="seat")
         self._observer: Observer | None = None
@@ -54,6 +57,7 @@ class RoleSwitch:
             begin=self._on_elected,
             end=self._on_step_down,
             seen=self._follower.on_holder_observed,
+            full=self._follower.on_store_full,
         )
         async with asyncio.TaskGroup() as group:
             tasks = [
@@ -74,7 +78,7 @@ class RoleSwitch:
         while True:
             await self._elected.wait()
             core = CoordinatorCore(self._config(), self._clock())
-            driver = Driver(core, self._store, self._config().leader, self._clock)
+            driver = Driver(core, self._store, self._config().leader, self._clock, self._state_dir)
             driver.set_observer(self)
             self._driver = self._backend = driver
             self._has_quorum = False

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
+from coordinator.store.interface import StoreFull
 from protocol.errors import StoreError, StoreIndefinite
 
 Data = dict[str, Any]
@@ -21,9 +22,10 @@ CONNECT_TIMEOUT_S = 0.5
 RESPONSE_TIMEOUT_S = 2.0
 """A healthy etcd responds in milliseconds, or in about a second during a leader election."""
 
+NO_SPACE_ERROR = "database space exceeded"
+
 DEFINITE_ERRORS = (
     "too many requests",
-    "database space exceeded",
     "request is too large",
     "too many operations",
     "duplicate key given",
@@ -165,6 +167,11 @@ class Gateway:
         if response.status == 200 and "error" not in reply:
             return _unwrap(reply)
         reason = str(reply.get("error", content[:100]))
+        if NO_SPACE_ERROR in reason:
+            raise StoreFull(
+                f"etcd is full (NOSPACE, {NO_SPACE_ERROR}): compact and defragment it or raise its "
+                "--quota-backend-bytes, then run `etcdctl alarm disarm`"
+            )
         if any(fragment in reason for fragment in DEFINITE_ERRORS):
             raise StoreError(f"etcd rejected the request: {reason}")
         raise StoreIndefinite(f"etcd did not confirm the request: {reason}")

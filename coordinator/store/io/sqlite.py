@@ -25,6 +25,7 @@ from coordinator.store.interface import (
     Indefinite,
     Result,
     Row,
+    StoreFull,
     StoreLocked,
     Txn,
 )
@@ -244,6 +245,8 @@ class _File:
             try:
                 db.execute("COMMIT")
             except sqlite3.Error as exc:
+                if _is_full(exc):
+                    raise  # definite: the commit frame was not written
                 self.close()
                 raise StoreIndefinite(
                     f"the store {self._path} did not confirm the commit: {exc}"
@@ -260,7 +263,15 @@ class _File:
             yield self._db
         except sqlite3.Error as exc:
             self.close()
+            if _is_full(exc):
+                raise StoreFull(
+                    f"the disk of the store {self._path} is full: free space on it"
+                ) from exc
             raise StoreError(f"the store {self._path} failed: {exc}") from exc
+
+
+def _is_full(error: sqlite3.Error) -> bool:
+    return getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_FULL
 
 
 def _connect(path: Path) -> sqlite3.Connection:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from agent.actions import NodeRecord
-from agent.io.state_dir import StateFolder
+from agent.io.state_dir import SPARE, StateFolder
 from protocol.errors import Refused
 from protocol.installation import Edition, Installation, Management
 from protocol.names import ClusterId, NodeName, Term, Timing, ViewNumber, VoteConfig
@@ -44,7 +44,7 @@ def test_what_was_kept_is_there_in_the_next_life(tmp_path: Path, kept: NodeRecor
 
     again = StateFolder(tmp_path)
     assert again.load() == kept
-    assert {path.name for path in tmp_path.iterdir()} == {"agent.lock", "node.msgpack"}
+    assert {path.name for path in tmp_path.iterdir()} == {"agent.lock", "node.msgpack", SPARE}
     assert stat.S_IMODE((tmp_path / "node.msgpack").stat().st_mode) == 0o600
     again.close()
 
