@@ -96,6 +96,7 @@ def heading(data: Row) -> list[str]:
         )
     elif data.get("waiting"):
         lines.append(data["waiting"])
+    lines += [f"OUT OF SPACE: {reason}." for reason in data.get("out_of_space") or []]
     lines += [f"{one['group']} is waiting: {one['reason']}" for one in data.get("waits") or []]
     return lines
 

@@ -137,6 +137,7 @@ def build_snapshot(
         "volumes": [{key: v[key] for key in ("name", "state", "owner", "path")} for v in volumes],
         "leader_api": None,
         "followers": [],
+        "out_of_space": list(state.out_of_space.values()),
         "waits": [
             {"group": g["name"], "reason": g["reason"]}
             for g in groups

@@ -318,6 +318,7 @@ class Status(Answered):
     waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
     followers: list[str] = Field(description="known standby coordinators")
+    out_of_space: list[str] = Field(description="cause and remedy, if the store or a disk is full")
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None
 
