@@ -20,6 +20,7 @@ from coordinator.store.io import sqlite_backup
 from coordinator.store.io.etcd import check_prefix
 from coordinator.store.io.etcd_gateway import check_endpoint
 from protocol.errors import ClusterError
+from protocol.io.log_stream import lossy
 from protocol.names import NetworkName, Timing
 
 LEVELS = ("debug", "info", "warning", "error")
@@ -224,7 +225,7 @@ def _log_to_stderr(level: str, log_format: str) -> None:
             render,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, level.upper())),
-        logger_factory=structlog.WriteLoggerFactory(sys.stderr),
+        logger_factory=structlog.WriteLoggerFactory(lossy(sys.stderr)),
         cache_logger_on_first_use=True,
     )
 

@@ -3,6 +3,7 @@
 structlog is not used because it imports rich, which costs 5.5 MiB in every node of a lab.
 """
 
+import contextlib
 import sys
 import time
 from typing import Any
@@ -21,7 +22,9 @@ class Logger:
     def log(self, level: str, event: str, **fields: Any) -> None:
         if LEVELS[level] >= MIN_LEVEL:
             timestamp = time.strftime("%Y-%m-%d %H:%M:%S")
-            sys.stderr.write(f"{timestamp} {format_line(level, event, self._fields | fields)}\n")
+            line = f"{timestamp} {format_line(level, event, self._fields | fields)}\n"
+            with contextlib.suppress(OSError):  # a full disk must not end the node
+                sys.stderr.write(line)
 
     def debug(self, event: str, **fields: Any) -> None:
         self.log("debug", event, **fields)
