@@ -14,6 +14,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import (
     AgentMessage,
+    DiskSpaceMeasured,
     Event,
     LinkClosed,
     LinkId,
@@ -47,8 +48,10 @@ from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
 from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.plan_errors import partly_applied
+from coordinator.txn.space import SpaceMonitor
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import Committed, Dropped, Outcome, TermLost
+from coordinator.txn.writer import Committed, Dropped, Failed, Outcome, TermLost
 from protocol.messages import (
     FromAgent,
     Hello,
@@ -84,6 +87,7 @@ class CoordinatorCore:
         )
         self._db_restore = DbRestore(self._context, self._registration.admit)
         self._db_copies = DbReplicator()
+        self._space = SpaceMonitor(self._context)
         vm_tasks = self._orchestrator.tick, self._reconciler.reconcile_all, self._hooks.waiting.tick
         move_tasks = self._draining.tick, self._failback.tick
         self._periodic_tasks = (*vm_tasks, *move_tasks, self._networks.tick, self._storage.tick)
@@ -118,12 +122,17 @@ class CoordinatorCore:
                 state.agents.forget(link)
                 self._context.membership_dirty = True
             case TermTaken(work, term):
+                self._space.on_store_writable()
                 self._leadership.on_term_taken(work, term, self._context)
             case RowsRead(work, rows):
                 self._leadership.on_rows_read(work, rows, self._context)
                 self._try_to_lead()
-            case StoreFailed(work):
+            case StoreFailed(work, reason, is_full):
+                if is_full:
+                    self._space.on_store_full(reason)
                 self._leadership.on_store_failed(work, self._context)
+            case DiskSpaceMeasured(folder, free_bytes):
+                self._space.on_disk_measured(folder, free_bytes)
             case NeighboursUpdated(neighbours):
                 state.neighbours = neighbours
             case _:
@@ -195,12 +204,13 @@ class CoordinatorCore:
         if self._leadership.phase is Phase.DEPOSED:
             self._depose()
         if self._may_write:
+            self._space.on_result(result)
             self._handle_outcomes(self._context.writer.on_result(work, result, self._context.state))
 
     def _handle_outcomes(self, outcomes: Sequence[Outcome]) -> None:
         state = self._context.state
         for outcome in outcomes:
-            match outcome:
+            match self._on_plan_failed(outcome) if isinstance(outcome, Failed) else outcome:
                 case Committed(plan, write_set):
                     self._term_confirmed_at = state.now
                     self._hooks.on_committed(plan, write_set)
@@ -212,6 +222,8 @@ class CoordinatorCore:
                         # The next ping was scheduled with the default timing, and a short lease
                         # could expire before it.
                         self._ping_at = min(self._ping_at, state.now + state.cache.timing.delay_s)
+                case Dropped(plan, Declined(message=reason), is_partly_applied=True):
+                    self._context.answer(plan.request, partly_applied(reason))
                 case Dropped(plan, why):
                     self._hooks.on_dropped(plan, why)
                     self._db_restore.on_dropped(plan)
@@ -222,6 +234,13 @@ class CoordinatorCore:
                     self._leadership.depose()
                     self._depose()
                     return
+
+    def _on_plan_failed(self, failed: Failed) -> Dropped:
+        """Turn a bug in a plan into a refusal. Preparing a plan changes no rows."""
+        if not self._leadership.leads:
+            raise failed.error  # a database restore must not continue without one of its batches
+        refusal = self._hooks.plan_errors.report(failed.plan, failed.error)
+        return Dropped(failed.plan, refusal, failed.is_partly_applied)
 
     # ---- Leadership
 
@@ -292,8 +311,14 @@ class CoordinatorCore:
         return Declined(503, "no-quorum", message)
 
     def _on_request(self, request: RequestId, body: Request) -> None:
-        if self._leadership.leads:
-            self._context.writer.put(dispatch.plan_for(request, body))
+        if (full := self._space.refusal) is not None:
+            self._context.answer(request, full)
+        elif self._leadership.leads:
+            plan = dispatch.plan_for(request, body)
+            try:
+                self._context.writer.put(plan)
+            except TypeError as error:  # the plan holds a value that is not hashable
+                self._context.answer(request, self._hooks.plan_errors.report(plan, error))
         elif isinstance(body, ForceQuorum) and self._leadership.phase is Phase.GATHERING:
             refusal = force.check_force(self._context.state, body)
             if refusal is None:
@@ -313,6 +338,7 @@ class CoordinatorCore:
         if not self._leadership.leads or state.now < self._ping_at:
             return
         self._hooks.tick()
+        self._space.tick()
         timing = state.cache.timing
         self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
         if state.cache.cluster is None:

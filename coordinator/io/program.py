@@ -129,9 +129,10 @@ async def _open_slot(
         await store.close()
         raise
     if isinstance(store, EtcdStore):
-        return store, RoleSwitch(store, config, boottime)
+        return store, RoleSwitch(store, config, boottime, settings.state_dir)
     core = CoordinatorCore(config(), boottime())
-    return store, StandaloneDriver(core, store, _leader_name(settings, slot))
+    leader = _leader_name(settings, slot)
+    return store, StandaloneDriver(core, store, leader, state_dir=settings.state_dir)
 
 
 async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:
@@ -211,6 +212,7 @@ def _config(settings: Settings, secret: bytes, slot: int) -> CoordinatorConfig:
         secret=secret,
         node_folders=settings.node_folders,
         forecasts=True,
+        survives_plan_errors=True,
     )
 
 
