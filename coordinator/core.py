@@ -32,6 +32,7 @@ from coordinator.leadership import hello_checks, leading, staleness
 from coordinator.leadership.db_copy import DbReplicator
 from coordinator.leadership.db_restore import DbRestore
 from coordinator.leadership.leading import Leadership, Phase
+from coordinator.leadership.quorum_loss import SPLIT_REFUSAL, QuorumMonitor
 from coordinator.membership import removing, views
 from coordinator.membership.forming import Form
 from coordinator.migration.draining import DrainController
@@ -42,7 +43,7 @@ from coordinator.on_commit import CommitHooks, NodeReply
 from coordinator.properties import Configure
 from coordinator.quorum import force
 from coordinator.registration import Registration
-from coordinator.requests import Declined, ForceQuorum, Request, Unknown
+from coordinator.requests import Declined, ForceQuorum, Request, SetNetwork, Unknown
 from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
@@ -68,8 +69,9 @@ class CoordinatorCore:
     """
 
     def __init__(self, config: CoordinatorConfig, now: float) -> None:
-        self._context = CoreContext(CoreState(config, now))
+        self._context = CoreContext(CoreState(config, now, resigned_at=float("-inf")))
         self._leadership = Leadership()
+        self._quorum = QuorumMonitor()
         self._reconciler = VmReconciler(self._context)
         self._orchestrator = Orchestrator(self._context)
         self._draining = DrainController(self._context)
@@ -133,10 +135,9 @@ class CoordinatorCore:
     def wake_at(self) -> float:
         """Return the time of the next required Tick, or infinity if none is needed."""
         if not self._leadership.leads:
-            retry_at = (
-                self._context.writer.wake_at() if self._db_restore.is_importing else float("inf")
-            )
-            return min(self._leadership.retry_at, self._leadership.ask_at, retry_at)
+            retry_at = self._context.writer.wake_at() if self._may_write else float("inf")
+            leadership = self._leadership
+            return min(leadership.retry_at, leadership.ask_at, self._quorum.check_at, retry_at)
         return min(self._ping_at, self._context.writer.wake_at())
 
     def snapshot(self) -> StatusSnapshot:
@@ -173,8 +174,9 @@ class CoordinatorCore:
 
     @property
     def _may_write(self) -> bool:
-        """Only a leader may write, except for the transactions of a database restore."""
-        return self._leadership.leads or self._db_restore.is_importing
+        """Only a leader may write, except to restore the database or record a loss of quorum."""
+        leadership = self._leadership
+        return leadership.leads or leadership.is_gathering or self._db_restore.is_importing
 
     def _run_writer(self) -> None:
         context = self._context
@@ -208,6 +210,9 @@ class CoordinatorCore:
                     if self._db_restore.is_done(plan) or isinstance(plan, removing.DestroyCluster):
                         self._resign(None, int(state.term) + 1)  # lead again from the new rows
                         return
+                    if isinstance(plan, force.Force):
+                        state.is_split = False
+                        self._quorum.reset()
                     if isinstance(plan, Form | Configure):
                         # The next ping was scheduled with the default timing, and a short lease
                         # could expire before it.
@@ -234,9 +239,12 @@ class CoordinatorCore:
             )
             return
         if not self._leadership.try_to_lead(self._context):
+            if not self._may_write:
+                self._context.writer.clear()  # a write of the previous term gets no result
             return
         context, state = self._context, self._context.state
         state.start_leading()
+        self._quorum.reset()
         self._ping_at = self._term_confirmed_at = state.now
         log_entries = [entries.leader_elected(state.config.leader, state.term)]
         if self._resignation_entry is not None:
@@ -263,6 +271,10 @@ class CoordinatorCore:
 
     def _step_down(self, reason: str) -> None:
         context = self._context
+        self._quorum.reset()
+        context.state.is_split = False
+        if context.state.resigned_at is None:
+            context.state.resigned_at = context.state.now
         for plan, in_flight in context.writer.clear():
             request = plan.request
             if in_flight:
@@ -292,7 +304,9 @@ class CoordinatorCore:
         return Declined(503, "no-quorum", message)
 
     def _on_request(self, request: RequestId, body: Request) -> None:
-        if self._leadership.leads:
+        if self._context.state.is_split and not isinstance(body, SetNetwork):
+            self._on_request_while_split(request, body)
+        elif self._leadership.leads:
             self._context.writer.put(dispatch.plan_for(request, body))
         elif isinstance(body, ForceQuorum) and self._leadership.phase is Phase.GATHERING:
             refusal = force.check_force(self._context.state, body)
@@ -305,11 +319,22 @@ class CoordinatorCore:
         else:
             self._context.answer(request, self._no_quorum_error())
 
+    def _on_request_while_split(self, request: RequestId, body: Request) -> None:
+        if not isinstance(body, ForceQuorum):
+            self._context.answer(request, SPLIT_REFUSAL)
+        elif refusal := force.check_force(self._context.state, body):
+            self._context.answer(request, refusal)
+        else:
+            self._context.writer.put(force.Force(request, body), urgent=True)
+
     def _on_tick(self) -> None:
         self._leadership.retry(self._context)
         context, state = self._context, self._context.state
         if state.now >= self._leadership.ask_at:
             self._try_to_lead()
+        if state.now >= self._quorum.check_at:
+            may_record = self._leadership.is_gathering and not self._db_restore.is_importing
+            self._quorum.check_resigned(context, may_record)
         if not self._leadership.leads or state.now < self._ping_at:
             return
         self._hooks.tick()
@@ -319,8 +344,10 @@ class CoordinatorCore:
             self._db_restore.advance()
             return
         if state.now - leading.last_quorum_contact(state) > timing.grant_s:
-            self._resign(leading.quorum_lost(state), int(state.term) + 1)
+            self._resign(None, int(state.term) + 1)
+            self._quorum.on_resigned(state)
             return
+        self._quorum.check_leases(context)
         self._ping_seq += 1
         self._registration.ping(self._ping_seq)
         context.membership_dirty = True
@@ -409,6 +436,8 @@ class CoordinatorCore:
         self._resign_if_stale(agent)
         if not self._leadership.leads:
             return
+        if state.is_split:
+            self._quorum.check_leases(self._context)
         self._registration.on_vm_reports(agent, pong.vms)
 
     def _on_hello(self, link: LinkId, hello: Hello) -> None:

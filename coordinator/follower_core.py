@@ -1,7 +1,8 @@
 """The state of a coordinator that is not the leader: mirrored rows and the leader's identity.
 
 A follower builds the same status snapshot as a leader. It has no agent reports, so it assumes that
-the members of the committed view are up and that their VMs match the rows.
+the members of the committed view are up and that their VMs match the rows, unless the rows say
+that quorum was lost.
 """
 
 from dataclasses import replace
@@ -89,7 +90,10 @@ class FollowerCore:
     def snapshot(self, now: float) -> StatusSnapshot:
         state = CoreState(self._config, now, self._cache, term=self._term)
         committed = state.committed_view
-        if committed is not None:
+        is_lost = self._cache.cluster is not None and self._cache.cluster.quorum_lost
+        if is_lost:
+            state.resigned_at = float("-inf")
+        elif committed is not None:
             _synthesize_agents(state, committed)
         leader = self.leader
         snapshot = build_snapshot(state, Phase.DEPOSED, {})
@@ -100,7 +104,7 @@ class FollowerCore:
             "followers": [self._config.leader],
         }
         status["leader_api"] = None if leader is None else leader.api
-        status["quorum"] = {**status["quorum"], "has_quorum": leader is not None}
+        status["quorum"] = {**status["quorum"], "has_quorum": leader is not None and not is_lost}
         nodes = tuple({**node, "connected": False, "silent_s": None} for node in snapshot.nodes)
         return replace(
             snapshot, status=status, nodes=nodes, available=(), waiting=self.redirect_message()

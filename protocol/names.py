@@ -96,6 +96,7 @@ class ResourceState(enum.Enum):
     FAILED = "Failed"
     ONLINE_PENDING = "OnlinePending"
     OFFLINE_PENDING = "OfflinePending"
+    UNKNOWN = "Unknown"
 
 
 class GroupState(enum.Enum):
@@ -106,6 +107,7 @@ class GroupState(enum.Enum):
     FAILED = "Failed"
     PARTIAL_ONLINE = "PartialOnline"
     PENDING = "Pending"
+    UNKNOWN = "Unknown"
 
 
 class Hold(enum.Flag):

@@ -102,8 +102,8 @@ def node_removed(
 
 def quorum_lost(present: int, needed: int, total: int) -> LogEntry:
     text = (
-        f"Quorum was temporarily lost: {present} of {total} votes present, {needed} needed. "
-        "Cluster changes were suspended; guests kept running on nodes that had a lease."
+        f"Quorum was lost: {present} of {total} votes present, {needed} needed. "
+        "Cluster changes are suspended, and nodes without a lease pause their guests."
     )
     return LogEntry(1177, "critical", text)
 

@@ -50,6 +50,12 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
         return ResourceState.OFFLINE_PENDING if vm.live else ResourceState.OFFLINE
     if not vm.live:
         return ResourceState.OFFLINE if vm.waiting else ResourceState.ONLINE_PENDING
+    if (
+        vm.owner
+        and vm.owner_incarnation
+        and state.is_out_of_contact(vm.owner, vm.owner_incarnation)
+    ):
+        return ResourceState.UNKNOWN
     group = state.cache.groups.get(vm.name)
     if group is not None and group.move_to is not None:
         return ResourceState.OFFLINE_PENDING
@@ -58,6 +64,8 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
         # The owner is not connected. Its guests run while it has a lease, and then stop on their
         # own.
         return ResourceState.ONLINE
+    if state.is_split or state.lacks_lease(owner):
+        return ResourceState.ONLINE_PENDING  # the guest is paused until its node has a lease
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
     if attempt is not None and attempt.target_incarnation == vm.owner_incarnation:
         return ResourceState.ONLINE  # it just migrated here, so it need not start
@@ -88,8 +96,8 @@ def resources(vm: VmName, state: ResourceState) -> tuple[Resource, ...]:
     """Return the VM's resources in online order. The configuration is online unless it is off."""
     states = {
         MACHINE: state,
-        CONFIGURATION: ResourceState.OFFLINE
-        if state is ResourceState.OFFLINE
+        CONFIGURATION: state
+        if state in (ResourceState.OFFLINE, ResourceState.UNKNOWN)
         else ResourceState.ONLINE,
     }
     return tuple(
@@ -120,9 +128,11 @@ def disk_resources(state: CoreState, row: VmRow) -> list[dict[str, Any]]:
 
 
 def group_state(states: Sequence[ResourceState]) -> GroupState:
-    """Combine resource states: Failed wins, then Pending. An empty group is Offline."""
+    """Combine resource states: Failed wins, then Unknown, then Pending. No resources: Offline."""
     if ResourceState.FAILED in states:
         return GroupState.FAILED
+    if ResourceState.UNKNOWN in states:
+        return GroupState.UNKNOWN
     if {ResourceState.ONLINE_PENDING, ResourceState.OFFLINE_PENDING} & set(states):
         return GroupState.PENDING
     online = states.count(ResourceState.ONLINE)

@@ -13,7 +13,6 @@ import enum
 from dataclasses import dataclass
 
 from coordinator.actions import ReadRows, TakeTerm, Transact
-from coordinator.eventlog import entries
 from coordinator.events import WorkId
 from coordinator.groups.ownership import RaiseEpoch
 from coordinator.leadership import hello_checks, staleness
@@ -264,21 +263,6 @@ def advance_past_reported(context: CoreContext) -> None:
             if vm is not None and report.epoch > vm.epoch:
                 context.writer.put(RaiseEpoch(report.vm, report.epoch))
     context.writer.put(RenumberView())
-
-
-def quorum_lost(state: CoreState) -> entries.LogEntry:
-    connected = {agent.node for agent in state.agents if not state.is_silent(agent.node)}
-    present, config = min(
-        (
-            (
-                majority.count_votes(config, connected, holds_witness(state, config, connected)),
-                config,
-            )
-            for config in vote_configs(state)
-        ),
-        key=lambda pair: pair[0] - pair[1].needed,
-    )
-    return entries.quorum_lost(present, config.needed, config.total)
 
 
 def unavailable_message(phase: Phase, state: CoreState, restore_message: str = "") -> str:

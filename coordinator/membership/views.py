@@ -10,7 +10,7 @@ from coordinator.membership.stopping import OPERATOR_STOPPED, leave_reason
 from coordinator.networks.networks import as_member, is_reachable
 from coordinator.quorum import arbitration, majority
 from coordinator.quorum.arbitration import vote_configs
-from coordinator.quorum.assignment import next_index
+from coordinator.quorum.assignment import leased_members, next_index
 from coordinator.store.rows import VIEW, DroppedMember, ViewRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
@@ -38,7 +38,8 @@ def next_changes(state: CoreState) -> ViewChanges | None:
 
     A pending view is replaced only to drop a member or because it lacks the votes; otherwise
     joiners wait for it. If too few members would remain, those without a lease are kept, and then
-    also those with broken links.
+    also those with broken links. While no member has a lease, no live one is dropped: that would
+    not give the others a lease.
     """
     row = state.cache.view
     if row is None:
@@ -54,6 +55,8 @@ def next_changes(state: CoreState) -> ViewChanges | None:
     leaseless = _members_to_drop(row, lambda member: no_lease_reason(state, member))
     known = {out.node for out in (*ended, *partitioned)}
     removed_alive = (*partitioned, *(out for out in leaseless if out.node not in known))
+    if removed_alive and not leased_members(state):
+        removed_alive = partitioned = ()
     for excluded in dict.fromkeys((removed_alive, partitioned, ())):  # usually identical
         if changes := _changes_without(state, row, ended, excluded):
             return changes

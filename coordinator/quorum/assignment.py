@@ -171,6 +171,12 @@ def responsive_members(state: CoreState) -> set[NodeName]:
     }
 
 
+def leased_members(state: CoreState) -> set[NodeName]:
+    """Return the responsive members whose last report showed a lease."""
+    members = responsive_members(state)
+    return {agent.node for agent in state.agents if agent.node in members and agent.lease_s > 0}
+
+
 def check_vote_change(
     state: CoreState, config: VoteConfig, nodes: Set[NodeName]
 ) -> Declined | None:

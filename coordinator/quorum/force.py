@@ -16,6 +16,7 @@ from coordinator.networks.networks import as_member
 from coordinator.quorum.assignment import (
     check_vote_change,
     has_configured_quorum,
+    leased_members,
     next_config,
     next_index,
     responsive_members,
@@ -57,7 +58,7 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
 
 @dataclass(frozen=True, slots=True)
 class DeclineForce(RequestPlan):
-    """Decline a request to force quorum on a coordinator that already leads."""
+    """Decline a request to force quorum on a cluster that has it."""
 
     request: RequestId
 
@@ -71,7 +72,7 @@ class DeclineForce(RequestPlan):
 
 @dataclass(frozen=True, slots=True)
 class Force(RequestPlan):
-    """Write the forced view. This is the first write of the new leader's term."""
+    """Write the forced view, as a new leader's first decision or to end a split."""
 
     request: RequestId
     body: ForceQuorum
@@ -140,15 +141,16 @@ def next_vote_plan(state: CoreState) -> EndForcedQuorum | AdjustVotes | None:
 
 
 def config_after_force(state: CoreState) -> VoteConfig | None:
-    """Return the normal votes if quorum is forced and the responsive members satisfy them.
+    """Return the normal votes if quorum is forced and the members with a lease satisfy them.
 
+    A member without a lease does not reach the forced nodes, so its vote would not help them.
     In disk-only mode nobody holds a disk that has no vote, so an operator must set a mode again.
     """
     row = state.cache.view
     if row is None or not row.view.votes.forced:
         return None
     responsive = responsive_members(state)
-    if not has_configured_quorum(state, responsive):
+    if not has_configured_quorum(state, leased_members(state)):
         return None
     config = next_config(state, ends_force=True)
     return None if check_vote_change(state, config, responsive) else config

@@ -8,7 +8,7 @@ from coordinator.groups.placement import node_memory_bytes, owned_bytes
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
 from protocol.installation import Management
-from protocol.names import NodeName
+from protocol.names import NodeName, NodeState
 
 Data = dict[str, Any]
 
@@ -17,6 +17,23 @@ def nodes_data(state: CoreState) -> tuple[Data, ...]:
     row, used_bytes = state.cache.view, owned_bytes(state)
     votes = {} if row is None else dict(row.view.votes.votes)
     return tuple(_node(state, node, votes, used_bytes) for node in sorted(state.cache.nodes))
+
+
+def shown_state(state: CoreState, node: NodeName) -> NodeState:
+    """Return the node's state for the API.
+
+    It differs from `CoreState.node_state` where no view can follow the facts: a node that waits for
+    quorum is Joining, and a silent one that no responsive node hears is Down.
+    """
+    agent = state.agents.by_node(node)
+    if state.resigned_at is not None:
+        is_waiting = agent is not None and not state.cache.nodes[node].stopped
+        return NodeState.JOINING if is_waiting else NodeState.DOWN
+    if state.is_silent(node) and not any(
+        node in peer.reachable_peers and not state.is_silent(peer.node) for peer in state.agents
+    ):
+        return NodeState.DOWN
+    return state.node_state(node)
 
 
 def _node(
@@ -30,7 +47,7 @@ def _node(
     endpoint = None if agent is None else agent.hello.endpoint
     return {
         "name": name,
-        "state": state.node_state(name).value,
+        "state": shown_state(state, name).value,
         "votes": votes.get(name, 0),
         "vms": sorted(vm.name for vm in state.cache.vms.values() if vm.owner == name),
         "id": row.id,

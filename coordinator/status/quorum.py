@@ -4,8 +4,10 @@ from typing import Any
 
 from coordinator.connectivity.agents import Agent
 from coordinator.leadership.leading import connected_nodes
+from coordinator.leadership.quorum_loss import SPLIT_MESSAGE, largest_side
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holders, vote_configs
+from coordinator.status.nodes import shown_state
 from coordinator.txn.state import CoreState
 from protocol.messages import WitnessStatus
 from protocol.names import NodeName, VoteConfig, WitnessState
@@ -48,6 +50,8 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
         return NO_CLUSTER_QUORUM
     config = configs[-1]  # the committed one, even while a change is pending
     reachable = {node for node in connected_nodes(state) if not leads or not state.is_silent(node)}
+    if state.is_split:
+        reachable = largest_side(state)
     witness = _witness(state, config, reachable)
     witness_counts = witness is not None and witness["counted"]
     present = majority.count_votes(config, reachable) + (
@@ -59,11 +63,13 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
         "votes": config.total,
         "present": present,
         "needed": config.needed,
-        "has_quorum": spare >= 0,
+        "has_quorum": spare >= 0 and not state.is_split,
         "forced": config.forced,
         "witness": witness,
-        "may_fail": max(0, spare),
-        "outlook": describe_tolerance(config, spare, witness_counts),
+        "may_fail": 0 if state.is_split else max(0, spare),
+        "outlook": SPLIT_MESSAGE
+        if state.is_split
+        else describe_tolerance(config, spare, witness_counts),
         "personality": cluster.personality.value,
         "index": config.index,
         "pending": len(configs) > 1,
@@ -106,7 +112,7 @@ def _voter(state: CoreState, node: NodeName, config: VoteConfig, reachable: set[
         "name": node,
         "votes": votes,
         "weight": state.cache.nodes[node].weight,
-        "state": state.node_state(node).value,
+        "state": shown_state(state, node).value,
         "counted": node in reachable and votes > 0,
         "witness": None if status is None else WITNESS_STATES[status.state],
     }

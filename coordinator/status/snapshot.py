@@ -185,11 +185,12 @@ def _group_summary(state: CoreState, row: VmRow) -> Data:
 def _vm(state: CoreState, row: VmRow) -> Data:
     owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
     report = None if owner is None else owner.vms.get(row.name)
-    fresh = report is not None and report.epoch == row.epoch
+    shown = vm_state(state, row)
+    fresh = report is not None and report.epoch == row.epoch and shown is not ResourceState.UNKNOWN
     work = row.spec.workload
     return {
         "name": row.name,
-        "state": vm_state(state, row).value,
+        "state": shown.value,
         "node": row.owner,
         "epoch": row.epoch,
         "memory_bytes": row.spec.memory_bytes,

@@ -73,6 +73,8 @@ class ClusterRow:
     personality: Personality = Personality.R2008
     properties: tuple[tuple[str, int | str], ...] = ()
     longest_s: float = 0.0
+    quorum_lost: bool = False
+    """Event 1177 was logged, and no member has reported a lease since. Stored only if true."""
 
     def data(self) -> dict[str, Any]:
         return {
@@ -82,6 +84,7 @@ class ClusterRow:
             "personality": self.personality.value,
             "properties": dict(self.properties),
             "longest_s": self.longest_s,
+            **({"quorum_lost": True} if self.quorum_lost else {}),
         }
 
     @staticmethod
@@ -93,6 +96,7 @@ class ClusterRow:
             Personality(data.get("personality", Personality.R2008.value)),
             tuple(sorted(data.get("properties", {}).items())),
             data.get("longest_s", 0.0),
+            data.get("quorum_lost", False),
         )
 
 

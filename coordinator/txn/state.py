@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from coordinator.config import CoordinatorConfig
-from coordinator.connectivity.agents import Agents
+from coordinator.connectivity.agents import Agent, Agents
 from coordinator.connectivity.regroup import Regroup
 from coordinator.connectivity.rejoin_backoff import RejoinBackoff
 from coordinator.multicluster.neighbours import Neighbours
@@ -25,6 +25,8 @@ LEAP_MAX = 1_000_000
 A store restored from a backup lags a little. A larger number was never issued, and adopting it
 would soon make later numbers overflow.
 """
+
+LEASE_WAIT_MIN_S = 1.0
 
 
 @dataclass(slots=True)
@@ -60,6 +62,12 @@ class CoreState:
     neighbours: Neighbours = field(default_factory=Neighbours)
     """Resources held by this coordinator's other clusters."""
 
+    is_split: bool = False
+    """This coordinator leads, but no member has a lease: too few of them reach each other."""
+
+    resigned_at: float | None = None
+    """When this coordinator stopped leading: -inf if it has not led yet, None while it leads."""
+
     regroup: Regroup = field(default_factory=Regroup)
     rejoin_backoff: RejoinBackoff = field(default_factory=RejoinBackoff)
 
@@ -70,6 +78,7 @@ class CoreState:
         view has one it waits out a full quiet period.
         """
         self.leading_since, self.regroup, row = self.now, Regroup(), self.cache.view
+        self.resigned_at = None
         is_new = row is not None and row.changed and (row.is_committed or row.view.votes.forced)
         self.quiet_until = self.now + self.cache.quiet_period_s if is_new else 0.0
 
@@ -107,6 +116,27 @@ class CoreState:
         if agent is None or not agent.welcomed:
             return True
         return self.now - max(agent.heard_at, self.leading_since) > self.cache.timing.grant_s
+
+    @property
+    def lease_wait_s(self) -> float:
+        """How long a node that has adopted a view may take to obtain a lease and report it."""
+        return max(LEASE_WAIT_MIN_S, 3 * self.cache.timing.delay_s)
+
+    def lacks_lease(self, agent: Agent) -> bool:
+        """Return whether the agent has a view but has reported no lease for `lease_wait_s`."""
+        since = agent.no_lease_since
+        return agent.view > 0 and since is not None and self.now - since > self.lease_wait_s
+
+    def is_out_of_contact(self, node: NodeName, incarnation: Incarnation) -> bool:
+        """Return whether the incarnation's last report is too old to say what runs on it.
+
+        A leader waits two lease periods, in which a dead node is normally removed.
+        """
+        lease_s = self.cache.timing.grant_s
+        if self.resigned_at is not None:
+            return self.now - self.resigned_at >= lease_s
+        heard_at = self.agents.last_heard(node, incarnation)
+        return self.now - max(self.leading_since, heard_at or self.leading_since) > 2 * lease_s
 
     def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
         """Return the wall-clock time of the incarnation's last report to this leader, if any."""

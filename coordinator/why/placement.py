@@ -80,6 +80,11 @@ def explain_state(vm: Record, node: Record | None, log: Sequence[Record]) -> Ans
     if vm["state"] == "Online" and is_connected and not vm["holds"]:
         return None
     newest = tuple(map(to_evidence, log[-1:]))
+    if vm["state"] == "Unknown":
+        message = (
+            f"There is no current report from {vm['node']}. The VM may still be running there."
+        )
+        return Answer("state", "Its state is Unknown.", (Cause("silent", message),))
     if vm["reason"]:
         cause = Cause("waits", as_sentence(vm["reason"]))
     elif vm["wish"] == "off":

@@ -32,6 +32,8 @@ def test_a_group_follows_from_its_resources_for_every_pair_of_states() -> None:
         states = {one, other}
         if R.FAILED in states:
             expected = G.FAILED
+        elif R.UNKNOWN in states:
+            expected = G.UNKNOWN
         elif states & {R.ONLINE_PENDING, R.OFFLINE_PENDING}:
             expected = G.PENDING
         elif states == {R.ONLINE}:
@@ -47,10 +49,12 @@ def test_a_group_follows_from_its_resources_for_every_pair_of_states() -> None:
 def test_every_number_of_resources_makes_a_group_by_the_same_rule() -> None:
     for states in itertools.product(R, repeat=3):
         failed, online = R.FAILED in states, states.count(R.ONLINE)
-        pending = not failed and any("Pending" in state.value for state in states)
+        unknown = not failed and R.UNKNOWN in states
+        assert (group_state(states) is G.UNKNOWN) is unknown
+        pending = not (failed or unknown) and any("Pending" in state.value for state in states)
         assert (group_state(states) is G.FAILED) is failed
         assert (group_state(states) is G.PENDING) is pending
-        if not failed and not pending:
+        if not (failed or unknown or pending):
             assert (group_state(states) is G.OFFLINE) is (online == 0)
             assert (group_state(states) is G.ONLINE) is (online == 3)
 

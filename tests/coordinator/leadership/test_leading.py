@@ -85,13 +85,16 @@ def test_a_leader_that_nobody_answers_for_a_lease_resigns_and_leads_anew() -> No
 
     assert not world.core.leads
     assert world["a"].vms == {VmName("sql01"): 1}, "guests run on"
+    assert 1177 not in world.events(), "the agents may still reconnect within their leases"
+    world.after(5)
+    assert 1177 in world.events()
 
     world.connect()
     assert world.core.leads
     assert world.core.term > term
     world.after(3)
     assert world.vm("sql01")["state"] == "Online"
-    assert 1177 in world.events()
+    assert world.events().count(1177) == 1
 
 
 def test_a_leader_that_a_quorum_answers_does_not_resign() -> None:

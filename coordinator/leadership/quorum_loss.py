@@ -1,0 +1,130 @@
+"""Decides when quorum counts as lost, and records that while it lasts (event 1177).
+
+Quorum is missing in two ways: too few voters reach the coordinator, which then resigns, or they
+reach the coordinator but not each other, so that no member has a lease. Neither is a loss at once,
+because agents reconnect and a witness is taken over from a dead holder.
+
+The loss is stored in the cluster row, so that followers show it and it is logged only once.
+"""
+
+from dataclasses import dataclass, replace
+
+from coordinator.eventlog import entries
+from coordinator.leadership import leading, staleness
+from coordinator.quorum import majority
+from coordinator.quorum.arbitration import have_quorum_with_witness, holds_witness, vote_configs
+from coordinator.quorum.assignment import leased_members, responsive_members
+from coordinator.requests import Declined
+from coordinator.store.rows import CLUSTER
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.names import NodeName, Timing, WitnessState
+
+NEVER = float("inf")
+
+SPLIT_MESSAGE = (
+    "There is no quorum: the nodes reach the coordinator, but too few of them reach each other. "
+    "Repair their networks, or force quorum on one side."
+)
+SPLIT_REFUSAL = Declined(503, "no-quorum", SPLIT_MESSAGE)
+
+
+@dataclass(frozen=True, slots=True)
+class RecordQuorum(InternalPlan):
+    """Store that quorum was lost, with its event, or without an event that it is back."""
+
+    loss: entries.LogEntry | None
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row, is_lost = core_state.cache.cluster, self.loss is not None
+        if row is None or row.quorum_lost == is_lost:
+            return None
+        return WriteSet(
+            puts=((CLUSTER, replace(row, quorum_lost=is_lost).data()),),
+            log_entries=() if self.loss is None else (self.loss,),
+        )
+
+
+class QuorumMonitor:
+    """Times how long quorum has been missing."""
+
+    def __init__(self) -> None:
+        self.check_at = NEVER
+        """When to call `check_resigned`. Finite only after a resignation for lack of quorum."""
+
+        self._missing_since: float | None = None
+
+    def reset(self) -> None:
+        self.check_at, self._missing_since = NEVER, None
+
+    def on_resigned(self, state: CoreState) -> None:
+        """Start waiting for the agents to reconnect, for as long as their leases may last."""
+        self._missing_since = state.now
+        self.check_at = state.now + state.cache.timing.grant_s
+
+    def check_resigned(self, context: CoreContext, is_gathering: bool) -> None:
+        """Record the loss unless the connected nodes may still regain quorum by themselves."""
+        state = context.state
+        self.check_at = state.now + state.cache.timing.delay_s
+        if not is_gathering or self._missing_since is None or staleness.awaited_nodes(state):
+            return
+        voters = leading.eligible_voters(state)
+        if state.now - self._missing_since >= _arbitration_s(state, voters):
+            self.check_at = NEVER
+            context.writer.put(RecordQuorum(_loss_entry(state, voters)))
+
+    def check_leases(self, context: CoreContext) -> None:
+        """Update `state.is_split` from the members' leases. Leader only."""
+        state, cluster, row = context.state, context.state.cache.cluster, context.state.cache.view
+        if cluster is None or row is None:
+            return
+        if leased_members(state):
+            state.is_split, self._missing_since = False, None
+            if cluster.quorum_lost:
+                context.writer.put(RecordQuorum(None))
+            return
+        if self._missing_since is None:
+            self._missing_since = state.now
+        side = largest_side(state)
+        wait_s = state.lease_wait_s + _arbitration_s(state, side)
+        if not row.is_committed:  # new incarnations grant nothing during their restart wait
+            wait_s += max(state.cache.quiet_period_s, Timing().grant_expiry_s)
+        if state.now - self._missing_since >= wait_s:
+            state.is_split = True
+        if state.is_split and not cluster.quorum_lost:
+            context.writer.put(RecordQuorum(_loss_entry(state, side)))
+
+
+def largest_side(state: CoreState) -> set[NodeName]:
+    """Return the responsive member that reaches the most votes, and the members that it reaches."""
+    members, config = responsive_members(state), vote_configs(state)[-1]
+    sides = [
+        {agent.node, *(members & agent.reachable_peers)}
+        for agent in state.agents
+        if agent.node in members
+    ]
+    return max(sides, key=lambda side: majority.count_votes(config, side), default=set())
+
+
+def _arbitration_s(state: CoreState, nodes: set[NodeName]) -> float:
+    """Return how long `nodes` may need to take over the witness, or 0 if that cannot save them."""
+    may_acquire = any(
+        agent.node in nodes
+        and (agent.witness is None or agent.witness.state is not WitnessState.UNREACHABLE)
+        for agent in state.agents
+    )
+    has_witness = any(config.witness_votes for config in vote_configs(state))
+    if has_witness and may_acquire and have_quorum_with_witness(state, nodes):
+        return state.cache.timing.witness_hold_s + state.cache.timing.arbitration_max_s
+    return 0.0
+
+
+def _loss_entry(state: CoreState, nodes: set[NodeName]) -> entries.LogEntry:
+    """Return event 1177 for the vote configuration in which `nodes` lack the most votes."""
+    counts = (
+        (majority.count_votes(config, nodes, holds_witness(state, config, nodes)), config)
+        for config in vote_configs(state)
+    )
+    present, config = min(counts, key=lambda pair: pair[0] - pair[1].needed)
+    return entries.quorum_lost(present, config.needed, config.total)
