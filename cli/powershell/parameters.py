@@ -22,6 +22,7 @@ USUAL = {"OfflineAction": 1, **dict.fromkeys(NETWORKS, "")}
 
 VM_STATES = {
     **{"Online": 2, "Offline": 3, "OnlinePending": 32770, "OfflinePending": 32774, "Failed": 3},
+    "Unknown": 0,
     "saved": 32769,
 }
 

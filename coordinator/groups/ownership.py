@@ -11,7 +11,7 @@ from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import processors
-from coordinator.groups.placement import best_node, eligible_nodes
+from coordinator.groups.placement import accepts_groups, best_node, eligible_nodes
 from coordinator.networks import switches
 from coordinator.storage.vm import moves, requirements
 from coordinator.store.group_rows import GroupRow, group_key
@@ -76,6 +76,8 @@ def group_puts(state: CoreState, group: GroupRow) -> Puts:
 
 def unplaced_reason(state: CoreState, vm: VmRow) -> str:
     """Explain why `choose_node` found no node."""
+    if state.is_split:
+        return "the cluster has no quorum"
     if explanation := requirements.start_blocker(state, vm.spec):
         return explanation
     if nodes_cleaning_up(state, vm.name):
@@ -99,6 +101,10 @@ def unplaced_reason(state: CoreState, vm: VmRow) -> str:
     ):
         among = " among its possible owners" if where else ""
         return f"no node{among} can reach {', '.join(vm.spec.volumes)}, where it has files"
+    if any(map(state.lacks_lease, state.agents)) and not any(
+        accepts_groups(state, node) for node in state.cache.nodes
+    ):
+        return "no node is Up and has a lease"
     return (
         f"no node that is Up{where} has {format_size(vm.spec.memory_bytes)} of memory free for it"
     )

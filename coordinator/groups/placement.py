@@ -57,7 +57,7 @@ def groups_owned(state: CoreState) -> dict[NodeName, int]:
 
 
 def accepts_groups(state: CoreState, node: NodeName) -> bool:
-    """Return whether the node is Up and connected, and its incarnation may own VMs."""
+    """Return whether the node is Up and connected, has a lease, and may own VMs."""
     agent, row = state.agents.by_node(node), state.cache.nodes.get(node)
     return (
         agent is not None
@@ -65,6 +65,7 @@ def accepts_groups(state: CoreState, node: NodeName) -> bool:
         and (row is None or not row.stopped)
         and state.node_state(node) is NodeState.UP
         and state.may_own(node, agent.incarnation)
+        and not (state.is_split or state.lacks_lease(agent))
     )
 
 
