@@ -6,7 +6,7 @@ The titles summarize docs/reference/invariants.md.
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from lab.checker import blocks, copies, limits, migrations, owners, recovery, votes
+from lab.checker import blocks, copies, limits, migrations, owners, recovery, status, votes
 from lab.checker.finding import Counterexample, NotCheckable, Verdict
 from lab.checker.record import End, Record, View
 
@@ -149,6 +149,7 @@ INVARIANTS = (
         "Repeated operations do not leak resources",
         not_checkable("a record has no resource usage"),
     ),
+    Invariant("L10", "The status agrees with what really runs", status.check_status),
 )
 
 

@@ -221,6 +221,19 @@ class Event(Line):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Status(Line):
+    """What the API shows from now on: quorum, and the state of each node and VM by name.
+
+    `has_quorum` is None while the API does not answer.
+    """
+
+    what: ClassVar[str] = "status"
+    has_quorum: bool | None = None
+    nodes: dict[str, str] = field(default_factory=dict)
+    vms: dict[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class End(Line):
     """The last line, which shows that recording ended normally."""
 
@@ -229,7 +242,7 @@ class End(Line):
 
 LINES: tuple[type[Line], ...] = (
     *(Lab, Guest, Owner, Leader, View, Program, Witness, Wires),
-    *(Attempt, Networks, Keys, Write, Access, Event, End),
+    *(Attempt, Networks, Keys, Write, Access, Event, End, Status),
 )
 KINDS: dict[str, TypeAdapter[Line]] = {kind.what: TypeAdapter(kind) for kind in LINES}
 

@@ -1,11 +1,11 @@
 """Recording of what a live lab's API reports: events, leader, views, owners and migrations."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Literal
 
 from cli.io.client import Client
-from lab.checker.record import Attempt, Event, Lab, Leader, Networks, Owner, View
+from lab.checker.record import Attempt, Event, Lab, Leader, Networks, Owner, Status, View
 from lab.recording.file import ChangeFilter
 from protocol.names import VoteConfig
 
@@ -34,6 +34,15 @@ async def lab_line(api: Client, name: str, at: float) -> Lab:
     )
 
 
+def status_line(status: Data, vms: Iterable[Data], at: float) -> Status:
+    return Status(
+        at=at,
+        has_quorum=status["quorum"]["has_quorum"],
+        nodes={row["name"]: row["state"] for row in status["nodes"]},
+        vms={row["name"]: row["state"] for row in vms},
+    )
+
+
 class ApiRecorder:
     """Polls the API and writes what has changed.
 
@@ -59,7 +68,8 @@ class ApiRecorder:
 
     async def poll(self) -> set[str]:
         """Poll once, and return the names of the VMs with a ledger workload."""
-        self._record_status(await self._api.get("/status"))
+        status = await self._api.get("/status")
+        self._record_status(status)
         for row in await self._api.get("/volumes"):
             if row["owner"] is not None:
                 self._record_owner("volume", row)
@@ -74,7 +84,11 @@ class ApiRecorder:
             for row in events:
                 self._changes.write(Event(**{key: row[key] for key in EVENT_FIELDS}))
         vms = await self._api.get("/vms")
+        self._changes.write_if_changed("", status_line(status, vms, self._now()))
         return {row["name"] for row in vms if row["workload"].startswith("ledger")}
+
+    def on_no_answer(self) -> None:
+        self._changes.write_if_changed("", Status(at=self._now()))
 
     def _record_status(self, status: Data) -> None:
         if status["leader"] is None:

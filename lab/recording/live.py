@@ -1,7 +1,6 @@
 """The recorder for a lab of real processes."""
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Awaitable, Callable, Iterator
 
@@ -91,8 +90,10 @@ class LiveRecorder:
         await self._programs.sample_links(self.lab, self._now)
 
     async def _poll_api(self) -> None:
-        with contextlib.suppress(CliError):  # no leader; the program lines show why
+        try:
             self._workers.ledgers = await self._api_recorder.poll()
+        except CliError:  # no leader; the program lines show why
+            self._api_recorder.on_no_answer()
 
 
 def read_san_log(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys | Write]:

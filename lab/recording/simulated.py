@@ -20,20 +20,24 @@ from lab.checker.record import (
     Line,
     Owner,
     Program,
+    Status,
     View,
     Wires,
     Witness,
     Write,
 )
-from lab.recording.file import new_record
+from lab.recording.api import status_line
+from lab.recording.file import ChangeFilter, new_record
 from lab.recording.simulated_guests import SimGuestRecorder
 from lab.simulation.agent import SimAgent
 from lab.simulation.cluster import ClusterHook, SimCluster, no_hook
 from lab.simulation.coordinator import CoordinatorProcess
+from lab.simulation.invariants.status import answering_coordinator
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.storage.san import AcceptedWrite
 
 SETTLE_S = 120.0
+STATUS_INTERVAL_S = 2.0
 
 
 @contextlib.contextmanager
@@ -63,6 +67,7 @@ class SimRecorder:
         """The fields last written for each program and witness."""
 
         self._fault_count = -1
+        self._statuses, self._status_due_s = ChangeFilter(write), 0.0
         self._began: dict[int, float] = {}
         self._ended: dict[int, float] = {}
         timing = cluster.config.timing
@@ -186,6 +191,8 @@ class SimRecorder:
     def _sample(self) -> None:
         self._previous_hook()
         self._guests.sample()
+        if self._world.now >= self._status_due_s:
+            self._sample_status()
         cluster = self._cluster
         fault_count = cluster.net.cut_count + (
             cluster.san is not None and not cluster.san.is_healthy
@@ -210,6 +217,12 @@ class SimRecorder:
         if fault_count != self._fault_count:
             self._fault_count = fault_count
             self._write(Wires(at=self._world.now, hurt=fault_count))
+
+    def _sample_status(self) -> None:
+        now, found = self._world.now, answering_coordinator(self._cluster)
+        self._status_due_s = now + STATUS_INTERVAL_S
+        line = Status(at=now) if found is None else status_line(found[1].status, found[1].vms, now)
+        self._statuses.write_if_changed("", line)
 
     def _write_if_changed(self, kind: type[Program] | type[Witness], name: str, **now: Any) -> None:
         """Write a line if its fields have changed. This is called after every event."""

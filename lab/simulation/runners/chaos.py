@@ -156,6 +156,10 @@ class Chaos:
     def start(self) -> None:
         self._schedule_next()
 
+    def hold(self) -> None:
+        """Stop injecting, and keep the active faults until `stop`."""
+        self.is_active, self._armed = False, None
+
     def stop(self) -> None:
         """Stop injecting, and heal the active faults in random order."""
         self.is_active, self._armed = False, None
@@ -258,7 +262,11 @@ class Chaos:
             f"# {plan.name} ({plan.role}) for {plan.duration_s:.2f} "
             f"s{_describe_step(injected.step)}"
         )
-        self.cluster.world.after(plan.duration_s, self._heal, injected)
+        self.cluster.world.after(plan.duration_s, self._expire, injected)
+
+    def _expire(self, injected: InjectedFault) -> None:
+        if self.is_active:
+            self._heal(injected)
 
     def _heal(self, injected: InjectedFault) -> None:
         if not injected.is_healed:

@@ -1,6 +1,7 @@
 """`hvlab sim`: each seed runs a random cluster with random operator requests and faults.
 
-Safety is checked after every event, and liveness after all faults have healed.
+Safety is checked after every event, and liveness after all faults have healed. Some seeds first
+keep their last faults, to check the status of a cluster that is not repaired.
 """
 
 import collections
@@ -15,6 +16,7 @@ from rich.table import Table
 
 from lab.simulation.cluster import ClusterHook, SimCluster, no_hook
 from lab.simulation.faults.catalog import FAULTS
+from lab.simulation.invariants.status import check_status
 from lab.simulation.operators import POST_COPY, Operators
 from lab.simulation.runners.chaos import CELLS, NO_STEP, Cell, Chaos, random_config
 from lab.simulation.runners.display import (
@@ -30,6 +32,9 @@ from protocol.units import plural
 FAULTY_MAX_S = 1500.0
 RECOVERY_TIMEOUT_S = 150.0
 COMMAND = "hvlab sim"
+HOLD_EVERY = 6
+"""One seed in this many keeps its last faults until the status must be right."""
+
 LONG_SEED_COUNT = 400
 """Seeds below this use the long profile; all others use the short one."""
 
@@ -122,6 +127,9 @@ class SeedRunner:
             self.operators.start()
             self.chaos.start()
             self._run_with_faults()
+            if self.seed % HOLD_EVERY == 0:
+                self.chaos.hold()
+                check_status(self.cluster)
             self.chaos.stop()
             self.operators.stop()
             healed_at = self.cluster.world.now
@@ -135,6 +143,8 @@ class SeedRunner:
             # A last-moment request, such as an eviction, may have taken effect since.
             if not failure and (problems := self.cluster.settle(RECOVERY_TIMEOUT_S)):
                 failure = "not healthy at the end: " + "; ".join(problems)
+            if not failure:
+                check_status(self.cluster, wait_s=0.0)
         except Exception as error:
             failure = "".join(traceback.format_exception(error)[-8:])
         return self._report(settled_s, failure)

@@ -7,12 +7,14 @@ import pytest
 from lab.checker.finding import Verdict
 from lab.checker.invariants import INVARIANTS, check_record
 from lab.checker.record import (
+    End,
     Event,
     Keys,
     Leader,
     Line,
     Networks,
     Program,
+    Status,
     Wires,
     Write,
 )
@@ -126,6 +128,14 @@ CASES: dict[str, tuple[list[Line], list[Line]]] = {
     "L6": (
         [*WHOLE, owner(1.0, "node2", 2), *runs("node1", 1.0, 99.0)[:2]],
         [*WHOLE, owner(1.0, "node1", 2), *runs("node1", 1.0, 99.0)[:2]],
+    ),
+    "L10": (
+        [*LOST, Status(at=61.0, has_quorum=True, nodes=dict.fromkeys(NODES, "Up")), End(at=200.0)],
+        [
+            *LOST,
+            Status(at=61.0, has_quorum=True, nodes=dict.fromkeys(NODES, "Joining")),
+            End(at=200.0),
+        ],
     ),
 }
 NEVER = {"I14", "I15", "L7", "L8"}
