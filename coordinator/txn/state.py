@@ -57,6 +57,9 @@ class CoreState:
     validating: dict[str, Any] | None = None
     """Status data of the validation that is running, or finished but not yet stored."""
 
+    disk_unavailable_at: dict[str, float] = field(default_factory=dict)
+    """When each disk was last seen awaiting a fence or an owner."""
+
     neighbours: Neighbours = field(default_factory=Neighbours)
     """Resources held by this coordinator's other clusters."""
 
