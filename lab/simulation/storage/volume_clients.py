@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from agent.storage import events
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
+from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SilenceDetector
 from lab.simulation.net import Link, LinkEnd
 from lab.simulation.storage.disk_paths import is_conflict
 from lab.simulation.storage.san import BLOCK_BYTES
@@ -67,6 +68,10 @@ class SimVolumeClient:
         self._connection_id = 0
         self._end: LinkEnd | None = None
         self._is_attached = False
+        self._nth = 0
+        """The connection attempt, and so the network, of the current connection."""
+
+        self._watched_id = 0
         self._waiting: list[GuestIo] = []
         self._redirected: dict[int, tuple[int, GuestIo]] = {}
         self._in_flight: collections.Counter[int] = collections.Counter()
@@ -200,7 +205,7 @@ class SimVolumeClient:
         link = Link(cluster.net, network, client_end, owner_end)
         client_end.link_ref.append(link)
         owner_end.link_ref.append(link)
-        self._end = client_end
+        self._end, self._nth = client_end, nth
         link.send(client_end, ("attach",))
         self.agent.call_later(ATTACH_TIMEOUT_S, self._on_attach_timeout, connection_id, nth)
 
@@ -210,6 +215,27 @@ class SimVolumeClient:
     def _on_attach_timeout(self, connection_id: int, nth: int) -> None:
         if connection_id == self._connection_id and not self._is_attached and self._end is not None:
             self._on_connection_failed(connection_id, nth, "The owner did not respond.")
+
+    def _watch_for_silence(self) -> None:
+        if self._watched_id != self._connection_id:
+            self._watched_id = self._connection_id
+            self.agent.call_later(
+                PROGRESS_INTERVAL_S, self._check_silence, self._connection_id, SilenceDetector()
+            )
+
+    def _check_silence(self, connection_id: int, detector: SilenceDetector) -> None:
+        """Progress reports are not sent, but count as received unless the network is cut."""
+        if connection_id != self._connection_id or self._owner is None:
+            return
+        network = self._networks[self._nth % len(self._networks)]
+        ends, net = (self.agent.node, self._owner.node), self.agent.cluster.net
+        is_cut = net.is_cut((network, ends[0], ends[1])) or net.is_cut((network, ends[1], ends[0]))
+        if not self._redirected:
+            self._watched_id = 0
+        elif detector.is_dead_after(was_waiting=True, has_received=not is_cut):
+            self._on_connection_failed(connection_id, self._nth, "The owner sent nothing.")
+        else:
+            self.agent.call_later(PROGRESS_INTERVAL_S, self._check_silence, connection_id, detector)
 
     def _on_connection_failed(self, connection_id: int, nth: int, reason: str) -> None:
         if connection_id != self._connection_id:
@@ -283,6 +309,7 @@ class SimVolumeClient:
                 self._in_flight[route_generation] += 1
                 self._redirected[number] = (route_generation, io)
                 self._send(("io", number, file, io.offset, io.length, io.data, io.stamp))
+                self._watch_for_silence()
             case client_events.Wait():
                 self._waiting.append(io)
             case client_events.PermanentFailure():

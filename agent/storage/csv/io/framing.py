@@ -73,6 +73,7 @@ class FrameProtocol(asyncio.BufferedProtocol):
         self._can_write = asyncio.Event()
         self._can_write.set()
         self._abort_reason = ""
+        self.received_bytes = 0
 
     # ---- asyncio callbacks
 
@@ -112,6 +113,7 @@ class FrameProtocol(asyncio.BufferedProtocol):
         return self._view[self._end :]
 
     def buffer_updated(self, nbytes: int) -> None:
+        self.received_bytes += nbytes
         try:
             if self._pending_message is not None:
                 self._fill(nbytes)

@@ -9,6 +9,7 @@ from agent.storage.csv import client_events
 from agent.storage.csv.client_events import Address, ClientEvent, Placement
 from agent.storage.csv.io.framing import Buffers, FrameProtocol
 from agent.storage.csv.io.ownership import OwnerDriver
+from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SILENCE_TIMEOUT_S, SilenceDetector
 from agent.storage.io.disk_loop import run_to_completion
 from protocol import messages
 from protocol.disks import DiskId
@@ -56,8 +57,8 @@ class _Connection:
 class RemoteLink:
     """A link to an owner on another node.
 
-    When a connection fails, the next network is tried at once. The owner is reported lost only
-    after all networks have failed.
+    When a connection fails or goes silent, the next network is tried at once. The owner is
+    reported lost only after all networks have failed.
     """
 
     def __init__(
@@ -177,7 +178,8 @@ class RemoteLink:
         if not self._is_connected:
             self._is_connected = True
             self._feed(client_events.OwnerConnected(self._placement.epoch))
-        self._reason = await connection.lost
+        await _watch_for_silence(connection)
+        self._reason = connection.lost.result()
         self._connection = None
         self._up.clear()
 
@@ -209,6 +211,16 @@ class RemoteLink:
         self._feed(client_events.OwnerLost(self._placement.epoch, reason))
         if self._connection is not None:
             self._connection.protocol.abort(reason)
+
+
+async def _watch_for_silence(connection: _Connection) -> None:
+    """Wait until the connection is lost. Abort it if requests wait and nothing arrives."""
+    frames, detector = connection.protocol, SilenceDetector()
+    while not connection.lost.done():
+        received_bytes, was_waiting = frames.received_bytes, bool(connection.pending)
+        await asyncio.wait([connection.lost], timeout=PROGRESS_INTERVAL_S)
+        if detector.is_dead_after(was_waiting, frames.received_bytes != received_bytes):
+            frames.abort(f"the owner sent nothing for {SILENCE_TIMEOUT_S:g} s")
 
 
 async def _round_trip(

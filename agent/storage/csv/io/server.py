@@ -7,6 +7,7 @@ from typing import Any
 
 from agent.storage.csv.io.framing import FrameProtocol, allocate_buffer
 from agent.storage.csv.io.ownership import OwnerDriver
+from agent.storage.csv.silence import PROGRESS_INTERVAL_S
 from protocol import messages
 from protocol.disks import DiskId
 from protocol.errors import PeerUnreachable, Refused
@@ -33,6 +34,7 @@ class Connection:
         self._client = Incarnation("")
         self._tasks: set[asyncio.Task[None]] = set()
         self._attach_task: asyncio.Task[None] | None = None
+        self._progress_timer: asyncio.TimerHandle | None = None
 
     def _on_message(self, message: VolumeMessage, payload: memoryview | None) -> None:
         if isinstance(message, messages.Attach) and self._attach_task is None:
@@ -67,6 +69,17 @@ class Connection:
         await driver.admit(hello.incarnation, self)
         self._driver = driver
         self._send(messages.Attached(hello.disk, hello.epoch, driver.owner.me))
+        self._report_progress(self.frames.received_bytes)
+
+    def _report_progress(self, received_bytes: int) -> None:
+        """Show a client whose requests are slow to arrive or to execute that the path works."""
+        if not self.frames.is_open:
+            return
+        if self._tasks or self.frames.received_bytes != received_bytes:
+            self._send(messages.Done(0))  # no request has this number
+        self._progress_timer = asyncio.get_running_loop().call_later(
+            PROGRESS_INTERVAL_S, self._report_progress, self.frames.received_bytes
+        )
 
     async def _serve(
         self, driver: OwnerDriver, request: VolumeRequest, payload: memoryview | None
@@ -83,6 +96,8 @@ class Connection:
 
         The client may return over another network, and its in-flight requests must end first.
         """
+        if self._progress_timer is not None:
+            self._progress_timer.cancel()
         self._server.forget(self)
 
     def on_attach_timeout(self) -> None:
