@@ -186,7 +186,7 @@ class DiskStatus:
     registrations: int = 0
     granted: int = 0
     is_lost: bool = False
-    """The key was preempted. This incarnation never registers with the disk again."""
+    """The key was preempted. The node registers its next key on `UseDisks`."""
 
     reason: str = ""
     """A full sentence describing a problem, if there is one."""

@@ -2,7 +2,7 @@
 
 `agent.membership.authority` has already checked who sent each order. This module enforces three
 rules for the lifetime of an incarnation: never own a disk again at an epoch that was given up,
-never reuse a key that was given up, and never register again with a lost disk.
+never reuse a key that was given up or lost, and register with a lost disk only when told to.
 """
 
 import enum
@@ -95,7 +95,9 @@ class DiskState:
 
     granted: int = 0
     lost_reason: str = ""
-    """Why this incarnation lost the disk; empty if it has not."""
+    """Why the last key was lost; empty if it was not, or once the next key is in use."""
+
+    lost_key: RegistrationKey = NO_KEY
 
     ownership: OwnershipState = OwnershipState.NOT
     epoch: Epoch = Epoch(0)
@@ -187,6 +189,7 @@ class Storage:
         for disk, epoch in sorted(epochs.items()):
             state = self._disk_state(disk)
             state.is_used = True
+            self._end_loss(state)
             out += self._observe_epoch(state, epoch) or self._register(state)
         for disk, state in sorted(self.disks.items()):
             if state.is_used and disk not in epochs:
@@ -195,6 +198,11 @@ class Storage:
                 state.is_used, state.key, state.granted = False, NO_KEY, 0
                 out.append(StopUsingDisk(disk))
         return out
+
+    def _end_loss(self, state: DiskState) -> None:
+        """Let a lost disk register its next key, which is granted once the lost one is fenced."""
+        if state.generation <= GENERATION_LAST:
+            state.lost_reason = ""
 
     def _register(self, state: DiskState) -> Outcome:
         """Register the current key generation, if the disk is in use and not lost."""
@@ -352,7 +360,7 @@ class Storage:
             event.reason or "The node's registration key was preempted.",
             0,
         )
-        state.key = NO_KEY
+        state.generation, state.key, state.lost_key = state.generation + 1, NO_KEY, event.key
         out: Outcome = [
             StopUsingDisk(state.disk),
             reports.lost(state.disk, event.key, state.lost_reason),
@@ -364,7 +372,7 @@ class Storage:
                 state.lost_reason,
             )
             out.append(RelinquishDisk(state.disk, state.epoch, clear=False))
-        log = Log("error", f"Disk {state.disk} is lost for this incarnation: {state.lost_reason}")
+        log = Log("error", f"This node was fenced from disk {state.disk}: {state.lost_reason}")
         return [log, *out, *self._report()]
 
     def _on_key_given_up(self, disk: DiskId, key: RegistrationKey) -> Outcome:
@@ -410,7 +418,14 @@ class Storage:
 
     def on_welcome(self) -> Outcome:
         """Report the full storage state to a new leader, if this node has shared storage."""
-        return [] if self._last_scan is None else self._report()
+        if self._last_scan is None:
+            return []
+        losses = [
+            reports.lost(disk, state.lost_key, state.lost_reason)
+            for disk, state in sorted(self.disks.items())
+            if state.lost_reason
+        ]
+        return [*losses, *self._report()]
 
     def _report(self) -> Outcome:
         """Build a complete report. A disk that is absent from it is not visible to this node."""

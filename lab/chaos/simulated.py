@@ -14,7 +14,6 @@ from lab.scenarios.execution import SIMULATED
 from lab.scenarios.simulated.runner import HEALTHY, SimScenarioRunner
 from lab.simulation.cluster import SimCluster
 from lab.simulation.invariants.votes import Violation
-from lab.simulation.storage.volume_operators import restart_fenced_agents
 from protocol.names import AttemptId, QuorumMode, Step
 
 RUN_DURATION_S = 600.0
@@ -180,7 +179,6 @@ def final_failure(runner: SimScenarioRunner) -> str:
 
     Raises Violation if a guest read invalid data.
     """
-    restart_fenced_agents(runner.cluster)
     last = runner.settle().splitlines()[-1][9:]
     runner.cluster.disk_history.check()
     return "" if last == HEALTHY else f"{UNHEALTHY} at the end: {last}"

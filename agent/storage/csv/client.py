@@ -10,7 +10,8 @@ queued       no owner serves the volume yet              I/O waits (event 5120)
 switching    draining, or waiting for the owner's reply  I/O waits
 direct       the owner has agreed and a path is up       to the disk
 redirected   the owner has aborted in-flight I/O         through the owner (event 5121)
-ended        the disk is lost for this incarnation, or in maintenance mode
+lost         preempted, until the next key is granted  I/O fails
+maintenance  the volume is in maintenance mode         I/O waits
 ```
 """
 
@@ -32,7 +33,7 @@ class Phase(enum.Enum):
     DIRECT = "directly to the disk"
     REDIRECTED = "through the owner"
     MAINTENANCE = "in maintenance mode"
-    LOST = "the disk is lost for this incarnation"
+    LOST = "the node's key was preempted"
 
 
 class _AgreedMode(enum.Enum):
@@ -64,6 +65,8 @@ class OpenFile:
     """Whether `extents` reflect all writes. Redirected writes make them stale."""
 
     refusal: tuple[str, str] | None = None
+    lost_reason: str | None = None
+    """Set if the key was preempted while the file was open. The handle then fails for good."""
 
 
 class VolumeClient:
@@ -102,6 +105,8 @@ class VolumeClient:
         """The key generation of the current or last direct phase, and its first `mode_seq`."""
 
         self._was_redirected = False
+        self._newest_generation = 0
+        """The newest key generation seen while the disk was not lost."""
 
         self._reported: tuple[VolumeAccess, str] | None = None
 
@@ -152,11 +157,16 @@ class VolumeClient:
             case client_events.OwnerLost(epoch, reason) if epoch == self.epoch:
                 self._forget_owner(reason)
             case client_events.DiskAccessChanged(generation, is_usable) if not self.disk.is_lost:
+                self._newest_generation = max(self._newest_generation, generation)
                 if not (
                     is_usable
                     and generation <= max(self._given_up_generation, self._suspect_generation)
                 ):
                     self.disk = event
+            case client_events.DiskAccessChanged(generation, True, False) if (
+                generation > self._newest_generation
+            ):
+                self._on_disk_regained(event)
             case client_events.IoFailed(mode_seq, reason) if mode_seq >= self._direct_since_seq:
                 self._on_io_failed(reason)
             case client_events.KeyRefused(mode_seq, reason) if (
@@ -188,6 +198,13 @@ class VolumeClient:
             case _:
                 pass  # stale: from an earlier connection, mode or epoch
         return []
+
+    def _on_disk_regained(self, event: client_events.DiskAccessChanged) -> None:
+        """Leave the lost phase. The next key was granted, so the preempted one has been fenced."""
+        self._given_up_generation = max(self._given_up_generation, self._newest_generation)
+        self.disk, self._newest_generation = event, event.generation
+        self._agreed, self._step = _AgreedMode.NOTHING, _Step.NONE
+        self._set_phase(Phase.QUEUED, "This node is returning to the volume with a new key.")
 
     def _on_io_failed(self, reason: str) -> None:
         """Distrust the key even if the mode has changed since: its I/O may still arrive."""
@@ -242,7 +259,7 @@ class VolumeClient:
         return [
             _open_request(file)
             for _, file in sorted(self.files.items())
-            if file.epoch != self.epoch and file.refusal is None
+            if file.epoch != self.epoch and file.refusal is None and file.lost_reason is None
         ]
 
     def _forget_owner(self, reason: str) -> None:
@@ -295,6 +312,8 @@ class VolumeClient:
     def _reconcile(self) -> list[ClientAction]:
         placement = self.placement
         if self.disk.is_lost:
+            for file in self.files.values():
+                file.lost_reason = self.disk.reason
             return self._enter(Phase.LOST, self.disk.reason)
         if placement is None or placement.owner is None or placement.mode is VolumeMode.OFFLINE:
             return self._enter(Phase.QUEUED, self.reason)
@@ -381,9 +400,9 @@ class VolumeClient:
             return client_events.PermanentFailure(
                 client_events.FailureCause.CLOSED, "closed", "The file is no longer open."
             )
-        if self.phase is Phase.LOST:
+        if file.lost_reason is not None:
             return client_events.PermanentFailure(
-                client_events.FailureCause.DISK_LOST, "disk-lost", self.reason
+                client_events.FailureCause.DISK_LOST, "disk-lost", file.lost_reason
             )
         if file.refusal is not None:
             return client_events.PermanentFailure(client_events.FailureCause.REFUSED, *file.refusal)

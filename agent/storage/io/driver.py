@@ -99,6 +99,7 @@ class StorageDriver:
         match action:
             case events.UseDisk(disk, key):
                 self._keys[disk] = key
+                self._lost.pop(disk, None)
                 if (lun := self._luns.luns.get(disk)) is not None:
                     lun.use(key)
             case events.StopUsingDisk(disk):

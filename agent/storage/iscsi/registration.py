@@ -4,7 +4,7 @@ A node registers the same key on every path, including paths that come up later.
 the target usually sees the same nexus, which is still registered. The node tests this by replacing
 the key *with itself*, which fails on an unregistered nexus. Only such a nexus registers again, and
 only while the key is still registered through other paths. A key that was registered and is now
-gone was preempted, and this incarnation never registers again.
+gone was preempted, and is never registered again.
 """
 
 import enum
@@ -38,12 +38,12 @@ class Registration:
     """Keys that were given up and may still be registered for a nexus."""
 
     def use(self, key: int) -> bool:
-        """Switch to `key`, and return whether it must be registered. A lost disk stays lost."""
+        """Switch to `key`, and return whether it must be registered. A lost key stays lost."""
         assert key, "0 is not a valid key"
-        if self.lost_reason or key == self.key or key in self.former_keys:
+        if key == self.key or key in self.former_keys:
             return False
         self._drop_key()
-        self.key = key
+        self.key, self.lost_reason = key, ""
         return True
 
     def give_up_key(self) -> None:

@@ -169,17 +169,18 @@ class RecordFence(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class MarkForFencing(InternalPlan):
-    """Mark all keys of a member for fencing after it reports that the target rejected its key."""
+    """Mark a member's keys up to `generation` for fencing, after the target rejected that one."""
 
     disk: DiskId
     incarnation: Incarnation
+    generation: int = GENERATION_LAST
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.disks.get(self.disk)
         registrant = None if row is None else row.registrant(self.incarnation)
-        if row is None or registrant is None or registrant.fenced_to >= GENERATION_LAST:
+        if row is None or registrant is None or registrant.fenced_to >= self.generation:
             return None
-        marked = mark_for_fencing(row, self.incarnation, GENERATION_LAST)
+        marked = mark_for_fencing(row, self.incarnation, self.generation)
         return WriteSet(puts=((disk_key(row.id), marked.data()),))
 
 

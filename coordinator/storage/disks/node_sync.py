@@ -95,7 +95,7 @@ class NodeStorageSync:
         state = self._context.state
         message = UseDisks(self._context.cluster, state.term, agent.incarnation, uses)
         statuses = [queries.status_of(agent, row.id) for row in rows]
-        if any(s is not None and s.paths_up and not s.key and not s.is_lost for s in statuses):
+        if any(s is not None and s.paths_up and not s.key for s in statuses):
             self._send(agent, "use", message)
         elif rows or (agent.link, "use") in self._resend.last_sent:
             self._send_if_changed(agent, "use", message)

@@ -168,6 +168,8 @@ class DiskReconciler:
             self._fence(row, targets)
         else:
             self._fencing_since.pop(row.id, None)
+        if targets or row.state is not DiskState.ONLINE:
+            state.disk_unavailable_at[row.id] = state.now
         if not row.is_served:
             if not targets:
                 self._assign_owner(row)
@@ -277,8 +279,8 @@ class DiskReconciler:
                 writer.put(RecordFormatted(disk, agent.incarnation, epoch, label, reason))
             case DiskReleased():
                 self._on_released(agent, report)
-            case DiskLost(disk=disk, reason=reason):
-                self._on_lost(agent, disk, reason)
+            case DiskLost(disk=disk, key=key, reason=reason):
+                self._on_lost(agent, disk, key[-1] if key else GENERATION_LAST, reason)
             case VolumeChecked():
                 self._checks.on_checked(report)
             case FilesRemoved():
@@ -313,20 +315,19 @@ class DiskReconciler:
         )
         self._context.writer.put(plan, urgent=True)
 
-    def _on_lost(self, agent: Agent, disk: DiskId, reason: str) -> None:
+    def _on_lost(self, agent: Agent, disk: DiskId, generation: int, reason: str) -> None:
         """Handle an agent's report that the target rejected its key: fence it, revoke the disk and
-        fail its VMs there.
+        fail its VMs there. The node's next key is granted after the fence.
         """
         row = self._context.state.cache.disks.get(disk)
         self._drop_key(agent, disk)
         if row is None:
             return
-        self._events.on_reservation_lost(row, agent, reason)
-        self._context.writer.put(fencing.MarkForFencing(disk, agent.incarnation), urgent=True)
+        self._events.on_reservation_lost(row, agent, generation, reason)
+        mark = fencing.MarkForFencing(disk, agent.incarnation, generation)
+        self._context.writer.put(mark, urgent=True)
         if row.is_served and row.owner_incarnation == agent.incarnation:
-            plan = RecordReleased(
-                disk, agent.incarnation, row.epoch, False, GENERATION_LAST, reason
-            )
+            plan = RecordReleased(disk, agent.incarnation, row.epoch, False, generation, reason)
             self._context.writer.put(plan)
         for vm in queries.users_of(self._context.state, row.volume):
             vm_row = self._context.state.cache.vms[vm]

@@ -34,9 +34,9 @@ class VolumeEvents:
         self._missing: dict[tuple[Incarnation, DiskId], float] = {}
         self._logged: set[tuple[Incarnation, str, str]] = set()
 
-    def on_reservation_lost(self, row: DiskRow, agent: Agent, reason: str) -> None:
-        """Log event 1038 (reservation lost) immediately, once per incarnation and disk."""
-        if self._is_new(agent.incarnation, "lost", row.id):
+    def on_reservation_lost(self, row: DiskRow, agent: Agent, generation: int, reason: str) -> None:
+        """Log event 1038 (reservation lost) immediately, once per key and disk."""
+        if self._is_new(agent.incarnation, f"lost {generation}", row.id):
             log_entry = entries.reservation_lost(row.name, agent.node, reason)
             self._context.writer.put(LogEvents((log_entry,)))
 

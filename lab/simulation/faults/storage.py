@@ -124,10 +124,7 @@ class SlowDisk:
 
 @dataclass(slots=True)
 class PreemptKey:
-    """Preempt the node's key on a disk, so that this incarnation can never write to it again.
-
-    Healing restarts the agent, as an operator would.
-    """
+    """Preempt the node's key on a disk. There is nothing to heal: the node registers a new key."""
 
     cluster: SimCluster
     node: NodeName
@@ -151,11 +148,7 @@ class PreemptKey:
         return True
 
     def heal(self) -> None:
-        machine = self.cluster.machines[self.node]
-        if machine.agent is not None and machine.agent.incarnation == self.incarnation:
-            machine.thaw()
-            machine.kill()
-        machine.start()
+        pass
 
     def took_effect(self) -> bool:
         return bool(self.incarnation)

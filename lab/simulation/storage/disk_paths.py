@@ -72,7 +72,7 @@ class DiskPath:
     # ---- actions of the core
 
     def use_key(self, key: RegistrationKey) -> None:
-        self.key = key
+        self.key, self.is_lost = key, False
         self._open_session()
         self._register()
 

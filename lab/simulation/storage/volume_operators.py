@@ -72,24 +72,8 @@ def volume_problems(cluster: SimCluster) -> list[str]:
     return found
 
 
-def restart_fenced_agents(cluster: SimCluster) -> None:
-    """Restart the agents that have lost a disk, as an operator would: their incarnation never
-    regains it.
-    """
-    for machine in cluster.machines.values():
-        agent = machine.agent
-        if agent is None or agent.frozen or agent.disks is None:
-            continue
-        if any(path.is_lost for path in agent.disks.paths.values()):
-            machine.kill()
-            cluster.world.after(0.2, machine.start)
-
-
 def repair_cluster(cluster: SimCluster) -> None:
-    """Restart agents that lost a disk, end redirection, start stopped and failed VMs, and resume
-    paused nodes.
-    """
-    restart_fenced_agents(cluster)
+    """End redirection, start stopped and failed VMs, and resume paused nodes."""
     for row in cluster.storage_checks.disks.values():
         if row["redirected"]:
             cluster.submit(RedirectVolume(row["volume"], False))

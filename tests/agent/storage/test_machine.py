@@ -195,7 +195,7 @@ def test_a_key_that_was_given_up_is_followed_by_the_next_one() -> None:
     assert storage.on_event(events.DiskConflicted(DISK, KEYS[0], "late")) == []
 
 
-def test_a_disk_that_is_lost_is_never_registered_with_again() -> None:
+def test_a_lost_disk_is_refused_until_the_leader_orders_the_next_key() -> None:
     storage = owner()
 
     out = storage.on_event(events.DiskConflicted(DISK, KEYS[0], "preempted"))
@@ -204,11 +204,13 @@ def test_a_disk_that_is_lost_is_never_registered_with_again() -> None:
     (lost,) = reports(out, messages.DiskLost)
     assert isinstance(lost, messages.DiskLost)
     assert lost.key == KEYS[0]
-    assert storage.on_order(use(DISK)) == []
+    assert reports(storage.on_welcome(), messages.DiskLost) == [lost]
     assert storage.on_order(messages.GrantDisk(*HEAD, DISK, 9)) == []
     (said,) = reports(storage.on_order(own(9)), messages.DiskOwned)
     assert isinstance(said, messages.DiskOwned)
     assert said.reason == "preempted"
+    assert storage.on_order(use(DISK)) == [events.UseDisk(DISK, KEYS[1])]
+    assert not storage.disks[DISK].granted
 
 
 def test_a_disk_is_formatted_under_an_epoch_of_its_own() -> None:

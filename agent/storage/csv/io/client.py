@@ -266,6 +266,8 @@ class ClientDriver:
                     raise error_from_code(*file.refusal)
                 if self.client.access in (VolumeAccess.MAINTENANCE, VolumeAccess.OFFLINE):
                     raise VolumeError(f"{path} cannot be opened: {self.client.reason}")
+                if file.lost_reason is not None:
+                    raise VolumeError(f"{path} cannot be opened: {file.lost_reason}")
                 await self._wait_for_wake()
         except BaseException:
             self.feed(client_events.FileClosed(handle))

@@ -1,7 +1,7 @@
 """The file API of a node's shared volumes: virtual disks, small files and folders.
 
 Everything runs on the disk loop. A lost or moving owner only delays a call. An operation that the
-volume refuses raises `VolumeError`, and a disk that is lost for this incarnation raises `Conflict`.
+volume refuses raises `VolumeError`, and a node whose key was preempted raises `Conflict`.
 """
 
 import asyncio

@@ -95,8 +95,10 @@ def test_a_key_that_is_gone_is_lost_for_good() -> None:
     assert found.step is Step.LOST
     assert registration.lose(found.reason)
     assert not registration.may_write(0)
-    assert not registration.use(NEXT)
+    assert not registration.use(KEY)
     assert disk.keys == {}
+    assert registration.use(NEXT)
+    assert not registration.use(KEY)
 
 
 def test_a_registration_whose_answer_was_lost_is_found() -> None:

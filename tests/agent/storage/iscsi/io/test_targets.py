@@ -189,6 +189,14 @@ async def test_a_preempted_node_writes_no_more_and_the_fencer_goes_on(
         assert set(await b.keys()) == {KEY_B}
         await b.preempt(KEY_A, abort=aborts)  # there is no such key any more: no error
 
+        next_key = RegistrationKey(KEY_A[:-1] + b"\2")
+        a.use(next_key)
+        await until(lambda: a.key == next_key, "registered again")
+        assert not a.is_usable
+        a.admit(a.registrations)
+        await a.write(0, [b"c" * 512])
+        assert await read(b, 0, 1) == b"c" * 512
+
 
 async def test_an_unregistered_node_waits_in_vain_and_writes_nothing(begun: Begun) -> None:
     async with begun(unguarded=False) as (luns,):
