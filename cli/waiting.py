@@ -57,13 +57,12 @@ async def wait_for_group(
     session: Session,
     group: str,
     state: str,
-    condition: Callable[[Data], bool] = lambda row: True,
     timeout_s: float = WAIT_TIMEOUT_S,
 ) -> Data:
-    """Wait until the group is in `state` and `condition` is true of its row. Return the row."""
+    """Wait until the group is in `state` and return its row."""
 
     def is_done(now: Data) -> bool:
-        if now["state"] == state and condition(now):
+        if now["state"] == state:
             return True
         if now["state"] == "Failed" != state:
             raise GroupFailed(
@@ -75,6 +74,44 @@ async def wait_for_group(
         return f"{group} is still {now['state']} on {now['owner']}"
 
     return await wait_for_row(session, path("groups", group), is_done, describe, timeout_s)
+
+
+def is_moved(before: Data, now: Data, node: str) -> bool:
+    """Return whether a group's move to `node` is complete. `before` is its row before the move.
+
+    Raises GroupFailed if the move has ended elsewhere, or if no node can start the group.
+    """
+    name, state, is_moving = now["name"], now["state"], now.get("moving_to") is not None
+    if state == "Failed" != before["state"]:
+        raise GroupFailed(
+            f"{name} is Failed instead of {before['state']}{reason_suffix(now)}: see hvlab events"
+        )
+    if state == "Pending":
+        return False
+    if is_moving and state != "Online" and now["reason"]:
+        raise GroupFailed(
+            f"{name} is stopped and cannot start{reason_suffix(now)}: it starts by itself once a "
+            "node can take it"
+        )
+    if now.get("moving_to", node) is None and now["owner"] != node:
+        raise GroupFailed(
+            f"{name} is {state} on {now['owner']} instead of {node}, because {node} could no "
+            "longer take it, its memory could not be saved, or another request intervened: "
+            "hvlab events says which"
+        )
+    return (
+        now["owner"] == node and not is_moving and state in (before["state"], "Online", "Offline")
+    )
+
+
+async def wait_for_move(session: Session, before: Data, node: str) -> Data:
+    """Wait until the group whose row was `before` has moved to `node`, and return its row."""
+
+    def describe(now: Data) -> str:
+        return f"{now['name']} is still {now['state']} on {now['owner']}"
+
+    url_path = path("groups", before["name"])
+    return await wait_for_row(session, url_path, lambda now: is_moved(before, now, node), describe)
 
 
 async def wait_for_row(

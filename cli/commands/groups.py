@@ -19,7 +19,7 @@ from cli.session import (
     get_runner,
 )
 from cli.settings import parse_settings
-from cli.waiting import wait_for_group
+from cli.waiting import wait_for_group, wait_for_move
 
 Name = Annotated[
     str, typer.Argument(metavar="GROUP", help="Name of the group. A VM's group has the VM's name.")
@@ -115,9 +115,7 @@ def move(
         before = await session.api.get(path("groups", name))
         row = await session.api.post(path("groups", name, "move"), {} if to is None else {"to": to})
         if not no_wait:
-            row = await wait_for_group(
-                session, name, before["state"], lambda now: bool(now["owner"] == row["node"])
-            )
+            row = await wait_for_move(session, before, row["node"])
         return report(session, row, "was moved")
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)

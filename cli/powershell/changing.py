@@ -11,7 +11,7 @@ from cli.powershell.kinds import GROUP, NODE, RESOURCE, VOLUME, Kind, row_of
 from cli.powershell.looking import CLUSTER
 from cli.powershell.values import Failure, Names, Record, items, text
 from cli.session import Data, Session
-from cli.waiting import get_during_outage
+from cli.waiting import GroupFailed, get_during_outage, is_moved
 
 WAIT = Parameter("Wait", "number")
 TO_NODE = Parameter("Node", position=2, names="node")
@@ -99,6 +99,13 @@ def is_in(*states: str) -> Callable[[Data, Data, Data], bool]:
     return lambda before, now, answer: now["state"] in states
 
 
+def has_moved(before: Data, now: Data, answer: Data) -> bool:
+    try:
+        return is_moved(before, now, answer["node"])
+    except GroupFailed as error:
+        raise Failure(str(error)) from None
+
+
 DEEDS = (
     Deed(
         name="Start-ClusterGroup",
@@ -121,9 +128,7 @@ DEEDS = (
         summary="Takes groups offline here and online elsewhere: quick migration.",
         kind=GROUP,
         verb="move",
-        done=lambda before, now, answer: bool(
-            now["owner"] == answer["node"] and now["state"] == before["state"]
-        ),
+        done=has_moved,
         body=to_node,
         parameters=(TO_NODE,),
         examples=("Move-ClusterGroup sql01 -Node node2",),

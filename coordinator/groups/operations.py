@@ -9,7 +9,7 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import processors, saving, vm_checks
 from coordinator.groups.ownership import nodes_cleaning_up
-from coordinator.groups.placement import best_node, eligible_nodes
+from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
 from coordinator.groups.stops import KINDS
 from coordinator.networks import switches
 from coordinator.requests import Declined
@@ -196,6 +196,7 @@ class Relocate(RequestPlan):
         else:
             detail = "it was not running"
             row = replace(vm, owner=node, waiting="")
+            group = replace(group, move_to=node if vm.on and not vm.failed else None)
         log_entry = entries.group_moved(vm.name, vm.owner, node, detail)
         return WriteSet(
             read_set=(VIEW,),
@@ -233,7 +234,14 @@ class Relocate(RequestPlan):
         if not group.is_possible_owner(self.node):
             message = f"Node {self.node} is not a possible owner of the resources of {vm.name}."
             return Declined(409, "not-possible-owner", message)
-        if self.node not in eligible_nodes(state, size, replace(group, settings=()), avoid):
+        if not requirements.may_run(state, self.node, vm.spec, soon=True):
+            cause = requirements.start_blocker(state, vm.spec) or (
+                f"node {self.node} cannot reach {', '.join(vm.spec.volumes)}, where it has files"
+            )
+            message = f"Group {vm.name} cannot move now: {cause}. See hvlab csv list."
+            return Declined(409, "volume-offline", message)
+        rules = without_anti_affinity(group)
+        if self.node not in eligible_nodes(state, size, rules, avoid, soon=True):
             return vm_checks.insufficient_memory(state, self.node, size)
         return self.node
 

@@ -11,7 +11,13 @@ from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import processors
-from coordinator.groups.placement import best_node, eligible_nodes
+from coordinator.groups.placement import (
+    accepts_groups,
+    best_node,
+    eligible_nodes,
+    free_bytes,
+    without_anti_affinity,
+)
 from coordinator.networks import switches
 from coordinator.storage.vm import moves, requirements
 from coordinator.store.group_rows import GroupRow, group_key
@@ -115,26 +121,55 @@ def nodes_cleaning_up(state: CoreState, vm: VmName) -> set[NodeName]:
     }
 
 
-def choose_node(state: CoreState, vm: VmRow, stays: bool = False) -> NodeName | None:
+def choose_node(
+    state: CoreState, vm: VmRow, stays: bool = False, soon: bool = False
+) -> NodeName | None:
     """Choose a node to start the VM on, excluding nodes that are still cleaning it up.
 
     The target of a move comes first. With `stays`, the last owner is next, unless the group has
-    preferred owners.
+    preferred owners. With `soon`, the node may still be reconnecting to the VM's volumes.
     """
     group, cleaning = state.cache.group(vm.name), nodes_cleaning_up(state, vm.name)
     size = vm.spec.memory_bytes
     if group.move_to is not None or (stays and not group.preferred):
         wanted = group.move_to or vm.owner
-        if wanted in eligible_nodes(state, size, group, cleaning, vm.owner):
+        rules = group if group.move_to is None else without_anti_affinity(group)
+        if wanted in eligible_nodes(state, size, rules, cleaning, vm.owner, soon):
             return wanted
-    return best_node(state, size, cleaning, vm.owner, group)
+    return best_node(state, size, cleaning, vm.owner, group, soon)
+
+
+def awaits_best_node(state: CoreState, vm: VmRow, stays: bool) -> bool:
+    """Return whether the node that the rules choose is still reconnecting to the VM's volumes.
+
+    Placing the VM now would give it to whichever node reconnected first.
+    """
+    if not any(requirements.is_reconnecting(state, node, vm.spec) for node in state.cache.nodes):
+        return False
+    node = choose_node(state, vm, stays, soon=True)
+    return node is not None and not requirements.has_access(state, node, vm.spec)
+
+
+def _move_obstacle(state: CoreState, vm: VmRow, node: NodeName) -> str:
+    """Explain why `node`, the target of the VM's move, cannot take it."""
+    if node not in state.cache.nodes or not accepts_groups(state, node):
+        return "that node is not Up"
+    if not requirements.has_access(state, node, vm.spec):
+        return "that node cannot reach the VM's volumes"
+    if free_bytes(state, node) < vm.spec.memory_bytes:
+        return f"that node does not have {format_size(vm.spec.memory_bytes)} of memory free"
+    return "that node is no longer eligible to run the VM"
 
 
 def placement_reason(state: CoreState, vm: VmRow, node: NodeName, stays: bool = False) -> str:
-    """Explain in one sentence, for the event log, why `choose_node` returned `node`."""
+    """Explain, for the event log, why `choose_node` returned `node`."""
     group = state.cache.group(vm.name)
     if node == group.move_to:
         return "This node is the target of its move."
+    if group.move_to is not None:
+        return (
+            f"Its move to node {group.move_to} failed: {_move_obstacle(state, vm, group.move_to)}."
+        )
     if node in group.preferred:
         return "This node is a preferred owner."
     if stays and node == vm.owner:
@@ -181,6 +216,8 @@ class PlaceVm(InternalPlan):
             return None
         reason = preferred_owner_wait(core_state, vm)
         stays = is_cold_start(core_state)
+        if not reason and awaits_best_node(core_state, vm, stays):
+            return None
         node = None if reason else choose_node(core_state, vm, stays)
         if node is None:
             reason = reason or unplaced_reason(core_state, vm)
@@ -235,6 +272,8 @@ class FailOver(InternalPlan):
             # The next reconciliation places it, possibly after waiting for a preferred owner.
             waiting_group = replace(group, waits_until=_cold_start_deadline(state))
             return vm, group_puts(state, waiting_group), []
+        if awaits_best_node(state, vm, cold):
+            return vm, [], []
         node = choose_node(state, vm, stays=cold)
         if node is None:
             reason = unplaced_reason(state, vm)

@@ -1,6 +1,7 @@
 """VM placement: filter the nodes, then pick the one with the fewest groups, as 2008 R2 does."""
 
 from collections.abc import Set
+from dataclasses import replace
 
 from coordinator.groups import processors
 from coordinator.storage.vm import requirements
@@ -82,12 +83,14 @@ def eligible_nodes(
     group: GroupRow = NO_GROUP,
     avoid: Set[NodeName] = frozenset(),
     already_on: NodeName | None = None,
+    soon: bool = False,
 ) -> list[NodeName]:
     """Return the possible owners that accept groups and have enough memory, in node list order.
 
     A VM with files on shared volumes needs a node that reaches them, and cannot be placed while
     fencing is pending. A VM that is not highly available can run only on its current node. On
-    `already_on`, the VM's own memory counts as free.
+    `already_on`, the VM's own memory counts as free. With `soon`, nodes that are reconnecting to
+    its volumes are included.
 
     AntiAffinityClassNames is a soft constraint, ignored if no node satisfies it.
     """
@@ -98,7 +101,7 @@ def eligible_nodes(
     for node in node_list(state, group):
         if node in avoid or not group.is_possible_owner(node) or stays_on not in (None, node):
             continue
-        if vm is not None and not requirements.may_run(state, node, vm.spec):
+        if vm is not None and not requirements.may_run(state, node, vm.spec, soon):
             continue
         if vm is not None and not processors.fits(state, node, vm):
             continue
@@ -118,6 +121,12 @@ def eligible_nodes(
     return conflict_free or found
 
 
+def without_anti_affinity(group: GroupRow) -> GroupRow:
+    """Return `group` as an explicit move sees it: anti-affinity guides only automatic placement."""
+    kept = tuple(pair for pair in group.settings if pair[0] != "AntiAffinityClassNames")
+    return replace(group, settings=kept)
+
+
 def _has_affinity_conflict(
     state: CoreState, node: NodeName, group: VmName, classes: tuple[str, ...]
 ) -> bool:
@@ -132,12 +141,13 @@ def best_node(
     avoid: Set[NodeName] = frozenset(),
     already_on: NodeName | None = None,
     group: GroupRow = NO_GROUP,
+    soon: bool = False,
 ) -> NodeName | None:
     """Return the first eligible preferred owner, else the eligible node with the fewest groups.
 
     Ties are broken by node list order.
     """
-    found = eligible_nodes(state, memory_bytes, group, avoid, already_on)
+    found = eligible_nodes(state, memory_bytes, group, avoid, already_on, soon)
     preferred = set(group.preferred)
     for node in found:
         if node in preferred:

@@ -78,9 +78,12 @@ class RecordStopped(InternalPlan):
         log_entries = [entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
         cleaning, size = nodes_cleaning_up(state, vm.name), vm.spec.memory_bytes
         other = next_node(state, size, group, vm.owner, cleaning)
-        verdict = decide_remedy(
-            group, self.part, other is not None, len(state.cache.nodes), state.wall
+        # No node is eligible while a volume recovers, which must not leave the group failed.
+        rows = requirements.rows_for(state, vm.spec)
+        has_other = other is not None or any(
+            row is not None and requirements.is_recovering(state, row) for row in rows
         )
+        verdict = decide_remedy(group, self.part, has_other, len(state.cache.nodes), state.wall)
         match verdict.remedy:
             case Remedy.STAY_FAILED:
                 log_entries.append(entries.group_failed(vm.name, vm.owner, verdict.why))
@@ -89,6 +92,8 @@ class RecordStopped(InternalPlan):
                     group_puts(state, verdict.group),
                     log_entries,
                 )
+            case Remedy.FAIL_OVER if other is None:
+                return vm, group_puts(state, verdict.group), log_entries  # placed once it recovers
             case Remedy.FAIL_OVER:
                 assert other is not None
                 log_entries.append(entries.group_failing_over(vm.name, vm.owner, other))

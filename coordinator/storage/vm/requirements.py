@@ -1,5 +1,7 @@
 """Storage preconditions for starting, placing and migrating a VM."""
 
+import math
+
 from coordinator.networks import switches
 from coordinator.preconditions import check_no_storage_move, check_vm_idle, source_unreachable
 from coordinator.requests import Declined
@@ -12,6 +14,9 @@ from protocol.disks import VolumeAccess
 from protocol.names import NodeName, VmSpec
 
 USABLE = (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
+
+RECONNECT_WAIT_S = 5.0
+"""How long placement waits for a node to reconnect to a volume that has just come online."""
 
 
 def pinned_node(state: CoreState, vm: VmRow) -> NodeName | None:
@@ -80,26 +85,51 @@ def has_access(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
 
     For a dedicated disk it is enough that the node could own it.
     """
+    return all(_has_disk_access(state, node, row) for row in rows_for(state, spec))
+
+
+def _has_disk_access(state: CoreState, node: NodeName, row: DiskRow | None) -> bool:
+    if row is not None and group_disks.is_dedicated(row):
+        return any(candidate == node for _, _, candidate in queries.candidates(state, row))
     agent = state.agents.by_node(node)
-    for row in rows_for(state, spec):
-        if row is not None and group_disks.is_dedicated(row):
-            if not any(candidate == node for _, _, candidate in queries.candidates(state, row)):
-                return False
-            continue
-        access = None if row is None else queries.volume_status_of(agent, row.id)
-        if row is None or agent is None or access is None or access.epoch != row.epoch:
-            return False
-        if access.access is VolumeAccess.DIRECT and not queries.has_direct_access(agent, row):
-            return False
-        if access.access not in USABLE or access.is_read_only:
-            return False
-    return True
+    access = None if row is None else queries.volume_status_of(agent, row.id)
+    if row is None or agent is None or access is None or access.epoch != row.epoch:
+        return False
+    if access.access is VolumeAccess.DIRECT and not queries.has_direct_access(agent, row):
+        return False
+    return access.access in USABLE and not access.is_read_only
 
 
-def may_run(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
-    """Return whether storage and the virtual switch allow the VM to start on `node` now."""
+def is_reconnecting(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
+    """Return whether `node` lacks access only to volumes that have just come online.
+
+    Nodes reconnect to a new owner in no particular order, so it may have access in a moment.
+    """
+    agent = state.agents.by_node(node)
+    missing = [row for row in rows_for(state, spec) if not _has_disk_access(state, node, row)]
+    return bool(missing) and all(
+        row is not None
+        and is_recovering(state, row)
+        and queries.volume_status_of(agent, row.id) is not None
+        for row in missing
+    )
+
+
+def is_recovering(state: CoreState, row: DiskRow) -> bool:
+    """Return whether a shared volume awaits a fence or an owner, or did so a moment ago."""
+    unavailable_at = state.disk_unavailable_at.get(row.id, -math.inf)
+    return queries.is_csv(row) and state.now < unavailable_at + RECONNECT_WAIT_S
+
+
+def may_run(state: CoreState, node: NodeName, spec: VmSpec, soon: bool = False) -> bool:
+    """Return whether storage and the virtual switch allow the VM to start on `node` now.
+
+    With `soon`, a node that is reconnecting to the VM's volumes counts too.
+    """
     if not switches.has_switch(state, node, spec):
         return False
+    if soon and is_reconnecting(state, node, spec):
+        return may_start(state, spec)
     return not spec.volumes or (may_start(state, spec) and has_access(state, node, spec))
 
 

@@ -1,0 +1,39 @@
+"""A move that cannot reach its target ends with an error, in the CLI and in the shell."""
+
+import pytest
+
+from cli.errors import EXIT_FAILED, EXIT_OK
+from tests.cli.calling import call
+from tests.cli.commands.test_groups import group
+
+MOVING = group(state="Pending", moving_to="node2")
+MOVE = ("group", "move", "sql01", "--to", "node2")
+
+
+@pytest.mark.parametrize(
+    "words", [MOVE, ("shell", "-Command", "Move-ClusterGroup sql01 -Node node2")]
+)
+@pytest.mark.parametrize(
+    ("after", "expected"),
+    [
+        (group(owner="node3", moving_to=None), "node3"),
+        (group(state="Offline", moving_to="node2", reason="no-memory"), "no-memory"),
+    ],
+)
+def test_move_that_misses_its_target_fails(api, words, after, expected):
+    api.say("GET /groups", (200, [group()]))
+    before = [(200, group())] if words == MOVE else []  # the shell takes it from the list
+    api.say("GET /groups/sql01", *before, (200, MOVING), (200, after))
+    api.say("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
+
+    said = call(api.url, *words)
+
+    assert said.code == EXIT_FAILED
+    assert expected in said.err
+
+
+def test_move_of_a_starting_group_ends_when_it_is_online(api):
+    api.say("GET /groups/sql01", (200, group(state="Pending")), (200, group(owner="node2")))
+    api.say("POST /groups/sql01/move", (202, {**MOVING, "node": "node2"}))
+
+    assert call(api.url, *MOVE).code == EXIT_OK
