@@ -1,0 +1,71 @@
+"""How names are compared, looked up and logged, and what a VM may be called.
+
+As on Windows, a name keeps the spelling that it was given and is compared without case.
+"""
+
+import functools
+import unicodedata
+from collections.abc import Iterable
+from typing import TypeVar
+
+N = TypeVar("N", bound=str)
+
+VM_NAME_CHARS_MAX = 64
+VM_NAME_BYTES_MAX = 192
+"""In UTF-8. Leaves room for the affixes of file names, store keys and memfd names."""
+
+VM_NAME_HINT = (
+    f"use 1 to {VM_NAME_CHARS_MAX} letters, digits, spaces, hyphens, underscores and dots (at "
+    f"most {VM_NAME_BYTES_MAX} bytes), starting and ending with a letter or digit"
+)
+
+
+@functools.lru_cache(maxsize=2**16)
+def name_key(name: str) -> str:
+    """Return what all spellings of a name have in common, whatever their case and Unicode form.
+
+    Volumes compare file names in upper case, which also merges letters that case folding keeps
+    apart, such as i and the dotless i. Starting with `upper` ensures that two names with one
+    folder have one key.
+    """
+    return unicodedata.normalize("NFD", name.upper()).casefold()
+
+
+def same_name(one: str, other: str) -> bool:
+    return name_key(one) == name_key(other)
+
+
+def spellings(name: str, known: Iterable[N]) -> list[N]:
+    """Return the names in `known` that equal `name` apart from case and Unicode form."""
+    key = name_key(name)
+    return [one for one in known if name_key(one) == key]
+
+
+def resolve(name: str, known: Iterable[str]) -> str:
+    """Return `name` as it is spelled in `known`.
+
+    It is returned unchanged if it is unknown, or if `known` has several spellings, as a store of
+    0.1.0 may. Each of those can then be addressed by its exact name only.
+    """
+    found = set(spellings(name, known))
+    return found.pop() if len(found) == 1 else name
+
+
+def is_vm_name(name: str) -> bool:
+    """Return whether `name` is valid for a VM, and thus safe as a file name and in a URL."""
+    # Combining marks count as part of the letter before them.
+    bare = "".join(char for char in name if not unicodedata.category(char).startswith("M"))
+    return (
+        name[:1].isalnum()
+        and bare[-1:].isalnum()
+        and all(char.isalnum() or char in " _.-" for char in bare)
+        and len(name) <= VM_NAME_CHARS_MAX
+        and len(name.encode()) <= VM_NAME_BYTES_MAX
+    )
+
+
+def escape_controls(text: str) -> str:
+    """Replace line breaks and other unprintable characters by escapes, for one line of a log."""
+    if text.isprintable():
+        return text
+    return "".join(char if char.isprintable() else repr(char)[1:-1] for char in text)

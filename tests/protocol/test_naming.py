@@ -1,0 +1,43 @@
+"""Comparison, lookup, validity and escaping of names."""
+
+import sys
+
+import pytest
+
+from agent.storage.csvfs.paths import fold_case
+from protocol.naming import escape_controls, is_vm_name, name_key, resolve, same_name
+
+
+def test_names_compare_without_case_and_unicode_form():
+    assert same_name("Caf\u00e9 01", "CAFE\u0301 01")
+    assert not same_name("Caf\u00e9", "Cafe")
+
+
+def test_names_that_share_a_folder_on_a_volume_are_the_same_name():
+    cased = [char for char in map(chr, range(sys.maxunicode + 1)) if char.upper() != char]
+    assert [char for char in cased if name_key(char) != name_key(fold_case(char))] == []
+
+
+def test_lookup_returns_the_stored_spelling_and_never_guesses_within_a_pair():
+    assert resolve("NODE1", ["node1", "node2"]) == "node1"
+    assert resolve("node9", ["node1"]) == "node9"
+    pair = ["sql01", "SQL01"]
+    assert [resolve(name, pair) for name in (*pair, "Sql01")] == [*pair, "Sql01"]
+
+
+@pytest.mark.parametrize("name", ["SQL Server 01", "Büro", "Cafe\u0301", "हिन्दी", "数" * 64])
+def test_valid_vm_names(name):
+    assert is_vm_name(name)
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["", " a", "a ", "a.", "a/b", "a\\b", "a\nb", "a\u202eb", "a\ud800b", "\u0301a", "𠀀" * 64],
+    ids=ascii,
+)
+def test_invalid_vm_names(name):
+    assert not is_vm_name(name)
+
+
+def test_escaping_leaves_one_line_and_keeps_accents():
+    assert escape_controls("é\n\r\x1b[2J\u2028") == "é\\n\\r\\x1b[2J\\u2028"
