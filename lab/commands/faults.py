@@ -9,6 +9,7 @@ from cli.session import Json, examples
 from lab.commands.labs import LabName, enter_lab, print_json
 from lab.home import LabRecord
 from lab.process.procfs import Process
+from protocol.naming import resolve, same_name
 from protocol.units import plural
 
 Target = Annotated[
@@ -77,6 +78,14 @@ PROCESS_RESULTS = {
 LINK_RESULTS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
 
 
+def _as_in_lab(record: LabRecord, name: str) -> str:
+    """Return the lab's spelling of a process or network, which share one namespace."""
+    programs = [one.name for one in record.nodes]
+    programs += [one.name for one in record.coordinators] + [one.name for one in record.stores]
+    networks = [network for node in record.nodes for network in node.addresses]
+    return resolve(name, ("coordinator", "san", *programs, *networks))
+
+
 def process_fault(
     word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False
 ) -> None:
@@ -85,7 +94,7 @@ def process_fault(
     from lab.faults.process_ops import resolve_name
 
     async def hit() -> tuple[str, tuple[Process, ...]]:
-        one = await resolve_name(record, target)
+        one = await resolve_name(record, _as_in_lab(record, target))
         return one, await operations_for(record)[word](record, one, agent_only)
 
     target, processes = run(hit())
@@ -158,9 +167,9 @@ def cut_command(
 
     Cutting a host's links needs the netns fabric, or loopback with hvlab up --relay.
     """
-    if target == "san":
+    if same_name(target, "san"):
         reject_link_options("cut", peer, kind, port)
-        san_path_fault(target, "cut", node, network, name, as_json)
+        san_path_fault("san", "cut", node, network, name, as_json)
     else:
         reject_path_options(node)
         link_fault("cut", target, network, peer, way, kind, port, 1.0, name, as_json)
@@ -236,9 +245,9 @@ def heal_command(
     as_json: Json = False,
 ) -> None:
     """Remove the link and SAN path faults that match the options."""
-    if target == "san":
+    if same_name(target, "san"):
         reject_link_options("heal", peer, kind, port)
-        san_path_fault(target, "heal", node, network, name, as_json)
+        san_path_fault("san", "heal", node, network, name, as_json)
     else:
         reject_path_options(node)
         link_fault("heal", target, network, peer, way, kind, port, 1.0, name, as_json)
@@ -278,6 +287,8 @@ def link_fault(
     from lab.wires import faults as network_faults
 
     record = enter_lab(name)
+    target = _as_in_lab(record, target)
+    network, peer = network and _as_in_lab(record, network), peer and _as_in_lab(record, peer)
     requested = network_faults.build_cuts(
         record, target, network=network, peer=peer, way=way, kind=kind, port=port, share=share
     )
@@ -322,7 +333,7 @@ def slow_command(
 ) -> None:
     """Limit or delay a host's links until healed, or delay every command to the SAN."""
     slower = _parse_slowdown(rate, delay)
-    if target == "san":
+    if same_name(target, "san"):
         reject_link_options("slow", peer, kind, port)
         if delay is None or rate or network:
             raise typer.BadParameter(
@@ -370,6 +381,7 @@ def san_path_fault(
     from lab.faults import san_admin
 
     record = _lab_with_san(target, name)
+    node, network = node and _as_in_lab(record, node), network and _as_in_lab(record, network)
     sources = san_admin.source_addresses(record, node, network)
     closed = 0
     if word == "cut":

@@ -8,6 +8,7 @@ from typing import Any
 
 from cli.errors import Inconclusive, RequestRefused
 from cli.io.client import Client
+from cli.paths import path
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
@@ -195,7 +196,7 @@ async def create_vms(api: Client, topology: Topology, note: Note) -> None:
 
 async def until_online(api: Client, vm: str, within_s: float = ONLINE_TIMEOUT_S) -> None:
     async for _ in Poll(within_s, POLL_INTERVAL_S):
-        state = (await api.get(f"/vms/{vm}"))["state"]
+        state = (await api.get(path("vms", vm)))["state"]
         if state == "Online":
             return
         if state == "Failed":

@@ -10,6 +10,7 @@ from lab.topology.parts import COORDINATORS_MAX, WITNESS_KINDS, check_property
 from lab.topology.san import check_san
 from lab.topology.wires import check_paths, check_switches, check_wires
 from protocol.names import PAGE_BYTES
+from protocol.naming import name_key
 from protocol.units import exact_size, plural
 
 if TYPE_CHECKING:
@@ -94,14 +95,15 @@ def _check_names(topology: "Topology") -> Iterator[Problem]:
         ("vms", topology.vms),
     ):
         for name in group:
-            if name in RESERVED:
+            folded = name_key(name)
+            if folded in RESERVED:
                 yield (key, name), f"{name!r} is a reserved name: choose another"
-            elif name in owners:
+            elif folded in owners:
                 yield (
                     (key, name),
-                    f"{name!r} is already the name of one of the {owners[name]}: choose another",
+                    f"{name!r} is already the name of one of the {owners[folded]}: choose another",
                 )
-            owners[name] = key
+            owners[folded] = key
 
 
 def _check_nics(topology: "Topology") -> Iterator[Problem]:

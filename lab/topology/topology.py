@@ -30,14 +30,17 @@ from lab.topology.networks import (
     Wire,
 )
 from lab.topology.parts import Coordinator, CountOrMapping, Part, Quorum, WitnessPart
+from lab.topology.references import resolve_references
 from lab.topology.san import Chap, Lun, San, networks_of_san
 from lab.topology.values import (
     ClockRate,
+    LabName,
     Memory,
     Name,
     ProcessorName,
     Seconds,
     SwitchName,
+    VmName,
     check_name,
 )
 from protocol import names
@@ -143,7 +146,7 @@ class Topology(Part):
     Create it with `parse_topology`, which also runs the cross-field checks.
     """
 
-    name: Name = Field(description="Name of the lab and its cluster.")
+    name: LabName = Field(description="Name of the lab and its cluster.")
     timing: Timing = Timing()
     networks: Mapping[Name, Network]
     nodes: Mapping[Name, NodeEntry]
@@ -178,7 +181,7 @@ class Topology(Part):
     san: San | None = Field(
         default=None, description="Shared disks, served by a real iSCSI target."
     )
-    vms: Mapping[Name, Vm] = Field(default_factory=dict)
+    vms: Mapping[VmName, Vm] = Field(default_factory=dict)
     policies: tuple[str, ...] = Field(
         default=(), description="Python files with migration policies, relative to this file."
     )
@@ -274,6 +277,7 @@ def parse_topology(text: str, source: str = "topology") -> Topology:
         raise document.error(
             (), "a topology must be a mapping with the keys name, networks and nodes"
         )
+    resolve_references(document.data)
     try:
         topology = Topology.model_validate(document.data)
     except pydantic.ValidationError as exc:

@@ -8,6 +8,7 @@ from pydantic import AfterValidator, BeforeValidator, PlainSerializer, WithJsonS
 from lab.faults.clock_control import CLOCK_RATES
 from lab.topology.marked_yaml import did_you_mean
 from protocol import names
+from protocol.naming import VM_NAME_HINT, is_vm_name
 from protocol.processors import PROCESSORS
 from protocol.units import RATE_UNITS, exact_bit_rate, exact_seconds, parse_size
 
@@ -17,11 +18,26 @@ SWITCH_CHARS_MAX = 64
 
 
 def check_name(name: str) -> str:
-    """Return `name` if it is valid for a lab, node, network or VM. Otherwise raise ValueError."""
+    """Return `name` if it is valid for a lab or in a scenario. Otherwise raise ValueError."""
     if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name):
         raise ValueError(
             f"invalid name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
         )
+    return name
+
+
+def _host_name(name: str) -> str:
+    """Check the name of a node, coordinator, network or site. These become host and NIC names."""
+    if not re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9-]{0,30}[A-Za-z0-9])?", name):
+        raise ValueError(
+            f"invalid name {name!r}: use 1 to 32 of a-z, A-Z, 0-9 and -, with no - at either end"
+        )
+    return name
+
+
+def _vm_name(name: str) -> str:
+    if not is_vm_name(name):
+        raise ValueError(f"invalid name {name!r}: {VM_NAME_HINT}")
     return name
 
 
@@ -156,7 +172,9 @@ _SHARE_SCHEMA = {
 _PROCESSOR_SCHEMA = {"enum": list(PROCESSORS)}
 _SWITCH_SCHEMA = {"type": "string", "minLength": 1, "maxLength": SWITCH_CHARS_MAX}
 
-Name = Annotated[str, AfterValidator(check_name)]
+LabName = Annotated[str, AfterValidator(check_name)]
+Name = Annotated[str, AfterValidator(_host_name)]
+VmName = Annotated[str, AfterValidator(_vm_name)]
 Memory = Annotated[
     int, BeforeValidator(_size), AfterValidator(_memory), WithJsonSchema(_SIZE_SCHEMA)
 ]

@@ -1,0 +1,50 @@
+"""Gives each reference in a topology the spelling of the name that it refers to.
+
+This runs on the plain YAML data, so it leaves whatever has the wrong type to the validation.
+"""
+
+from collections.abc import Collection
+from typing import Any
+
+from protocol.naming import resolve
+
+
+def resolve_references(data: dict[str, Any]) -> None:
+    """Respell the references to networks, sites, nodes, switches and LUNs in place."""
+    networks, sites, nodes = (_mapping(data.get(key)) for key in ("networks", "sites", "nodes"))
+    san, coordinators = _mapping(data.get("san")), _mapping(data.get("coordinators"))
+    switches: list[str] = []
+    for node in map(_mapping, nodes.values()):
+        _respell(node, "switches", switches)
+        switches += [name for name in _list(node.get("switches")) if isinstance(name, str)]
+    for host in map(
+        _mapping, (*nodes.values(), *coordinators.values(), data.get("coordinator"), san)
+    ):
+        _respell(host, "networks", networks)
+        _respell(host, "site", sites)
+    for vm in map(_mapping, _mapping(data.get("vms")).values()):
+        _respell(vm, "node", nodes)
+        _respell(vm, "switch", switches)
+    luns = [str(_mapping(lun).get("name")) for lun in _list(san.get("luns"))]
+    _respell(_mapping(_mapping(data.get("quorum")).get("witness")), "disk", luns)
+
+
+def _respell(part: dict[str, Any], key: str, known: Collection[str]) -> None:
+    """Respell `part[key]`, which is a name, a list of names or a mapping by name."""
+    match part.get(key):
+        case str(name):
+            part[key] = resolve(name, known)
+        case list(names):
+            part[key] = [resolve(one, known) if isinstance(one, str) else one for one in names]
+        case dict(entries):
+            respelled = {resolve(name, known): entry for name, entry in entries.items()}
+            if len(respelled) == len(entries):  # else validation reports the extra spelling
+                part[key] = respelled
+
+
+def _mapping(value: object) -> dict[str, Any]:
+    return value if isinstance(value, dict) else {}
+
+
+def _list(value: object) -> list[Any]:
+    return value if isinstance(value, list) else []

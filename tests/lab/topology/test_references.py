@@ -1,0 +1,39 @@
+"""Names in a topology keep their case and compare without it."""
+
+import pytest
+
+from lab.errors import TopologyError
+from lab.topology.topology import dump_topology, parse_topology
+
+TEXT = """\
+name: office
+networks: {Lan: {subnet: 10.0.0.0/24}}
+nodes:
+  HV1: {networks: [LAN], switches: [External]}
+  HV2: {networks: {lan: {}}, switches: [EXTERNAL]}
+vms:
+  Büro Server 01: {memory: 1MiB, node: hv2, switch: external}
+"""
+
+
+def test_references_take_the_spelling_of_the_definition():
+    topology = parse_topology(TEXT)
+
+    vm = topology.vms["Büro Server 01"]
+    assert (vm.node, vm.switch) == ("HV2", "External")
+    assert topology.networks_of("HV1") == topology.networks_of("HV2") == ("Lan",)
+    assert parse_topology(dump_topology(topology)) == topology
+
+
+@pytest.mark.parametrize(
+    ("name", "problem"),
+    [
+        ("BÜRO server 01", "already the name of one of the vms"),
+        ("hv1", "already the name of one of the nodes"),
+        ("SAN", "reserved"),
+        ('"a\\nb"', "invalid name"),
+    ],
+)
+def test_a_second_spelling_or_a_control_character_is_refused(name, problem):
+    with pytest.raises(TopologyError, match=problem):
+        parse_topology(f"{TEXT}  {name}: {{memory: 1MiB}}\n")
