@@ -21,6 +21,7 @@ from coordinator.store.io.etcd import check_prefix
 from coordinator.store.io.etcd_gateway import check_endpoint
 from protocol.errors import ClusterError
 from protocol.names import NetworkName, Timing
+from protocol.naming import escape_controls
 
 LEVELS = ("debug", "info", "warning", "error")
 ROLES = (0, 1, 3)
@@ -222,6 +223,7 @@ def _log_to_stderr(level: str, log_format: str) -> None:
             structlog.processors.TimeStamper(fmt="iso"),
             structlog.processors.format_exc_info,
             render,
+            lambda _logger, _method, line: escape_controls(str(line)),
         ],
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, level.upper())),
         logger_factory=structlog.WriteLoggerFactory(sys.stderr),

@@ -39,7 +39,7 @@ class Logger:
 def format_line(level: str, event: str, fields: dict[str, Any]) -> str:
     """Format an event as a single line, with its fields sorted by name."""
     pairs = " ".join(f"{name}={_quote(value)}" for name, value in sorted(fields.items()))
-    return f"[{level:9}] {_quote(event) if chr(10) in event else event:30} {pairs}".rstrip()
+    return f"[{level:9}] {event if event.isprintable() else _quote(event):30} {pairs}".rstrip()
 
 
 def _quote(value: object) -> str:

@@ -10,6 +10,7 @@ from cli.render import forecasts
 from cli.render.progress import MigrationProgress
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import get_during_outage
+from protocol.naming import resolve
 from protocol.units import plural
 
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
@@ -47,6 +48,7 @@ async def drain_node(session: Session, node: str) -> int:
     if forecast is not None and forecast["vms"] and not session.options.as_json:
         session.stderr.print(*forecasts.drain(forecast), sep="\n")
     before: list[Data] = await session.api.get("/vms")
+    node = resolve(node, (vm["node"] for vm in before if vm.get("node")))
     initial = vms_on(before, node)
     known = {row["attempt"] for row in await session.api.get("/attempts")}
     await session.api.post(path("nodes", node, "pause"), {"drain": True})

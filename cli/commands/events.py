@@ -11,6 +11,7 @@ from cli.errors import EXIT_OK, UsageError
 from cli.render import tables
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 from cli.times import format_clock, parse_time
+from protocol.naming import same_name
 
 PAGE_EVENTS = 500
 LEVELS = ("info", "warning", "error", "critical")
@@ -45,9 +46,9 @@ class Filter:
             (self.since is None or row["at"] >= self.since)
             and (self.until is None or row["at"] <= self.until)
             and (self.level is None or _severity(row["level"]) >= _severity(self.level))
-            and self.node in (None, row.get("node"))
+            and (self.node is None or same_name(self.node, row.get("node") or ""))
             and (not self.ids or row["id"] in self.ids)
-            and self.group in (None, row.get("group"))
+            and (self.group is None or same_name(self.group, row.get("group") or ""))
         )
 
 

@@ -14,6 +14,7 @@ from cli.powershell.looking import CLUSTER
 from cli.powershell.operators import like
 from cli.powershell.values import Failure, Names, Record, text
 from cli.session import Data
+from protocol.naming import escape_controls
 
 LEVELS = {"info": "INFO ", "warning": "WARN ", "error": "ERR  ", "critical": "ERR  "}
 TOLD = {"Warning": "some warnings", "Failed": "failures", "Canceled": "that it was canceled"}
@@ -110,7 +111,8 @@ def _line(event: Data) -> str:
     part = "RCM" if event["group"] else "NODE" if event["node"] else "CORE"
     who = f"{event['term']:08x}.{event['index']:08x}"
     moment = f"{at:%Y/%m/%d-%H:%M:%S}.{at.microsecond // 1000:03}"
-    return f"{who}::{moment} {LEVELS[event['level']]} [{part}] {event['id']}: {event['text']}\n"
+    message = escape_controls(event["text"])  # 0.1.0 stored it unescaped
+    return f"{who}::{moment} {LEVELS[event['level']]} [{part}] {event['id']}: {message}\n"
 
 
 CMDLETS = (

@@ -9,6 +9,7 @@ from cli.paths import path
 from cli.powershell.operators import number
 from cli.powershell.values import Failure, Names, Record, is_true, items, plain, text
 from cli.session import Api, Data
+from protocol.naming import resolve
 
 Fields = dict[str, Any]
 
@@ -173,10 +174,11 @@ KINDS = (NODE, GROUP, RESOURCE, NETWORK, VOLUME, DISK)
 
 async def row_of(api: Api, kind: Kind, name: str) -> Data:
     """The row of that name, whatever its capitals; if there is none the API says so."""
-    wanted = name.casefold()
     rows: list[Data] = await api.get(path(kind.where))
-    for row in rows:
-        if wanted in (row["name"].casefold(), text(kind.fields(row)["Name"]).casefold()):
+    named = [(row, (row["name"], text(kind.fields(row)["Name"]))) for row in rows]
+    wanted = resolve(name, (one for _, names in named for one in names))
+    for row, names in named:
+        if wanted in names:
             return row
     found: Data = await api.get(path(kind.where, name))
     return found

@@ -23,6 +23,7 @@ from cli.powershell.kinds import (
 from cli.powershell.operators import like
 from cli.powershell.values import Failure, Names, Record, text
 from cli.session import Api, Data, Session
+from protocol.naming import resolve
 
 CLUSTER = Parameter("Cluster", names="cluster")
 
@@ -69,7 +70,15 @@ async def get(call: Call, kind: Kind, received: list[Any]) -> None:
             rows = [row for row in rows if row[kind.within[item.kind]] == holder]
 
     async def tell(name: str) -> None:
-        fitting = [row for row in rows if like(text(kind.fields(row)["Name"]), name)]
+        # An exact name selects one object, even if another differs from it only in case.
+        shown = [text(kind.fields(row)["Name"]) for row in rows]
+        exact = resolve(name, shown)
+        is_known = exact in shown
+        fitting = [
+            row
+            for row, one in zip(rows, shown, strict=True)
+            if (one == exact if is_known else like(one, name))
+        ]
         if not fitting and not ("*" in name or "?" in name):
             fitting = [await row_of(api, kind, name)]
             if holder:

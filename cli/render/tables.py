@@ -9,6 +9,7 @@ import rich.table
 
 from cli.session import Renderables
 from protocol.names import PAGE_BYTES
+from protocol.naming import escape_controls
 from protocol.units import (
     MB,
     MIB,
@@ -272,7 +273,7 @@ def prediction_lines(row: Row) -> list[str]:
 def event(row: Row) -> str:
     """Format one line of the event log."""
     subject = " ".join(str(row[key]) for key in ("node", "group") if row.get(key))
-    return (
+    return escape_controls(
         f"{row.get('clock', row['at'])}  {row['id']:>5} {row['level']:<8} {subject:<16} "
         f"{row['text']}"
     )

@@ -18,6 +18,7 @@ from protocol.names import (
     VolumeName,
     VoteConfig,
 )
+from protocol.naming import escape_controls
 from protocol.units import exact_size, format_size, plural
 
 
@@ -43,7 +44,7 @@ class LogEntry:
             "level": self.level,
             "node": self.node,
             "group": self.vm,
-            "text": self.text,
+            "text": escape_controls(self.text),
             "term": term,
             "epoch": self.epoch,
             "incarnation": self.incarnation,

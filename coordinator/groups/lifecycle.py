@@ -18,7 +18,7 @@ from coordinator.groups.placement import free_bytes
 from coordinator.groups.restarting import reset_failures
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import CreateVm, Declined
-from coordinator.storage.vm import delete_cleanup, files, requirements
+from coordinator.storage.vm import delete_cleanup, files, namesakes, requirements
 from coordinator.storage.volumes.placement import assign_volume
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
@@ -26,7 +26,7 @@ from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.names import Epoch, VmName
+from protocol.names import VmName
 
 
 def no_cluster() -> Declined:
@@ -44,6 +44,13 @@ def _group_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
     return (group_key(vm),) if vm in state.cache.groups else ()
 
 
+def _check_tombstones(state: CoreState, vm: VmName) -> Declined | None:
+    for earlier in namesakes.tombstones(state, vm):
+        if refusal := delete_cleanup.check_name_reusable(state, earlier):
+            return refusal
+    return None
+
+
 @dataclass(frozen=True, slots=True)
 class Create(RequestPlan):
     """Create a VM with its group and two resources, and optionally start it."""
@@ -57,9 +64,8 @@ class Create(RequestPlan):
             return no_cluster()
         if refusal := vm_checks.check_vm_name(body.vm):
             return refusal
-        if body.vm in core_state.cache.vms:
-            message = f"VM {body.vm!r} already exists: choose another name."
-            return Declined(409, "vm-exists", message)
+        if refusal := vm_checks.check_name_free(core_state, body.vm):
+            return refusal
         if refusal := vm_checks.check_spec(core_state, body.spec) or files.check_location(body):
             return refusal
         spec = with_address(core_state, body.spec)
@@ -76,12 +82,10 @@ class Create(RequestPlan):
         if isinstance(node, Declined):
             return node
         previous = core_state.cache.deleted.get(body.vm)
-        if previous is not None and (
-            refusal := delete_cleanup.check_name_reusable(core_state, previous)
-        ):
+        if refusal := _check_tombstones(core_state, body.vm):
             return refusal
         # Nodes reject epochs they have seen, including those of a deleted VM with the same name.
-        epoch = Epoch(0) if previous is None else previous.epoch
+        epoch = namesakes.highest_epoch(core_state, body.vm)
         row = VmRow(body.vm, body.spec, owner=node, epoch=epoch)
         log_entries = [entries.group_created(body.vm, node)]
         if body.start:
@@ -103,11 +107,9 @@ class Create(RequestPlan):
         if isinstance(node, Declined):
             return node
         previous = state.cache.deleted.get(body.vm)
-        if previous is not None and (
-            refusal := delete_cleanup.check_name_reusable(state, previous)
-        ):
+        if refusal := _check_tombstones(state, body.vm):
             return refusal
-        epoch = Epoch(0) if previous is None else previous.epoch
+        epoch = namesakes.highest_epoch(state, body.vm)
         spec = create_on_disk.spec_on_disk(body.spec, disk)
         row = VmRow(body.vm, spec, owner=node, epoch=epoch, on=body.start)
         taken = create_on_disk.assign_to_group(state, disk, node)
@@ -148,7 +150,8 @@ class Remove(RequestPlan):
             message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
             return Declined(409, "vm-saved", message)
         log_entry = entries.group_deleted(vm.name, vm.owner)
-        tombstone = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
+        epoch = namesakes.highest_epoch(core_state, vm.name)
+        tombstone = DeletedRow(vm.name, epoch, delete_cleanup.disks_of(core_state, vm.spec))
         return WriteSet(
             puts=((deleted_key(vm.name), tombstone.data()),),
             deletes=(vm_key(vm.name), *_group_keys(core_state, vm.name)),

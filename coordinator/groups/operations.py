@@ -27,6 +27,7 @@ from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, VmName
+from protocol.naming import resolve
 from protocol.suggestions import unknown_name_message
 
 COLD_MOVE = "it is stopped here and cold-started there; to keep it running, live migrate it"
@@ -50,11 +51,8 @@ def find_resource(state: CoreState, name: str) -> tuple[VmRow, str] | None:
         if not name.lower().startswith(prefix.lower()):
             continue
         wanted = name[len(prefix) :]
-        if (exact := state.cache.vms.get(VmName(wanted))) is not None:
-            return exact, part
-        for vm in state.cache.vms.values():
-            if vm.name.lower() == wanted.lower():
-                return vm, part
+        if (vm := state.cache.vms.get(VmName(resolve(wanted, state.cache.vms)))) is not None:
+            return vm, part
     return None
 
 

@@ -1,7 +1,5 @@
 """Checks of a new VM's name and specification, and of whether a node can receive a VM."""
 
-import re
-
 from coordinator.groups.placement import accepts_groups, best_node, free_bytes, node_memory_bytes
 from coordinator.networks import switches
 from coordinator.preconditions import (
@@ -11,21 +9,39 @@ from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import files
 from coordinator.txn.state import CoreState
 from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
+from protocol.naming import VM_NAME_HINT, is_vm_name, same_name, spellings
 from protocol.units import exact_size, format_size
 from protocol.workload import check_workload_disks
 
-NAME_PATTERN = re.compile(r"[A-Za-z0-9]([A-Za-z0-9_.-]{0,62}[A-Za-z0-9])?")
-"""Excludes `.` and `..`, which are special in paths and URLs."""
+CORE_GROUPS = ("Cluster Group", "Available Storage")
+"""Groups that every Windows cluster has."""
 
 
 def check_vm_name(vm: VmName) -> Declined | None:
-    if NAME_PATTERN.fullmatch(vm):
-        return None
-    message = (
-        f"Invalid VM name {vm!r}: use 1 to 64 letters, digits, hyphens, underscores and dots, "
-        "starting and ending with a letter or digit."
-    )
-    return Declined(422, "bad-name", message)
+    if not is_vm_name(vm):
+        return Declined(422, "bad-name", f"Invalid VM name {vm!r}: {VM_NAME_HINT}.")
+    if spellings(vm, CORE_GROUPS):
+        message = f"Invalid VM name {vm!r}: it is reserved for a group of the cluster itself."
+        return Declined(422, "bad-name", message)
+    return None
+
+
+def check_name_free(state: CoreState, vm: VmName) -> Declined | None:
+    """Decline a name that a VM has in any spelling, or that would give two resources one name."""
+    if taken := spellings(vm, state.cache.vms):
+        name, note = (vm, "") if vm in taken else (taken[0], " (names ignore case)")
+        message = f"VM {name!r} already exists{note}: choose another name."
+        return Declined(409, "vm-exists", message)
+    # "Virtual Machine Configuration x" is a resource of both "x" and "Configuration x".
+    first, _, rest = vm.partition(" ")
+    rivals = [f"Configuration {vm}", *([rest] if same_name(first, "Configuration") else [])]
+    if taken := [name for rival in rivals for name in spellings(rival, state.cache.vms)]:
+        message = (
+            f"A resource of VM {vm!r} would have the same name as one of VM {taken[0]!r}: choose "
+            "another name."
+        )
+        return Declined(409, "vm-exists", message)
+    return None
 
 
 def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:

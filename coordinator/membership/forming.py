@@ -24,6 +24,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import next_view_number
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import NodeName, Personality, QuorumMode, View, Witness
+from protocol.naming import name_key, spellings
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +87,11 @@ class Form(RequestPlan):
         if refusal := state.neighbours.check_name(self.body.name):
             return refusal
         names = self.body.nodes
-        if not self.body.name or not names or len(set(names)) != len(names):
+        if not self.body.name or not names or len(set(map(name_key, names))) != len(names):
             message = "A cluster needs a name and at least one node, each named once."
+            return Declined(422, "bad-cluster", message)
+        if not self.body.name.isprintable():
+            message = f"Invalid cluster name {self.body.name!r}: remove the control characters."
             return Declined(422, "bad-cluster", message)
         timing = self.body.timing
         if timing.delay_s <= 0 or timing.threshold < 1 or not 0 <= timing.drift_rate < 0.5:
@@ -130,8 +134,8 @@ class Join(RequestPlan):
         if row is None:
             message = "There is no cluster to join: form one first."
             return Declined(409, "no-cluster", message)
-        if self.node in core_state.cache.nodes:
-            message = f"Node {self.node} already belongs to this cluster: name another node."
+        if taken := spellings(self.node, core_state.cache.nodes):
+            message = f"Node {taken[0]} already belongs to this cluster: name another node."
             return Declined(409, "node-exists", message)
         if refusal := check_available(core_state, self.node) or check_evict_delay(
             core_state, self.node
@@ -183,6 +187,9 @@ class Join(RequestPlan):
 
 def check_available(state: CoreState, node: NodeName) -> Declined | None:
     """Return why `node` cannot be added to a cluster now, or None."""
+    if not node.isprintable():
+        message = f"Invalid node name {node!r}: remove the control characters."
+        return Declined(422, "bad-name", message)
     if (cluster := state.neighbours.nodes.get(node)) is not None:
         message = f"Node {node} belongs to cluster {cluster}: evict it from there first."
         return Declined(409, "node-taken", message)

@@ -20,6 +20,7 @@ from coordinator.store.cache import StoreCache
 from coordinator.store.validation_row import ValidationSummary
 from protocol.disks import DiskId, witness_disk
 from protocol.names import NodeName
+from protocol.naming import spellings
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +36,7 @@ class Neighbours:
 
     def check_name(self, name: str) -> Declined | None:
         """Decline a name that another cluster has, compared case-insensitively."""
-        if name.lower() not in map(str.lower, self.names):
+        if not spellings(name, self.names):
             return None
         message = f"Cluster {name} already exists: choose another name."
         return Declined(409, "cluster-exists", message)

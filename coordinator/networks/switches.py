@@ -3,6 +3,7 @@
 from coordinator.requests import Declined
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmName, VmSpec
+from protocol.naming import spellings
 
 
 def has_switch(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
@@ -10,7 +11,7 @@ def has_switch(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
     if not spec.switch:
         return True
     agent = state.agents.by_node(node)
-    return agent is not None and spec.switch in agent.hello.switches
+    return agent is not None and bool(spellings(spec.switch, agent.hello.switches))
 
 
 def nodes_without_switch(state: CoreState, spec: VmSpec) -> set[NodeName]:

@@ -40,6 +40,11 @@ def check_location(
     state: CoreState, witness: Witness, nodes: Collection[NodeName]
 ) -> Declined | None:
     """Decline an invalid witness path, or one on a shared volume or on one of `nodes`."""
+    if not (witness.name + witness.path).isprintable():
+        message = (
+            f"Invalid witness {witness.name!r} at {witness.path!r}: remove the control characters."
+        )
+        return Declined(422, "bad-witness", message)
     if witness.name and witness_disk(witness.path) is not None:
         return quorum_disk.check_witness_disk(state, witness)
     parts = _parts(witness.path)

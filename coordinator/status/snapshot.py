@@ -30,6 +30,7 @@ from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import CoreState
 from protocol.names import AttemptId, GroupState, ResourceState, VmName
+from protocol.naming import resolve
 
 MIGRATION_STATES: Mapping[type[machine.State], str] = {
     machine.Reserving: "Reserving",
@@ -107,11 +108,16 @@ class StatusSnapshot:
         return tuple(part for group in self.groups for part in group["resources"])
 
     def resource(self, name: str) -> Data | None:
-        """Find a resource by name. The name ends with that of its group, which has no spaces."""
-        parts = (
-            part for group in self.group_details(name.split(" ")[-1]) for part in group["resources"]
-        )
-        return next((part for part in parts if part["name"] == name), None)
+        """Find a resource by name. The name ends with that of its group."""
+        words, vms = name.split(" "), [vm["name"] for vm in self.vms]
+        groups = [resolve(" ".join(words[start:]), vms) for start in range(1, len(words))]
+        parts = {
+            part["name"]: part
+            for one in groups
+            for group in self.group_details(one)
+            for part in group["resources"]
+        }
+        return parts.get(resolve(name, parts))
 
 
 def build_snapshot(

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.requests import Declined
+from protocol.naming import resolve
 from protocol.suggestions import unknown_name_message
 
 NONE = 0xFFFFFFFF
@@ -93,7 +94,7 @@ def validate_settings(
 ) -> dict[str, Value] | Declined:
     """Validate `settings` and return them with canonical names and types, or a refusal."""
     canonical = {name.lower(): name for name in kinds}
-    by_lower = {node.lower(): node for node in nodes}
+    known = tuple(nodes)
     found: dict[str, Value] = {}
     for given_name, value in settings:
         name = canonical.get(given_name.lower())
@@ -111,7 +112,7 @@ def validate_settings(
                     value if isinstance(value, str) else _invalid_value(name, value, "a string")
                 )
             case Names(of_nodes):
-                parsed = _validate_names(name, value, by_lower if of_nodes else None)
+                parsed = _validate_names(name, value, known if of_nodes else None)
         if isinstance(parsed, Declined):
             return parsed
         found[name] = parsed
@@ -135,16 +136,18 @@ def _validate_number(name: str, kind: Number, value: object) -> int | Declined:
 
 
 def _validate_names(
-    name: str, value: object, nodes: Mapping[str, str] | None
+    name: str, value: object, nodes: tuple[str, ...] | None
 ) -> tuple[str, ...] | Declined:
     if not isinstance(value, list | tuple) or not all(isinstance(v, str) and v for v in value):
         return _invalid_value(name, value, "a list of names")
     if nodes is None:
+        if not all(one.isprintable() for one in value):
+            return _invalid_value(name, value, "names without control characters")
         return tuple(dict.fromkeys(value))
     for node in value:
-        if node.lower() not in nodes:
+        if resolve(node, nodes) not in nodes:
             message = unknown_name_message(
-                "node", node, nodes.values(), f"{name} must list nodes of this cluster"
+                "node", node, nodes, f"{name} must list nodes of this cluster"
             )
             return Declined(404, "unknown-node", message)
-    return tuple(dict.fromkeys(nodes[node.lower()] for node in value))
+    return tuple(dict.fromkeys(resolve(node, nodes) for node in value))

@@ -8,6 +8,7 @@ from coordinator.io.api.schemas import from_status
 from coordinator.store.cache import StoreCache
 from coordinator.store.interface import Row, Store
 from coordinator.store.rows import COUNTER, event_key
+from protocol.naming import same_name
 
 EVENTS = "event/"
 PAGE_ROWS = 500
@@ -30,9 +31,9 @@ class LogFilter:
             (self.since is None or event["at"] >= self.since)
             and (self.until is None or event["at"] <= self.until)
             and (self.level is None or _severity(event["level"]) >= _severity(self.level))
-            and (self.node is None or event["node"] == self.node)
+            and (self.node is None or same_name(event["node"] or "", self.node))
             and (not self.ids or event["id"] in self.ids)
-            and (self.group is None or event["group"] == self.group)
+            and (self.group is None or same_name(event["group"] or "", self.group))
         )
 
 

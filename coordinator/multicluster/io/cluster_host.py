@@ -36,6 +36,7 @@ from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreInd
 from protocol.io.link import Link
 from protocol.messages import Hello
 from protocol.names import NodeName, Timing
+from protocol.naming import same_name
 
 READY_TIMEOUT_S = 10.0
 """Time allowed for an unclustered node to reconnect, or for a new slot to start leading."""
@@ -119,7 +120,7 @@ class ClusterHost(SlotHost):
         """Return the routes and event stream of the named cluster, matched case-insensitively."""
         for slot in self._slots:
             name = slot.backend.snapshot().status["cluster"]
-            if name is not None and name.lower() == cluster.lower():
+            if name is not None and same_name(name, cluster):
                 return slot.routes, slot.feed
         return None
 

@@ -14,6 +14,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.disks.states import is_owned_at
+from coordinator.storage.vm import namesakes
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.context import CoreContext
@@ -96,6 +97,25 @@ class RecordFilesRemoved(InternalPlan):
         return WriteSet(puts=((deleted_key(self.vm), remaining.data()),), log_entries=(log_entry,))
 
 
+@dataclass(frozen=True, slots=True)
+class KeepSharedFolder(InternalPlan):
+    """Cancel the removal of a folder that another VM has too. It is removed with that VM."""
+
+    disk: DiskId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        deleted = core_state.cache.deleted.get(self.vm)
+        if deleted is None or self.disk not in core_state.cache.disks:
+            return None
+        if not namesakes.sharing_folder(core_state, self.vm, self.disk):
+            return None
+        remaining = replace(
+            deleted, files=tuple(disk for disk in deleted.files if disk != self.disk)
+        )
+        return WriteSet(puts=((deleted_key(self.vm), remaining.data()),))
+
+
 class DeleteCleanup:
     """Sends the removal requests. Only resend state is kept in memory."""
 
@@ -113,6 +133,9 @@ class DeleteCleanup:
             return
         header = self._context.cluster, state.term, owner.incarnation
         for deleted in deleted_vms_on(state, row.id)[:CONCURRENT_REMOVALS_MAX]:
+            if namesakes.sharing_folder(state, deleted.name, row.id):
+                self._context.writer.put(KeepSharedFolder(row.id, deleted.name))
+                continue
             request = RemoveFiles(*header, row.id, row.epoch, deleted.name, deleted.epoch)
             if self._resend.should_send((owner.link, row.id, deleted.name), request, state.now):
                 self._context.send(owner, request)

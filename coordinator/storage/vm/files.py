@@ -6,15 +6,19 @@ import re
 
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import move_cleanup, requirements
+from coordinator.storage.vm import move_cleanup, namesakes, requirements
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmName, VmSpec
+from protocol.naming import is_vm_name, same_name
 
 SECTOR_BYTES = 512
 DISK_BYTES_MAX = 2040 * 1024**3
 """Size limit of the VHD format."""
 
-PATH = re.compile(r"[A-Za-z0-9_.-]{1,64}(/[A-Za-z0-9_.-]{1,64}){0,7}")
+PATH_PART = re.compile(r"[A-Za-z0-9_.-]{1,64}")
+"""A file or folder name. The name of the VM is also valid as one."""
+
+PATH_DEPTH_MAX = 8
 PATH_CHARS_MAX = 255
 
 
@@ -44,6 +48,8 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
             return Declined(404, "unknown-volume", message)
     if refusal := check_files(state, vm, spec):
         return refusal
+    if refusal := namesakes.check_folder_free(state, vm, spec):
+        return refusal
     if refusal := move_cleanup.check_no_orphans(state, vm, spec):
         return refusal
     return _check_capacity(state, spec) or (_check_start(state, spec) if start else None)
@@ -55,7 +61,11 @@ def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
     """
     for disk in spec.disks:
         parts = disk.path.split("/")
-        is_valid = PATH.fullmatch(disk.path) and len(disk.path) <= PATH_CHARS_MAX
+        is_valid = (
+            len(parts) <= PATH_DEPTH_MAX
+            and len(disk.path) <= PATH_CHARS_MAX
+            and all(PATH_PART.fullmatch(part) or (part == vm and is_vm_name(vm)) for part in parts)
+        )
         if not is_valid or any(part in (".", "..") for part in parts):
             message = (
                 f"Invalid path {disk.path[:80]!r} (5950): use a relative path such as "
@@ -97,7 +107,9 @@ def _check_capacity(state: CoreState, spec: VmSpec) -> Declined | None:
 
 def _vm_using_path(state: CoreState, vm: VmName, volume: str, path: str) -> str:
     for row in state.cache.vms.values():
-        if row.name != vm and any((d.volume, d.path) == (volume, path) for d in row.spec.disks):
+        if row.name != vm and any(
+            d.volume == volume and same_name(d.path, path) for d in row.spec.disks
+        ):
             return row.name
     return ""
 

@@ -12,6 +12,7 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.disks.states import is_owned_at
+from coordinator.storage.vm import namesakes
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.move_rows import OrphanedFilesRow, orphaned_files_key
 from coordinator.txn.context import CoreContext
@@ -19,6 +20,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
+from protocol.naming import spellings
 
 REUSE_GRACE_S = 10.0
 """How long after the removal the VM may not put files on that volume, as a removal request may
@@ -41,7 +43,7 @@ def check_no_orphans(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | N
     """
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
-        if row is not None and f"{row.id}/{vm}" in state.cache.orphaned_files:
+        if row is not None and spellings(f"{row.id}/{vm}", state.cache.orphaned_files):
             message = (
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
@@ -77,8 +79,8 @@ class RecordOrphansRemoved(InternalPlan):
 
 @dataclass(frozen=True, slots=True)
 class ForgetOrphans(InternalPlan):
-    """Delete the record of orphaned files after the grace period, or when the disk has left the
-    cluster.
+    """Delete the record of orphaned files after the grace period, when the disk has left the
+    cluster, or when another VM has the same folder.
     """
 
     orphans: OrphanedFilesRow
@@ -110,6 +112,10 @@ class OrphanCleanup:
             )
             if is_expired or orphans.disk not in state.cache.disks:
                 self._context.writer.put(ForgetOrphans(orphans))
+            elif orphans.gone_at is None and namesakes.sharing_folder(
+                state, orphans.vm, orphans.disk
+            ):
+                self._context.writer.put(ForgetOrphans(orphans))  # removed with the other VM
             elif orphans.gone_at is None:
                 self._request_removal(orphans)
 

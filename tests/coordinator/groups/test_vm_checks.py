@@ -46,9 +46,9 @@ def test_every_size_from_one_page_to_the_largest_node_is_possible() -> None:
 
 
 def test_names_are_short_and_plain() -> None:
-    for name in ("sql01", "SQL-01_a.b", "x" * 64):
+    for name in ("sql01", "SQL-01_a.b", "x" * 64, "a b", "ü"):
         assert vm_checks.check_vm_name(VmName(name)) is None
-    for name in ("", "a/b", "x" * 65, "a b", "sql01\n", "ü"):
+    for name in ("", "a/b", "x" * 65, "a ", "sql01\n", "a\tb"):
         refusal = vm_checks.check_vm_name(VmName(name))
         assert refusal is not None, name
         assert "letters, digits" in refusal.message

@@ -18,6 +18,7 @@ from coordinator.io.api.handlers.transfers import TransferHandlers, transfer_rou
 from coordinator.io.api.handlers.validation import ValidationHandlers, validation_routes
 from coordinator.io.api.handlers.vms import VmHandlers, vm_routes
 from coordinator.io.api.handlers.why import WhyHandlers, why_routes
+from coordinator.io.api.names import with_stored_names
 from coordinator.io.api.route import Route
 from coordinator.io.driver import Backend
 from protocol.names import Timing
@@ -34,7 +35,7 @@ class Handlers:
         timeout_s: float = REQUEST_TIMEOUT_S,
         slots: ClusterSlots | None = None,
     ) -> None:
-        core = CoreClient(backend, timeout_s)
+        self.core = core = CoreClient(backend, timeout_s)
         self.vms = VmHandlers(core)
         self.migrations = MigrationHandlers(core)
         self.log = LogHandlers(stream)
@@ -50,7 +51,7 @@ class Handlers:
 
 
 def routes(handlers: Handlers) -> tuple[Route, ...]:
-    return (
+    declared = (
         *cluster_routes(handlers.cluster),
         *multicluster_routes(handlers.clusters),
         *installation_routes(handlers.installations),
@@ -64,3 +65,4 @@ def routes(handlers: Handlers) -> tuple[Route, ...]:
         *validation_routes(handlers.validations),
         *log_routes(handlers.log),
     )
+    return tuple(with_stored_names(route, handlers.core) for route in declared)

@@ -204,7 +204,7 @@ class PauseBody(Body):
 
 class CreateBody(Body):
     name: Name = Field(
-        description="1 to 64 letters, digits, hyphens, underscores and dots, such as sql01"
+        description="1 to 64 letters, digits, spaces, hyphens, underscores and dots, such as sql01"
     )
     memory: Size = Field(
         description="a multiple of 4096 bytes, such as 1GiB, 512MiB or a number of bytes"

@@ -21,7 +21,9 @@ class ValidateBody(Body):
         [], description="a list of tests and categories to run (default: all)"
     )
     ignore: TestNames = Field([], description="a list of tests and categories to skip")
-    report: Annotated[str, Field(max_length=NAME_CHARS_MAX)] = Field(
+    report: Annotated[
+        str, Field(max_length=NAME_CHARS_MAX, pattern=r"^[^\x00-\x1f\x7f-\x9f]*$")
+    ] = Field(
         "", description="a report name of up to 64 characters (default: based on the current time)"
     )
 

@@ -203,7 +203,7 @@ async def test_the_log_tells_the_newest_or_what_follows_an_event() -> None:
         ("/vms", {"name": "a"}, "Missing field 'memory'"),
         ("/vms", {"name": 7, "memory": "1GiB"}, "Invalid field 'name'"),
         ("/vms", {"name": "", "memory": "1GiB"}, "Invalid field 'name'"),
-        ("/vms", {"name": "a b", "memory": "1MiB"}, "Invalid VM name"),
+        ("/vms", {"name": "a:b", "memory": "1MiB"}, "Invalid VM name"),
         ("/vms", {"name": "a", "memory": "1Gib"}, "invalid size '1Gib'"),
         ("/vms", {"name": "a", "memory": "-1GiB"}, "must not be negative"),
         ("/vms", {"name": "a", "memory": 0}, "cannot have 0 bytes"),

@@ -1,0 +1,68 @@
+"""Replaces the names in a call's path, body and query by their stored spelling.
+
+This runs before every handler, so handlers and plans compare names exactly.
+"""
+
+import functools
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from pydantic import BaseModel
+
+from coordinator.io.api.core_client import CoreClient
+from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.schemas.requests import MoveStorageBody
+from coordinator.status.lookup import stored_name
+
+KINDS = {
+    "vm": "vm",
+    "group": "vm",
+    "node": "node",
+    "nodes": "node",
+    "to": "node",
+    "network": "network",
+    "order": "network",
+    "exclude": "network",
+    "disk": "disk",
+    "disk_resource": "disk",
+    "volume": "volume",
+}
+"""The kind of object that a path parameter or field refers to. `name` is always a new name."""
+
+EXCEPTIONS: Mapping[tuple[type, str], str] = {(MoveStorageBody, "to"): "volume"}
+
+Lookup = Callable[[str, str], str]
+
+
+def with_stored_names(route: Route, core: CoreClient) -> Route:
+    """Return `route` with a handler that resolves names first."""
+
+    async def handle(call: Call) -> Reply:
+        # Building a snapshot takes time in a large cluster, and many calls contain no name.
+        snapshot = functools.cache(lambda: core.snapshot)
+
+        def lookup(kind: str, name: str) -> str:
+            return stored_name(snapshot(), kind, name)
+
+        params = {
+            key: lookup(KINDS[key], name) if key in KINDS else name
+            for key, name in call.path_params.items()
+        }
+        body, query = _resolve_fields(call.body, lookup), _resolve_fields(call.query, lookup)
+        return await route.handle(replace(call, path_params=params, body=body, query=query))
+
+    return replace(route, handle=handle)
+
+
+def _resolve_fields(model: BaseModel | None, lookup: Lookup) -> BaseModel | None:
+    if model is None:
+        return None
+    resolved: dict[str, Any] = {}
+    for field in model.model_fields_set & KINDS.keys():
+        kind, value = EXCEPTIONS.get((type(model), field), KINDS[field]), getattr(model, field)
+        if isinstance(value, str):
+            resolved[field] = lookup(kind, value)
+        elif isinstance(value, list):
+            resolved[field] = [lookup(kind, name) for name in value]
+    return model.model_copy(update=resolved)

@@ -1,0 +1,16 @@
+"""A delayed removal spares a newer VM that has the name in another spelling."""
+
+from agent.storage.csvfs.removal import remove_folder
+from tests.agent.storage.csvfs.test_removal import formatted, owned
+
+
+def test_a_folder_that_a_newer_namesake_has_opened_is_kept():
+    filesystem = owned(formatted(), 1)
+    filesystem.make_folder("/SQL01")
+    filesystem.create("/SQL01/data.vhd", 4096)
+    filesystem.open("/SQL01/data.vhd", "n1", True, "SQL01", 4)
+
+    remove_folder(filesystem, "/sql01", "sql01", 3)
+    assert filesystem.exists("/SQL01/data.vhd")
+    remove_folder(filesystem, "/sql01", "sql01", 4)
+    assert not filesystem.exists("/SQL01")
