@@ -13,7 +13,7 @@ from lab.errors import LabError
 
 COMMAND_MODULES = {
     **CLI_MODULES,
-    "lab.commands.labs": ("up", "down", "logs", "schema"),
+    "lab.commands.labs": ("up", "down", "list", "logs", "schema"),
     "lab.commands.batch": ("batch",),
     "lab.commands.faults": ("fault",),
     "lab.commands.inject": ("fault",),

@@ -43,5 +43,18 @@ class LabRunning(LabError):
     """A lab of this name is already running or starting."""
 
 
+class LabExists(LabError):
+    """A stopped lab of this name exists, and starting a new one would destroy its data."""
+
+
+class TopologyChanged(LabError):
+    """A lab cannot be resumed with another topology. The message lists the differences."""
+
+    exit_code = 2
+
+
 class StartFailed(LabError):
-    """A process exited or timed out before it was ready. The partial lab has been removed."""
+    """A process exited or timed out before it was ready.
+
+    A new lab has been removed; a resumed one keeps its data.
+    """

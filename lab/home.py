@@ -10,6 +10,7 @@ HOME/labs/NAME/lab.json        its processes, with the pid and start time of eac
                san/            the SAN's LUNs and write log, if any
                relay.json      the relay's addresses, if any; relay.sock is its control socket
                chap.json       the initiators' CHAP credentials, if any
+               provisioning    exists until the topology's cluster, disks and VMs have been created
 HOME/netns/TAG.json            what the netns fabric has created and not yet removed
 HOME/failed/NAME/              the logs of the last failed start
 ```
@@ -26,10 +27,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab.errors import LabError, LabRunning, NoSuchLab, UnknownNode
+from lab.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
 from lab.process.procfs import Process, boot_id, is_running
 
 FORMAT = 1
+PROVISIONING = "provisioning"
+NEVER_STARTED = 2**62
+"""A start time that no process has, and after which none has started."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,7 +98,7 @@ class RelayRecord(ProgramRecord):
     networks: tuple[str, ...]
 
 
-Program = TypeVar("Program", NodeRecord, CoordinatorRecord, StoreRecord, SanRecord)
+Program = TypeVar("Program", NodeRecord, CoordinatorRecord, StoreRecord, SanRecord, RelayRecord)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,11 +128,35 @@ class LabRecord:
         return self.state_dir / "topology.yaml"
 
     @property
-    def processes(self) -> tuple[Process, ...]:
+    def programs(self) -> tuple[ProgramRecord, ...]:
         # In shutdown order. The SAN comes late, or exiting processes would wait for missing disks.
         # The relay comes last, because any traffic may pass through it.
-        programs = (*self.nodes, *self.coordinators, *self.stores, *self.sans, *self.relays)
-        return tuple(program.process for program in programs)
+        return (*self.nodes, *self.coordinators, *self.stores, *self.sans, *self.relays)
+
+    @property
+    def processes(self) -> tuple[Process, ...]:
+        return tuple(program.process for program in self.programs)
+
+    def exited(self) -> tuple[ProgramRecord, ...]:
+        """Return the programs that are not running."""
+        if self.boot_id != boot_id():
+            return self.programs
+        return tuple(one for one in self.programs if not is_running(one.process))
+
+    def without_processes(self) -> "LabRecord":
+        """Return a copy whose pids match no process. After a reboot, others have those pids."""
+
+        def void(programs: Sequence[Any]) -> tuple[Any, ...]:
+            return tuple(dataclasses.replace(one, start_time=NEVER_STARTED) for one in programs)
+
+        return dataclasses.replace(
+            self,
+            nodes=void(self.nodes),
+            coordinators=void(self.coordinators),
+            stores=void(self.stores),
+            sans=void(self.sans),
+            relays=void(self.relays),
+        )
 
     def witness_path(self, name: str) -> Path:
         """Return the folder that serves as witness `name`, outside the nodes' folders."""
@@ -171,7 +199,7 @@ class LabRecord:
         return self.state_dir / "logs" / f"{name}.log"
 
     def is_running(self) -> bool:
-        """Return whether any of its processes is still running. If none is, the lab is stale."""
+        """Return whether any of its processes is still running. If not, the lab is stopped."""
         return self.boot_id == boot_id() and any(is_running(process) for process in self.processes)
 
     def public(self) -> dict[str, Any]:
@@ -234,7 +262,7 @@ def write_record(record: LabRecord) -> None:
 def update_record(record: LabRecord, change: Callable[[LabRecord], LabRecord]) -> LabRecord:
     """Apply `change` to the current lab.json under a lock, and return the result."""
     with locked(record.state_dir / "lab.lock"):
-        changed = change(read_record(record.state_dir) or record)
+        changed = change(find_record(record.state_dir) or record)
         write_record(changed)
         return changed
 
@@ -269,6 +297,21 @@ def read_record(folder: Path) -> LabRecord | None:
         ) from exc
 
 
+def find_record(folder: Path) -> LabRecord | None:
+    """Like `read_record`, but also correct for a folder that was moved or copied.
+
+    A command on a copy must reach neither the original's folder nor its processes.
+    """
+    record = read_record(folder)
+    if record is None:
+        return None
+    with contextlib.suppress(OSError):
+        if record.state_dir.samefile(folder):
+            return record
+        record = record.without_processes()  # the original still exists, and owns them
+    return dataclasses.replace(record, name=folder.name, state_dir=folder)
+
+
 def _tuples(data: dict[str, Any]) -> dict[str, Any]:
     return {key: tuple(value) if isinstance(value, list) else value for key, value in data.items()}
 
@@ -283,6 +326,13 @@ def locked(path: Path, *, wait: bool = True) -> Iterator[bool]:
             yield False
             return
         yield True
+
+
+def already_running(name: str) -> LabRunning:
+    return LabRunning(
+        f"lab {name!r} is already running: stop it with hvlab down --name {name}, or choose "
+        "another --name"
+    )
 
 
 class Home:
@@ -309,12 +359,12 @@ class Home:
         return self.root / "labs" / name
 
     def labs(self) -> tuple[LabRecord, ...]:
-        """Return every lab with a readable record, running or stale, sorted by name."""
+        """Return every lab with a readable record, running or stopped, sorted by name."""
         records = []
         folder = self.root / "labs"
         for child in sorted(folder.iterdir()) if folder.is_dir() else ():
             with contextlib.suppress(LabError):
-                if record := read_record(child):
+                if record := find_record(child):
                     records.append(record)
         return tuple(records)
 
@@ -325,7 +375,7 @@ class Home:
         """Return the named lab, or the only running one. Raises NoSuchLab otherwise."""
         running = self.running()
         if name is not None:
-            record = read_record(self.folder(name)) if "/" not in name else None
+            record = find_record(self.folder(name)) if "/" not in name else None
             if record is not None:
                 return record
         elif len(running) == 1:
@@ -333,15 +383,22 @@ class Home:
         known = ", ".join(record.name for record in running)
         if name is None and known:
             raise NoSuchLab(f"several labs are running; choose one with --name: {known}")
+        if not known and (stopped := ", ".join(record.name for record in self.labs())):
+            problem = f"there is no lab {name!r}" if name is not None else "no lab is running"
+            raise NoSuchLab(
+                f"{problem}: resume one with hvlab up --name LAB, or remove it with hvlab down "
+                f"--name LAB (stopped: {stopped})"
+            )
         problem = f"there is no lab {name!r}" if name is not None else "no lab is running"
         raise NoSuchLab(f"{problem}: {f'running: {known}' if known else 'start one with hvlab up'}")
 
-    @contextlib.contextmanager
-    def starting(self, name: str) -> Iterator[Path]:
-        """Reserve `name` and yield an empty folder for the lab.
+    def has_data(self, name: str) -> bool:
+        """Return whether the lab's folder holds more than a start leaves before it has begun."""
+        return any(path.name not in ("logs", PROVISIONING) for path in self.folder(name).glob("*"))
 
-        A failed start leaves only its logs.
-        """
+    @contextlib.contextmanager
+    def reserved(self, name: str) -> Iterator[Path]:
+        """Keep other commands from starting lab `name`, and yield the path of its folder."""
         folder = self.folder(name)
         for directory in (self.root, folder.parent, self.root / "locks"):
             self.make_private_dir(directory)
@@ -351,11 +408,22 @@ class Home:
                     raise LabRunning(
                         f"lab {name!r} is being started by another command: wait for it to finish"
                     )
-            record = read_record(folder)
+            yield folder
+
+    @contextlib.contextmanager
+    def starting(self, name: str) -> Iterator[Path]:
+        """Reserve `name` and yield an empty folder for a new lab. Refuses if the lab exists.
+
+        A failed start leaves only its logs.
+        """
+        with self.reserved(name) as folder:
+            record = find_record(folder)
             if record is not None and record.is_running():
-                raise LabRunning(
-                    f"lab {name!r} is already running: stop it with hvlab down --name {name}, or "
-                    "choose another --name"
+                raise already_running(name)
+            if self.has_data(name):
+                raise LabExists(
+                    f"a stopped lab {name!r} exists: resume it with hvlab up --name {name}, or "
+                    f"remove it with hvlab down --name {name}"
                 )
             self.remove(name)
             self.make_private_dir(folder)

@@ -1,10 +1,11 @@
-"""`hvlab up`, `down`, `logs` and `schema`, and helpers shared by the lab commands.
+"""`hvlab up`, `down`, `list`, `logs` and `schema`, and helpers shared by the lab commands.
 
 The topology models are imported on demand, because that takes longer than most commands.
 """
 
 import asyncio
 import contextlib
+import functools
 import json
 import os
 import signal
@@ -22,7 +23,8 @@ from cli.io.runner import LiveRunner, run
 from cli.session import Json, examples
 from hvlab._root import child_environment
 from lab.errors import LabError
-from lab.home import Home, LabRecord
+from lab.home import Home, LabRecord, find_record
+from lab.process.procfs import boot_id
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -43,6 +45,8 @@ def home() -> Home:
 def enter_lab(name: str | None) -> LabRecord:
     """Return the lab's record. For a rootless lab, also move this process into its namespaces."""
     record = home().lab(name)
+    if record.boot_id != boot_id():
+        return record.without_processes()
     if record.fabric == "netns":
         from lab.netns.rootless import join
 
@@ -55,8 +59,8 @@ def find_api(name: str | None) -> str:
     record = enter_lab(name)
     if not record.is_running():
         raise LabError(
-            f"lab {record.name!r} is no longer running: remove it with hvlab down --name "
-            f"{record.name}"
+            f"lab {record.name!r} is no longer running: resume it with hvlab up --name "
+            f"{record.name}, or remove it with hvlab down --name {record.name}"
         )
     if not record.api:
         raise LabError(f"lab {record.name!r} is still starting: try again in a moment")
@@ -75,13 +79,13 @@ class ReapingRunner(LiveRunner):
         self._process = process
         self._reaper: Reaper | None = None
 
-    def register(self, lab: str) -> None:
-        """Register a lab for cleanup. Call this before starting the lab."""
+    def reaper(self) -> "Reaper":
+        """Return this process's reaper. The first call stops the labs of reapers that died."""
         if self._reaper is None:
             from lab.process.reaper import reaping
 
             self._reaper = self._process.enter_context(reaping(home()))
-        self._reaper.register(lab)
+        return self._reaper
 
 
 def print_json(data: Any) -> None:
@@ -150,38 +154,71 @@ def up(
         str | None,
         typer.Option(metavar="LAB", help="Name of the lab. Default: the name in the topology."),
     ] = None,
+    fresh: Annotated[
+        bool,
+        typer.Option(
+            "--fresh", help="Delete an existing lab of this name, with its VMs and disks, first."
+        ),
+    ] = False,
     as_json: Json = False,
 ) -> None:
-    """Start a lab: launch its nodes, form the cluster and create its VMs."""
+    """Start a lab: launch its nodes, form the cluster and create its VMs.
+
+    If the lab exists, resume it with its VMs, disks, settings and log. With --name and no
+    TOPOLOGY, an existing lab uses the topology that it was started from.
+    """
     from lab.process.fork_server import use_fork_server
-    from lab.topology.topology import find_topology
+    from lab.topology.topology import find_topology, load_topology
 
     spec = find_topology(topology)
     if name is not None:
         spec = spec.with_name(name)
+        source, stored = ctx.get_parameter_source("topology"), home().folder(name) / "topology.yaml"
+        if source is not None and source.name == "DEFAULT" and stored.exists():
+            spec = load_topology(stored).with_name(name)
     if relay:
         spec = spec.with_relay()
     if bare:
         spec = spec.with_bare_nodes()
-    if rootless:
-        if fabric not in (None, "netns"):
-            raise typer.BadParameter(
-                f"--rootless works only with the netns fabric, not with {fabric}"
-            )
+    if rootless and fabric not in (None, "netns"):
+        raise typer.BadParameter(f"--rootless works only with the netns fabric, not with {fabric}")
+    runner = ctx.find_root().obj
+    reaper = runner.reaper() if isinstance(runner, ReapingRunner) else None
+    previous = find_record(home().folder(spec.name))
+    if previous is not None and fresh and is_in_other_namespace(previous):
+        stop_from_inside(previous, keep=True)
+    was_running = previous is not None and not fresh and previous.is_running()
+    if was_running:
+        enter_lab(spec.name)
+    elif rootless:
         from lab.netns.rootless import create_user_namespace
 
         create_user_namespace()
-    note, fabric_name = progress_printer(as_json), fabric or ("netns" if rootless else "loopback")
-    if isinstance(runner := ctx.find_root().obj, ReapingRunner):
-        runner.register(spec.name)
+    resumes = not fresh and home().has_data(spec.name)
+    default_fabric = previous.fabric if resumes and previous is not None else "loopback"
+    note = progress_printer(as_json)
+    fabric_name = fabric or ("netns" if rootless else default_fabric)
+
+    def take_ownership() -> None:
+        from lab.process.reaper import disown
+
+        if reaper is not None and was_running:  # a batch that repairs a lab leaves it to its owner
+            return
+        disown(home(), spec.name)
+        if reaper is not None:
+            reaper.register(spec.name, keep=resumes)
+
     # The fork server starts while the rest is imported. It serves loopback only: a process that
     # enters a namespace must be started on its own.
     with use_fork_server() if fabric_name == "loopback" else contextlib.nullcontext():
         from lab.deploy.form_cluster import bring_up
+        from lab.deploy.resume import resume
 
-        record: LabRecord = run(cancel_on_signals(bring_up(spec, home(), fabric_name, note)))
+        start = resume if resumes else functools.partial(bring_up, fresh=fresh)
+        work = start(spec, home(), fabric_name, note, on_checked=take_ownership)
+        record: LabRecord = run(cancel_on_signals(work))
     if as_json:
-        print_json(record.public())
+        print_json({**record.public(), "resumed": resumes})
         return
     next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
     typer.echo(
@@ -193,14 +230,18 @@ def up(
 def down(
     name: LabName = None,
     everything: Annotated[
-        bool, typer.Option("--all", help="Stop all labs, including stale ones.")
+        bool, typer.Option("--all", help="Apply to all labs, including stopped ones.")
+    ] = False,
+    keep: Annotated[
+        bool, typer.Option("--keep", help="Keep the lab's data, so that hvlab up resumes it.")
     ] = False,
     as_json: Json = False,
 ) -> None:
-    """Stop all processes of a lab and delete its state folder."""
+    """Stop all processes of a lab and delete its VMs, disks and logs, unless --keep is given."""
     if everything and name is not None:
         raise typer.BadParameter("--all and --name are mutually exclusive")
     from lab.deploy.supervisor import stop_lab
+    from lab.process.reaper import disown
 
     records = home().labs() if everything else (enter_lab(name),)
     note = progress_printer(as_json)
@@ -209,32 +250,82 @@ def down(
     rootless_labs = [record for record in records if everything and is_in_other_namespace(record)]
     for record in rootless_labs:
         note(f"{record.name}: stopping it from inside its namespaces")
-        subprocess.run(
-            [*HVLAB, "down", "--name", record.name, "--json"],
-            check=True,
-            stdout=PIPE,
-            env=child_environment(),
-        )
+        stop_from_inside(record, keep=keep)
 
     async def end() -> None:
         for record in (one for one in records if one not in rootless_labs):
             note(f"{record.name}: stopping {plural(len(record.processes), 'process', 'processes')}")
-            await stop_lab(record)
+            await stop_lab(record, keep=keep)
+            disown(home(), record.name)
 
     run(end())
     ended = [record.name for record in records]
     cleared = clear_stale_networks() if everything else []
     if as_json:
-        print_json({"ended": ended, **({"cleared": cleared} if cleared else {})})
+        kept = {"kept": ended} if keep else {}
+        print_json({"ended": ended, **kept, **({"cleared": cleared} if cleared else {})})
         return
     for line in cleared:
         note(line)
     summary = f"Stopped: {', '.join(ended)}." if ended else "There are no labs."
+    if keep and ended:
+        summary += f" Resume with hvlab up --name {ended[0] if len(ended) == 1 else 'LAB'}."
     typer.echo(summary)
 
 
+def stop_from_inside(record: LabRecord, *, keep: bool) -> None:
+    """Stop a rootless lab from a child process, which can enter its namespaces."""
+    subprocess.run(
+        [*HVLAB, "down", "--name", record.name, "--json", *(["--keep"] if keep else [])],
+        check=True,
+        stdout=PIPE,
+        env=child_environment(),
+    )
+
+
+def list_labs(as_json: Json = False) -> None:
+    """List the running and stopped labs."""
+    folders = sorted((home().root / "labs").glob("*"))
+    rows = [_describe(folder) for folder in folders if home().has_data(folder.name)]
+    if as_json:
+        print_json(rows)
+        return
+    if not rows:
+        typer.echo("There are no labs.")
+        return
+    columns = ("lab", "state", "fabric", "nodes", "api")
+    lines = [[key.upper() for key in columns]]
+    lines += [[str(row[key] or "-") for key in columns] for row in rows]
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    for line in lines:
+        typer.echo("  ".join(map(str.ljust, line, widths)).rstrip())
+    for row in rows:
+        if row["problem"]:
+            typer.echo(f"{row['lab']}: {row['problem']}")
+
+
+def _describe(folder: Path) -> dict[str, Any]:
+    """Return a lab's row in `hvlab list`."""
+    row: dict[str, Any] = {"lab": folder.name, "state": "stopped", "state_dir": str(folder)}
+    row |= dict.fromkeys(("fabric", "nodes", "api", "problem"))
+    try:
+        record = find_record(folder)
+    except LabError as exc:
+        return row | {"state": "unreadable", "problem": str(exc)}
+    if record is None:
+        return row
+    row |= {"fabric": record.fabric, "nodes": len(record.nodes)}
+    if not record.is_running():
+        return row
+    if not record.api:
+        return row | {"state": "starting"}
+    if exited := ", ".join(one.name for one in record.exited()):
+        return row | {"state": "degraded", "api": record.api, "problem": f"not running: {exited}"}
+    return row | {"state": "running", "api": record.api}
+
+
 def is_in_other_namespace(record: LabRecord) -> bool:
-    if record.fabric != "netns":
+    if record.fabric != "netns" or record.boot_id != boot_id():
         return False
     from lab.netns.rootless import is_in_other_user_namespace
 
@@ -323,6 +414,7 @@ def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples("hvlab up", "hvlab up my-lab.yaml --name staging", "hvlab up --json")
     )(up)
-    app.command(epilog=examples("hvlab down", "hvlab down --all"))(down)
+    app.command(epilog=examples("hvlab down", "hvlab down --keep", "hvlab down --all"))(down)
+    app.command("list", epilog=examples("hvlab list", "hvlab list --json"))(list_labs)
     app.command(epilog=examples("hvlab logs node1 --follow", "hvlab logs coordinator"))(logs)
     app.command(epilog=examples("hvlab schema > topology.schema.json"))(schema)

@@ -7,7 +7,7 @@ import typer
 
 from cli.commands.cluster import cluster
 from cli.session import Json, examples
-from lab.commands.labs import LabName, home, print_json
+from lab.commands.labs import LabName, home, print_json, progress_printer
 from lab.errors import LabError
 from protocol.errors import ClusterError
 
@@ -61,14 +61,20 @@ def restore(
 ) -> None:
     """Restore the cluster database from a backup.
 
-    Kill the coordinator first, and restart it afterwards.
+    Stop the lab first with hvlab down --keep, and resume it afterwards with hvlab up. With --force,
+    the backup of another lab with the same topology replaces this lab's cluster.
     """
-    from coordinator.store.io import sqlite_backup as stores
+    from lab.deploy.restore import restore_backup  # deferred: slow to import
 
     try:
-        found = stores.restore(state_dir(name), file, force=force)
+        found = restore_backup(home().lab(name), state_dir(name), file, force=force)
     except ClusterError as exc:
         raise LabError(str(exc)) from exc
+    if force and home().lab(name).sans:
+        progress_printer(as_json)(
+            "A backup has no disk contents: a VM whose files are not on this lab's volumes starts "
+            "with empty disks."
+        )
     report("Restored {cluster} from {file}.", found, file, as_json)
 
 
@@ -76,5 +82,5 @@ def add_to(_app: typer.Typer) -> None:
     """Register these commands in the existing `hvlab cluster` group."""
     cluster.command(epilog=examples("hvlab cluster backup cluster.bak"))(backup)
     cluster.command(
-        epilog=examples("hvlab fault kill coordinator", "hvlab cluster restore cluster.bak")
+        epilog=examples("hvlab down --keep", "hvlab cluster restore cluster.bak --name demo")
     )(restore)

@@ -54,6 +54,18 @@ def allocate_members(count: int, host: str) -> tuple[Member, ...]:
     )
 
 
+def recorded_members(command_line: Sequence[str], host: str) -> tuple[Member, ...]:
+    """Return the members that a member's command line names, with new client ports on `host`.
+
+    The peer addresses cannot change, because each member has them in its data directory.
+    """
+    cluster = command_line[command_line.index("--initial-cluster") + 1]
+    peers = dict(entry.split("=http://") for entry in cluster.split(","))
+    free = (f"{host}:{port}" for port in _free_ports(host, 2 * len(peers)))
+    clients = (address for address in free if address not in peers.values())
+    return tuple(Member(name, next(clients), peer) for name, peer in peers.items())
+
+
 def argv(
     member: Member, all_members: Sequence[Member], data_dir: Path, token: str
 ) -> tuple[str, ...]:

@@ -15,9 +15,11 @@ from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError, UnknownFabric
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
-from lab.home import Home, LabRecord, witness_path
+from lab.home import PROVISIONING, Home, LabRecord, find_record, witness_path
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
+from lab.process.procfs import machine_memory_bytes
+from lab.topology.checks import check_machine
 from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from protocol.disks import DiskId
@@ -38,8 +40,15 @@ async def bring_up(
     fabric: str,
     note: Note,
     programs: Programs | None = None,
+    *,
+    fresh: bool = False,
+    on_checked: Callable[[], None] = lambda: None,
 ) -> LabRecord:
-    """Start a lab, form its cluster and create its VMs. On failure, tear everything down."""
+    """Start a new lab, form its cluster and create its VMs. On failure, tear everything down.
+
+    With `fresh`, an existing lab of that name is removed first. `on_checked` is called once the
+    lab's folder is this call's own.
+    """
     if fabric == COMPOSE:
         raise UnknownFabric(
             f"the {COMPOSE} fabric is only for hvlab play: start a persistent container lab with "
@@ -50,7 +59,13 @@ async def bring_up(
         raise UnknownFabric(f"unknown fabric {fabric!r}: choose one of {known}")
     networks = FABRICS[fabric]()
 
+    if fresh:
+        await _discard(topology, home)
+    marker = home.folder(topology.name) / PROVISIONING
+
     def allowed() -> None:
+        on_checked()
+        marker.touch()
         count = len(topology.all_coordinators)
         coordinators = "a coordinator" if count == 1 else f"{count} coordinators"
         san = "" if topology.san is None else "a SAN, "
@@ -64,7 +79,18 @@ async def bring_up(
         api = Client(await leading_api(record))
         luns = record.san.ready["luns"] if record.sans else {}
         await provision(api, topology, note, record.state_dir, luns)
+    marker.unlink()
     return record
+
+
+async def _discard(topology: Topology, home: Home) -> None:
+    """Remove the lab that has the topology's name, unless the new one cannot start anyway."""
+    if refusal := check_machine(topology, machine_memory_bytes()):
+        raise LabError(refusal)
+    with home.reserved(topology.name) as folder:
+        if (record := find_record(folder)) is not None:
+            await stop_lab(record)
+        home.remove(topology.name)
 
 
 def _several(number: int, noun: str) -> str:

@@ -18,7 +18,7 @@ POLL_INTERVAL_S = 0.1
 async def add_disks(
     api: Client, topology: Topology, luns: Mapping[str, str], note: Callable[[str], None]
 ) -> None:
-    """Add the topology's disks and volumes.
+    """Add the topology's disks and volumes that the cluster does not have yet.
 
     `luns` maps LUN names to the ids that the SAN reported.
     """
@@ -27,11 +27,13 @@ async def add_disks(
             continue
         disk = luns[lun.name]
         note(f"{topology.name}: adding {lun.name} to the cluster")
-        await _post_with_retry(api, "/disks", {"disk": disk})
+        if not any(row["id"] == disk and row["clustered"] for row in await api.get("/disks")):
+            await _post_with_retry(api, "/disks", {"disk": disk})
         await _until(api, "/disks", partial(_is_online, disk))
         if lun.use == "volume":
             await api.patch("/cluster/properties", {"EnableSharedVolumes": 1})
-            await _post_with_retry(api, "/volumes", {"disk": disk})
+            if not any(row["disk_id"] == disk for row in await api.get("/volumes")):
+                await _post_with_retry(api, "/volumes", {"disk": disk})
             await _until(api, "/volumes", partial(_is_usable, disk))
 
 

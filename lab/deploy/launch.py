@@ -5,6 +5,7 @@ lines.
 import asyncio
 import dataclasses
 import json
+import os
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -154,7 +155,11 @@ def _repeat_option(option: str, values: Any) -> tuple[str, ...]:
 
 
 class Launch:
-    """One start of a lab. Each process is recorded in lab.json as soon as it is spawned."""
+    """One start of a lab. Each process is recorded in lab.json as soon as it is spawned.
+
+    The processes continue from any state that the folder holds. `previous` is the record of the
+    last start, whose processes must have exited.
+    """
 
     def __init__(
         self,
@@ -164,6 +169,7 @@ class Launch:
         folder: Path,
         fabric: str,
         ready_within_s: float,
+        previous: LabRecord | None = None,
     ) -> None:
         self.topology, self.layout, self.programs = topology, layout, programs
         self.folder, self.ready_within_s = folder, ready_within_s
@@ -177,11 +183,20 @@ class Launch:
             nodes=(),
             coordinators=(),
         )
+        if previous is not None:  # keep its addresses, in case this start is interrupted too
+            self.record = dataclasses.replace(
+                previous.without_processes(), api="", boot_id=boot_id()
+            )
 
     async def run(self) -> LabRecord:
-        self.record.topology_path.write_text(dump_topology(self.topology), encoding="utf-8")
+        if not self.record.topology_path.exists():
+            with self.record.topology_path.open("w", encoding="utf-8") as file:
+                file.write(dump_topology(self.topology))
+                file.flush()
+                os.fsync(file.fileno())  # a resume after a power failure needs it
         if self.topology.quorum.witness is not None and witness_lun(self.topology) is None:
-            self.record.witness_path(self.topology.quorum.witness.name).mkdir(0o700, parents=True)
+            witness = self.record.witness_path(self.topology.quorum.witness.name)
+            witness.mkdir(0o700, parents=True, exist_ok=True)
         relay = self._start_relay()
         urls = await self._start_etcd() if self.topology.store == "etcd" else ()
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
@@ -243,11 +258,14 @@ class Launch:
 
     async def _start_etcd(self) -> tuple[str, ...]:
         """Start etcd, wait until every member has a leader, and return the client URLs."""
-        members = etcd.allocate_members(len(ETCD_MEMBERS), self.layout.loop)
+        if self.record.stores:
+            members = etcd.recorded_members(self.record.stores[0].argv, self.layout.loop)
+        else:
+            members = etcd.allocate_members(len(ETCD_MEMBERS), self.layout.loop)
         stores = []
         for member in members:
             data_dir = self.folder / "etcd" / member.name
-            data_dir.mkdir(mode=0o700, parents=True)
+            data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
             argv = etcd.argv(member, members, data_dir, self.topology.name)
             started = self._spawn(member.name, argv, reports_ready=False)
             stores.append(
@@ -269,7 +287,7 @@ class Launch:
     async def _start_san(self, chap: Sequence[str]) -> SanRecord:
         """Start the SAN and wait until it listens on all portals."""
         state_dir = self.folder / SAN
-        state_dir.mkdir(mode=0o700)
+        state_dir.mkdir(mode=0o700, exist_ok=True)
         wanted = san_launching.requested_portals(self.layout)
 
         def argv(portals: Sequence[str]) -> tuple[str, ...]:
@@ -312,7 +330,7 @@ class Launch:
     ) -> tuple[CoordinatorRecord, SpawnedProcess]:
         ports, addresses = self.layout.ports, self.layout.coordinators[name]
         state_dir = self.folder / name
-        state_dir.mkdir(mode=0o700)
+        state_dir.mkdir(mode=0o700, exist_ok=True)
         hosts = map(self.layout.bind_address, addresses.values())
         wanted = tuple(f"{host}:{ports.control}" for host in hosts)
         api = f"{self.layout.api_addresses[name]}:{ports.api}"
@@ -367,7 +385,7 @@ class Launch:
         self, node: str, control: Sequence[Mapping[str, str]], storage: Sequence[str]
     ) -> tuple[NodeRecord, SpawnedProcess]:
         state_dir = self.folder / "nodes" / node
-        state_dir.mkdir(mode=0o700, parents=True)
+        state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         argv = self.programs.agent_argv(
             self.topology, self.layout, node, state_dir, control, storage
         )

@@ -7,6 +7,7 @@ on those whose pid and start time still match.
 import dataclasses
 import signal
 from collections.abc import Callable
+from pathlib import Path
 
 from lab.containers.launch import ContainerLaunch
 from lab.deploy.etcd import until_healthy
@@ -14,18 +15,21 @@ from lab.deploy.launch import Launch, Programs
 from lab.errors import LabError, StartFailed
 from lab.fabric.layout import COMPOSE, Fabric
 from lab.fabric.registry import FABRICS
+from lab.faults.clock_control import create_clock, open_clock
 from lab.home import (
     CoordinatorRecord,
     Home,
     LabRecord,
     NodeRecord,
     Program,
+    RelayRecord,
     SanRecord,
     StoreRecord,
+    find_record,
     locked,
-    read_record,
     update_record,
 )
+from lab.netns.namespaces import list_namespaces
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import (
     Process,
@@ -54,14 +58,13 @@ async def start_lab(
     ready_within_s: float = READY_TIMEOUT_S,
     on_checked: Callable[[], None] = lambda: None,
 ) -> LabRecord:
-    """Start all processes of a lab and wait until each is ready. Does not form the cluster.
+    """Start all processes of a new lab and wait until each is ready. Does not form the cluster.
 
     A failed or cancelled start stops what it started and leaves only the logs. `on_checked` is
     called once all preconditions have passed.
     """
     if refusal := check_machine(topology, machine_memory_bytes()):
         raise LabError(refusal)
-    await _clear_stale(home, topology.name)
     with home.starting(topology.name) as folder:
         layout = fabric.allocate(topology, home)
         on_checked()
@@ -82,21 +85,34 @@ async def start_lab(
             raise
 
 
-async def _clear_stale(home: Home, name: str) -> None:
-    """Kill the leftover processes of a lab of that name whose programs have all exited."""
-    record = read_record(home.folder(name))
-    if record and record.boot_id == boot_id() and not record.is_running():
-        await kill(record.processes)
-
-
-async def stop_lab(record: LabRecord, *, timeout_s: float = STOP_TIMEOUT_S) -> None:
-    """Stop every process of the lab and remove its directory. A stale lab is only removed."""
-    record = read_record(record.state_dir) or record
+async def stop_lab(
+    record: LabRecord, *, timeout_s: float = STOP_TIMEOUT_S, keep: bool = False
+) -> None:
+    """Stop every process of the lab and, unless `keep` is set, remove its directory."""
+    record = find_record(record.state_dir) or record
+    if keep and record.fabric == COMPOSE:
+        raise LabError(
+            f"lab {record.name!r} runs in containers and cannot be kept: remove it with hvlab "
+            f"down --name {record.name}"
+        )
     if record.boot_id == boot_id() and record.fabric != COMPOSE:  # the engine stops containers
+        if keep:
+            # Coordinators first, so that they record no failures; then nodes, before their disks.
+            for programs in (record.coordinators, record.nodes):
+                await terminate((one.process for one in programs), timeout_s)
         await terminate(record.processes, timeout_s)
     home = Home.containing(record)
+    if keep:
+        release_networks(home, record.name, record.fabric)
+        return
     FABRICS[record.fabric]().release(home, record.name)
     home.remove(record.name)
+
+
+def release_networks(home: Home, lab: str, fabric: str) -> None:
+    """Remove the networks of a lab that is kept. On loopback, its addresses stay reserved."""
+    if fabric != "loopback":
+        FABRICS[fabric]().release(home, lab)
 
 
 def signal_node(
@@ -160,7 +176,7 @@ async def restart_node(
 
         return update_record(record, change)
 
-    fresh = read_record(record.state_dir) or record
+    fresh = _current_record(record)
     return await _restart(fresh, fresh.node(node), note, ready_within_s)
 
 
@@ -176,7 +192,7 @@ async def restart_coordinator(
 
         return update_record(record, change)
 
-    fresh = read_record(record.state_dir) or record
+    fresh = _current_record(record)
     return await _restart(fresh, fresh.coordinator(name), note, ready_within_s)
 
 
@@ -192,7 +208,7 @@ async def restart_store(
 
         return update_record(record, change)
 
-    fresh = read_record(record.state_dir) or record
+    fresh = _current_record(record)
     return await _restart(fresh, fresh.store(name), note, ready_within_s)
 
 
@@ -202,8 +218,52 @@ async def restart_san(record: LabRecord, *, ready_within_s: float = READY_TIMEOU
     def note(restarted: SanRecord) -> LabRecord:
         return update_record(record, lambda now: dataclasses.replace(now, sans=(restarted,)))
 
-    fresh = read_record(record.state_dir) or record
+    fresh = _current_record(record)
     return await _restart(fresh, fresh.san, note, ready_within_s)
+
+
+async def restart_relay(record: LabRecord, *, ready_within_s: float = READY_TIMEOUT_S) -> LabRecord:
+    """Restart a stopped relay, without its link faults. Return the updated lab record."""
+
+    def note(restarted: RelayRecord) -> LabRecord:
+        return update_record(record, lambda now: dataclasses.replace(now, relays=(restarted,)))
+
+    fresh = _current_record(record)
+    return await _restart(fresh, fresh.relays[0], note, ready_within_s)
+
+
+def _current_record(record: LabRecord) -> LabRecord:
+    """Read the record before a restart. After a reboot, first move it to the current boot."""
+
+    def adopt(now: LabRecord) -> LabRecord:
+        if now.boot_id == boot_id():
+            return now
+        for node in now.nodes:  # a clock page counts from the boot in which it was created
+            if (page := open_clock(now, node.name)) is not None:
+                rate = page.rate
+                page.close()
+                create_clock(now.state_dir, node.name, rate)
+        return dataclasses.replace(now.without_processes(), boot_id=boot_id())
+
+    fresh = find_record(record.state_dir) or record
+    if fresh.is_running():
+        return fresh
+    # The command lines of a moved or copied lab name the folders of the original.
+    is_moved = any(
+        not Path(one.argv[one.argv.index("--state-dir") + 1]).is_relative_to(fresh.state_dir)
+        for one in fresh.programs
+        if "--state-dir" in one.argv
+    )
+    has_no_relay = bool(fresh.relays) and not is_running(fresh.relays[0].process)
+    has_no_namespaces = any(
+        one.namespace and one.namespace not in list_namespaces() for one in fresh.programs
+    )
+    if is_moved or has_no_relay or has_no_namespaces or not fresh.api:
+        raise LabError(
+            f"lab {fresh.name!r} is stopped, and its processes cannot start one by one: resume it "
+            f"with hvlab up --name {fresh.name}"
+        )
+    return update_record(fresh, adopt)
 
 
 async def _restart(

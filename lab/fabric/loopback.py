@@ -15,7 +15,7 @@ from dataclasses import dataclass
 
 from lab.errors import LabError
 from lab.fabric.layout import DEFAULT_PORTS, Layout, Ports
-from lab.home import Home, read_record
+from lab.home import Home, find_record
 from lab.relay.plan import (
     VmNetwork,
     backend_address,
@@ -106,12 +106,16 @@ class Loopback:
         return loopback_warnings(topology)
 
     def allocate(self, topology: Topology, home: Home) -> Layout:
-        """Reserve a second octet that no lab of this home uses and on which every port is free."""
+        """Reserve a second octet that no lab of this home uses and on which every port is free.
+
+        A lab that is resumed gets its previous octet if possible.
+        """
         folder = home.root / "octets"
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         busy: set[str] = set()
+        previous = _previous_octets(home, topology.name)
         with home.lock():
-            for octet in _octets(f"{home.root}/{topology.name}"):
+            for octet in (*previous, *_octets(f"{home.root}/{topology.name}")):
                 reservation = folder / str(octet)
                 if reservation.exists() and _in_use(
                     home, reservation.read_text(encoding="utf-8"), topology.name
@@ -128,7 +132,7 @@ class Loopback:
                 f"in use on every address of 127/8: {', '.join(sorted(busy))}: end the program "
                 "that listens there on all addresses"
             )
-        raise LabError("every second octet of 127/8 is used by a lab: stop one with hvlab down")
+        raise LabError("every second octet of 127/8 is used by a lab: remove one with hvlab down")
 
     def release(self, home: Home, lab: str) -> None:
         with home.lock():
@@ -148,15 +152,23 @@ def _octets(seed: str) -> Iterator[int]:
     return (FIRST_OCTET + (start + offset) % count for offset in range(count))
 
 
+def _previous_octets(home: Home, lab: str) -> set[int]:
+    """Return the second octet in the lab's record, if it has one."""
+    record = find_record(home.folder(lab))
+    if record is None or record.fabric != "loopback":
+        return set()
+    return {int(at.split(".")[1]) for one in record.programs for at in one.addresses.values()}
+
+
 def _in_use(home: Home, lab: str, starting_lab: str) -> bool:
-    """Return whether `lab` still needs its octet. It does not if it is the lab being started."""
+    """Return whether `lab` exists and keeps its octet from `starting_lab`."""
     if lab == starting_lab:
         return False
     try:
-        record = read_record(home.folder(lab))
+        record = find_record(home.folder(lab))
     except LabError:
         return True
-    return (record is not None and record.is_running()) or home.is_starting(lab)
+    return record is not None or home.is_starting(lab)
 
 
 def _sockets(layout: Layout) -> Iterator[tuple[str, str, int]]:

@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.deploy.relay import RELAY
 from lab.errors import LabError, TopologyError
 from lab.fabric.layout import DEFAULT_PORTS, Layout, Ports
-from lab.home import Home, read_record
+from lab.home import Home, find_record
 from lab.netns import records
 from lab.netns.cuts import Rule
 from lab.netns.namespaces import (
@@ -134,7 +134,7 @@ def _in_use(home: Home, lab: str) -> bool:
     if (home.root / "locks").is_dir() and home.is_starting(lab):
         return True
     try:
-        record = read_record(home.folder(lab))
+        record = find_record(home.folder(lab))
     except LabError:
         return True
     return record is not None and record.is_running()

@@ -1,7 +1,8 @@
 """Stop labs when the process that started them exits or dies.
 
 A reaper lists its labs in a file that it holds locked. The kernel releases the lock when the
-process dies, and the next reaper then stops the orphaned labs.
+process dies, and the next reaper then stops the orphaned labs. A lab that existed before its
+owner started it is listed as NAME:keep, and keeps its folder.
 """
 
 import contextlib
@@ -13,8 +14,10 @@ from cli.io.runner import run
 from lab.deploy.supervisor import stop_lab
 from lab.errors import LabError
 from lab.fabric.registry import FABRICS
-from lab.home import Home, locked, read_record
+from lab.home import Home, find_record, locked
 from lab.process.interrupts import uninterrupted
+
+KEEP = ":keep"
 
 
 class Reaper:
@@ -23,19 +26,20 @@ class Reaper:
     def __init__(self, home: Home, path: Path) -> None:
         self._home, self._path = home, path
 
-    def register(self, lab: str) -> None:
-        """Register a lab. Call this before starting it."""
-        with self._path.open("a", encoding="utf-8") as file:
-            file.write(f"{lab}\n")
+    def register(self, lab: str, *, keep: bool = False) -> None:
+        """Register a lab before starting it. With `keep`, it will be stopped but not removed."""
+        with self._home.lock(), self._path.open("a", encoding="utf-8") as file:
+            file.write(f"{lab}{KEEP if keep else ''}\n")
 
     async def stop_all(self) -> None:
-        """Stop and remove every registered lab that still exists."""
-        for lab in self._path.read_text(encoding="utf-8").split():
+        """Stop every registered lab that still exists, and remove it unless it is to be kept."""
+        for entry in self._path.read_text(encoding="utf-8").split():
+            lab, keep = entry.removesuffix(KEEP), entry.endswith(KEEP)
             with contextlib.suppress(LabError):  # one failure must not spare the other labs
                 folder = self._home.folder(lab)
-                if record := read_record(folder):
-                    await stop_lab(record)
-                elif folder.exists():  # the launcher was killed after creating only the networks
+                if record := find_record(folder):
+                    await stop_lab(record, keep=keep)
+                elif folder.exists() and not keep:  # the launcher died after creating the networks
                     for fabric in FABRICS.values():
                         fabric().release(self._home, lab)
                     self._home.remove(lab)
@@ -71,6 +75,20 @@ async def reap_orphans(home: Home) -> None:
                 is_free = stack.enter_context(locked(path, wait=False))
             if is_free:
                 await Reaper(home, path).stop_all()
+
+
+def disown(home: Home, lab: str) -> None:
+    """Take a lab off every reaper's list, because it has a new owner or is to be kept."""
+    if not _registry_dir(home).is_dir():
+        return
+    with home.lock():
+        for path in _registry_dir(home).glob("*"):
+            # In place, because the reaper's lock is on this file. It may be deleted meanwhile.
+            with contextlib.suppress(FileNotFoundError), path.open("r+", encoding="utf-8") as file:
+                entries = file.read().split()
+                file.seek(0)
+                file.writelines(f"{one}\n" for one in entries if one.removesuffix(KEEP) != lab)
+                file.truncate()
 
 
 def _registry_dir(home: Home) -> Path:

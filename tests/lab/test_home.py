@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.errors import LabError, LabRunning, NoSuchLab, UnknownNode
+from lab.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
 from lab.home import (
     CoordinatorRecord,
     Home,
@@ -128,7 +128,7 @@ def test_a_name_that_is_being_started_is_refused(home: Home) -> None:
 
 
 @pytest.mark.parametrize("because", ["pid", "boot"])
-def test_a_lab_whose_processes_are_gone_is_stale_and_gives_its_name_back(
+def test_a_lab_whose_processes_are_gone_is_stopped_and_keeps_its_folder(
     home: Home, because: str
 ) -> None:
     lab = put(home, "demo", running=because == "boot")
@@ -138,8 +138,9 @@ def test_a_lab_whose_processes_are_gone_is_stale_and_gives_its_name_back(
 
     assert home.running() == ()
     assert [record.name for record in home.labs()] == ["demo"]
-    with home.starting("demo") as folder:
-        assert not (folder / "old").exists()
+    with pytest.raises(LabExists, match="hvlab up --name demo"), home.starting("demo"):
+        pytest.fail("a new lab in the folder of a stopped one")
+    assert (lab.state_dir / "old").exists()
 
 
 def test_a_failed_start_leaves_only_its_logs(home: Home) -> None:

@@ -20,7 +20,7 @@ from lab.deploy.supervisor import (
     start_lab,
     stop_lab,
 )
-from lab.errors import LabError, LabRunning, StartFailed, UnknownNode
+from lab.errors import LabError, LabExists, LabRunning, StartFailed, UnknownNode
 from lab.fabric.layout import Ports
 from lab.fabric.loopback import Loopback
 from lab.home import Home, LabRecord, locked
@@ -322,7 +322,7 @@ print(asyncio.run(start_lab(topology, Home(Path({str(home.root)!r})), fabric, pr
     assert not any(is_running(process) for process in record.processes)
 
 
-async def test_a_stale_lab_is_recognised_and_its_name_is_free_again(
+async def test_a_stale_lab_is_recognised_and_its_name_is_free_once_it_is_removed(
     home: Home, lab: LabRecord
 ) -> None:
     for node in lab.nodes:
@@ -332,6 +332,9 @@ async def test_a_stale_lab_is_recognised_and_its_name_is_free_again(
     await until(lambda: not lab.is_running())
     assert len(orphans) == 4
 
+    with pytest.raises(LabExists):
+        await start(home, "node1")
+    await stop_lab(lab)
     again = await start(home, "node1")
 
     assert not any(is_running(process) for process in orphans)

@@ -1,0 +1,36 @@
+from lab.deploy.differences import differences
+from lab.topology.topology import builtin, builtin_names, dump_topology, parse_topology
+
+TEXT = """\
+name: r
+networks: {lan: {subnet: 10.0.1.0/24}}
+nodes: {a: {memory: 1GiB}, b: {}}
+san: {networks: [lan], chap: {name: me, secret: first-secret}, luns: [{name: d1, size: 64MiB}]}
+"""
+
+
+def after(old, new):
+    return differences(parse_topology(TEXT), parse_topology(TEXT.replace(old, new)))
+
+
+def test_stored_topologies_equal_their_source():
+    for topology in map(builtin, builtin_names()):
+        assert differences(parse_topology(dump_topology(topology)), topology) == []
+
+
+def test_spelling_and_explicit_defaults_do_not_count():
+    assert after("1GiB", "1024MiB") == after("b: {}", "b: {memory: 4GiB}") == []
+
+
+def test_changes_are_named_with_both_values():
+    assert after("64MiB", "128MiB") == ['san.luns.0.size was "64MiB" and is now "128MiB"']
+    assert after("b: {}", "c: {}") == ["nodes.b was removed", "nodes.c was added"]
+
+
+def test_order_of_nodes_counts():
+    found = after("a: {memory: 1GiB}, b: {}", "b: {}, a: {memory: 1GiB}")
+    assert found == ["nodes are in another order (was a, b)"]
+
+
+def test_secret_is_not_shown():
+    assert after("first-secret", "other-secret") == ["san.chap.secret was changed"]
