@@ -24,8 +24,8 @@ KNOWN_ERRORS = (CliError, LabError)
 def batch(as_json: Json = False) -> None:
     """Run hvlab commands from standard input, one per line.
 
-    Labs that they start are stopped when the batch ends. With --json, each line gets one line in
-    reply: {"exit": CODE, "answer": OUTPUT}.
+    When the batch ends, labs that it created are removed, and labs that it resumed are stopped and
+    kept. With --json, each line gets one line in reply: {"exit": CODE, "answer": OUTPUT}.
 
     The exit code is the first that was not 0.
     """
