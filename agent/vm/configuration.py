@@ -3,6 +3,7 @@
 import json
 
 from protocol.errors import Refused
+from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.names import Epoch, VmName, VmSpec
 from protocol.workload import format_workload
 
@@ -38,6 +39,7 @@ def export_disk_path(vm: VmName, number: int) -> str:
 def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
     """Serialise the configuration of an export, which `hvlab vm import` reads."""
     content: dict[str, object] = {
+        "format": EXPORT_FORMAT,
         "name": vm,
         "memory_bytes": spec.memory_bytes,
         "workload": format_workload(spec.workload),
@@ -50,6 +52,15 @@ def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
         "saved": None if spec.saved is None else spec.saved.epoch,
     }
     return json.dumps(content, indent=1)
+
+
+def check_export_format(text: str, vm: VmName) -> None:
+    """Raise `Refused` if an export's configuration is unreadable or has a newer format version."""
+    try:
+        data = json.loads(text.removeprefix("\ufeff"))
+    except ValueError as error:
+        raise Refused(f"The export of {vm} has a damaged configuration: {error!r}.") from error
+    check_format(data, f"The export of {vm}", EXPORT_FORMAT)
 
 
 def is_provisioned(text: str | None, vm: VmName, spec: VmSpec) -> bool:

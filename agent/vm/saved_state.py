@@ -1,8 +1,10 @@
 """The file layout and metadata of a VM's saved state."""
 
 import json
+from typing import Any
 
 from protocol.errors import Refused
+from protocol.formats import SAVED_STATE_FORMAT, check_format
 from protocol.names import Epoch, VmName, VmSpec
 
 
@@ -22,20 +24,30 @@ def metadata_path(vm: VmName) -> str:
 
 
 def format_metadata(spec: VmSpec, epoch: Epoch, digest: bytes) -> str:
-    data = {"epoch": epoch, "seed": spec.seed, "digest": digest.hex()}
+    data = {"format": SAVED_STATE_FORMAT, "epoch": epoch, "seed": spec.seed, "digest": digest.hex()}
     return json.dumps({**data, "memory_bytes": spec.memory_bytes}, indent=1)
+
+
+def parse_metadata(text: str | None, vm: VmName) -> Any:
+    """Parse the metadata. Raises `Refused` if it is missing, not JSON or of a newer format."""
+    if not text:
+        raise Refused(f"The saved state of {vm} is missing or incomplete.")
+    try:
+        data = json.loads(text)
+    except ValueError as error:
+        raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
+    check_format(data, f"The saved state of {vm}", SAVED_STATE_FORMAT)
+    return data
 
 
 def expected_digest(text: str | None, vm: VmName, spec: VmSpec) -> bytes:
     """Return the expected memory digest from the metadata `text`.
 
-    Raises `Refused` if it is missing, damaged or not from this VM's last save.
+    Raises `Refused` if it is missing, damaged, of a newer format or not from this VM's last save.
     """
     assert spec.saved is not None, vm
-    if not text:
-        raise Refused(f"The saved state of {vm} is missing or incomplete.")
+    data = parse_metadata(text, vm)
     try:
-        data = json.loads(text)
         identity = data["epoch"], data["seed"], data["memory_bytes"]
         digest = bytes.fromhex(data["digest"])
     except (ValueError, KeyError, TypeError) as error:

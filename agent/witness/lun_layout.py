@@ -54,7 +54,7 @@ def slot_offset(version: int) -> int:
 def newest_version(records: bytes | bytearray) -> tuple[int, bytes | None]:
     """Return the newest intact version and its body, or (0, None) for blank slots.
 
-    Raises `NotReady` if the slots hold data but no intact record.
+    Raises `NotReady` if the slots hold data but no intact record, or one of a newer format.
     """
     slots = bytes(records[:SLOT_BYTES]), bytes(records[SLOT_BYTES:RECORDS_BYTES])
     intact = [
@@ -79,6 +79,8 @@ def find_version(records: bytes | bytearray, version: int) -> bytes | None:
 
 def _decode_slot(slot: bytes, number: int) -> tuple[int, bytes] | None:
     magic, format_version, checksum, version, length = _SLOT.unpack_from(slot)
+    if magic == MAGIC:
+        _refuse_newer_format(format_version)
     body = slot[_SLOT.size : _SLOT.size + length]
     if magic != MAGIC or format_version != FORMAT or len(body) != length or version % 2 != number:
         return None
@@ -112,8 +114,13 @@ def is_damaged(block: bytes) -> bool:
 
 
 def parse_copy_header(block: bytes | bytearray) -> CopyHeader | None:
-    """Parse a header, or return None if the slot holds no complete copy."""
+    """Parse a header, or return None if the slot holds no complete copy.
+
+    Raises `NotReady` for a newer format.
+    """
     magic, format_version, _, *fields = _COPY.unpack_from(block)
+    if magic == COPY_MAGIC:
+        _refuse_newer_format(format_version)
     checksum = int.from_bytes(block[_COPY.size : _COPY.size + 4], "big")
     if (
         magic != COPY_MAGIC
@@ -127,6 +134,15 @@ def parse_copy_header(block: bytes | bytearray) -> CopyHeader | None:
 def copy_offset(number: int) -> int:
     """Return the byte offset of a copy's header. Its content starts one page later."""
     return COPIES_OFFSET_BYTES + number * COPY_SLOT_BYTES
+
+
+def _refuse_newer_format(format_version: int) -> None:
+    """A newer slot must not pass for a torn one: the next write would replace it."""
+    if format_version > FORMAT:
+        raise NotReady(
+            f"the disk witness has format version {format_version}, but this hvlab supports up to "
+            f"{FORMAT}: use the hvlab that wrote it, or a newer one"
+        )
 
 
 def _pad_to_pages(content: bytes) -> bytes:

@@ -8,6 +8,13 @@ from agent.storage.errors import BadRange, Damaged
 FOOTER_BYTES = 512
 SECTOR_BYTES = 512
 COOKIE = b"conectix"
+CREATOR = b"win "
+"""Hyper-V's creator code, which tells readers that the size field is exact.
+
+For a creator that it does not know, QEMU 7.2 takes the size from the geometry, which is rounded
+down, and drops the end of the disk.
+"""
+
 FIXED = 2
 EPOCH_S = 946_684_800
 """VHD timestamps count seconds from 2000-01-01 UTC."""
@@ -61,7 +68,7 @@ def build_footer(size_bytes: int, uuid: bytes, created_s: float) -> bytes:
             0x00010000,
             0xFFFFFFFFFFFFFFFF,
             max(0, min(int(created_s) - EPOCH_S, 0xFFFFFFFF)),
-            b"hvlb",
+            CREATOR,
             0x00010000,
             b"Wi2k",
             size_bytes,

@@ -9,11 +9,16 @@ import numpy as np
 
 from agent.events import Event
 from agent.storage.vdisk.io.interface import VhdFolder, VirtualDisk
-from agent.vm.configuration import configuration_path, export_disk_path, format_export_configuration
+from agent.vm.configuration import (
+    check_export_format,
+    configuration_path,
+    export_disk_path,
+    format_export_configuration,
+)
 from agent.vm.export_events import CopyFiles, FileCopyProgress, FilesCopied, StopCopying
 from agent.vm.io.files import VmStorage
 from agent.vm.io.local_folder import LocalFolder
-from agent.vm.saved_state import memory_path, metadata_path, state_folder
+from agent.vm.saved_state import memory_path, metadata_path, parse_metadata, state_folder
 from protocol.errors import ClusterError, Refused
 from protocol.names import NO_VOLUME, Epoch
 
@@ -112,7 +117,8 @@ class CopyJob:
     async def run_import(self) -> None:
         """Import the files. The configuration is written last, so a partial import is not a VM."""
         order, spec = self.order, self.order.spec
-        export_folder = LocalFolder(Path(order.folder).parent)
+        export_folder = LocalFolder(Path(order.folder).parent, read_only=True)
+        await self._check_formats(export_folder)
         opened = None
         if spec.volumes:
             opened = await self._storage.create_and_open(order.vm, order.epoch, spec)
@@ -127,6 +133,14 @@ class CopyJob:
                 await self._storage.close(opened)
         if spec.home:
             await self._storage.write_configuration(order.vm, spec)
+
+    async def _check_formats(self, export_folder: LocalFolder) -> None:
+        """Refuse an export of a newer format before any file is created."""
+        vm = self.order.vm
+        if text := await export_folder.read_text(NO_VOLUME, configuration_path(vm)):
+            check_export_format(text, vm)
+        if self.order.spec.saved is not None:
+            parse_metadata(await export_folder.read_text(NO_VOLUME, metadata_path(vm)), vm)
 
     async def _import_files(
         self, cluster_folder: VhdFolder, export_folder: LocalFolder, disks: Sequence[VirtualDisk]

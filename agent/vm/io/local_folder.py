@@ -51,14 +51,16 @@ class LocalDisk:
 class LocalFolder:
     """A `VhdFolder` under `root`. It ignores epochs, because only this node writes to it."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, *, read_only: bool = False) -> None:
+        """`read_only`: open virtual disks without write access, as read-only media require."""
         self.root = root
+        self._access = os.O_RDONLY if read_only else os.O_RDWR
 
     def _resolve(self, path: str) -> Path:
         return self.root / path.lstrip("/")
 
     async def open_vhd(self, volume: VolumeName, path: str, vm: VmName, epoch: Epoch) -> LocalDisk:
-        fd = os.open(self._resolve(path), os.O_RDWR | os.O_CLOEXEC)
+        fd = os.open(self._resolve(path), self._access | os.O_CLOEXEC)
         try:
             size_bytes = os.fstat(fd).st_size - FOOTER_BYTES
             if size_bytes < 0:

@@ -20,6 +20,8 @@ from cli.session import (
     get_runner,
 )
 from cli.waiting import follow
+from protocol.errors import Refused
+from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.units import exact_size
 
 MANIFEST_FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
@@ -159,14 +161,17 @@ def import_vm(
 def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
     """Read an export's manifest into request fields.
 
-    Raises UsageError if `folder` is not an export.
+    Raises UsageError if `folder` is not an export, or has a newer format version.
     """
     file = f"{folder}/{name}.json"
     try:
         manifest = json.loads(session.read(file))
+        check_format(manifest, f"The export {folder}", EXPORT_FORMAT)
         body = {field: manifest[field] for field in MANIFEST_FIELDS}
         body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
         body["switch"] = manifest["switch"] or None
+    except Refused as exc:
+        raise UsageError(exc.message) from exc
     except (OSError, ValueError, KeyError, TypeError) as exc:
         raise UsageError(f"{folder} is not an exported VM: cannot read {file} ({exc})") from exc
     if manifest["name"] != name:
