@@ -303,6 +303,11 @@ def _parse_line(raw: str, number: int) -> Line:
     if not isinstance(data, dict):
         raise InvalidRecord(f"line {number} is not a JSON object")
     what = data.get("what", Event.what)
+    if what == Lab.what and type(version := data.get("format")) is int and version > 1:
+        raise InvalidRecord(
+            f"it has format version {version}, but this hvlab supports up to 1: use the hvlab "
+            "that wrote it, or a newer one"
+        )
     if what not in KINDS:
         raise InvalidRecord(
             f"line {number} has the unknown type {what!r}: expected one of {', '.join(KINDS)}"

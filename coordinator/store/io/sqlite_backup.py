@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NoReturn
 
 from coordinator.store.io.sqlite import STORE, lock_store
-from coordinator.store.io.sqlite_check import FILE_SUFFIXES, StoreInfo, check_store
+from coordinator.store.io.sqlite_check import FILE_SUFFIXES, NewerStore, StoreInfo, check_store
 from protocol.errors import ClusterError, Refused, StoreError
 
 READ_ATTEMPTS = 100
@@ -90,6 +90,8 @@ def restore(state_dir: Path, source: Path, *, force: bool = False) -> StoreInfo:
 def _check_replaceable(path: Path, source: Path, backup_info: StoreInfo) -> None:
     try:
         current = check_store(path)
+    except NewerStore as exc:
+        raise Refused(f"{exc.message}; or pass --force to replace it") from exc
     except StoreError:
         return  # a damaged or foreign file may always be replaced
     if current is None:

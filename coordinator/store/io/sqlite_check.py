@@ -25,6 +25,10 @@ REMEDY = (
 )
 
 
+class NewerStore(StoreError):
+    """The store was written in a newer format than this program reads."""
+
+
 @dataclass(frozen=True, slots=True)
 class StoreInfo:
     """The identity and age of a store."""
@@ -88,7 +92,7 @@ def check_format(db: sqlite3.Connection, path: Path) -> None:
     if application_id != APPLICATION_ID and (application_id, tables) != (0, 0):
         raise StoreError(f"{path} is another program's database: use a new file")
     if schema_version > SCHEMA:
-        raise StoreError(
+        raise NewerStore(
             f"the store {path} has schema version {schema_version}, but this version supports up "
             f"to {SCHEMA}: use the version that wrote it, or a newer one"
         )
