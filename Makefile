@@ -5,6 +5,7 @@ MAKEFLAGS += --no-print-directory
 # The interpreter for .venv is found automatically. Override: `make PYTHON=/path/to/python setup`.
 PYTHON ?=
 INSTALLED := .venv/.installed
+RUNTIME := .venv/.installed-runtime
 PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
 
 .PHONY: help setup demo test test-fast check docs sim chaos chaos-storage explore fuzz bench \
@@ -41,7 +42,7 @@ $(LINUX):
 		dpkg-deb --fsys-tarfile ./*.deb | tar -x --wildcards './boot/vmlinuz-*' && \
 		install -D -m 644 boot/vmlinuz-* $@
 
-demo: $(INSTALLED) ## live-migrate a running VM between two node processes
+demo: $(RUNTIME) ## live-migrate a running VM between two node processes
 	@.venv/bin/hvlab demo
 
 test: setup ## run all tests; as root, install system-packages.txt first
@@ -82,6 +83,7 @@ explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 1
 	@.venv/bin/python -m lab.exploration --minutes 15
 
 fuzz: $(INSTALLED) ## fuzz the page receiver for five minutes
+	@$(PIP) install --require-hashes -r requirements-fuzz.lock
 	@.venv/bin/python -m tests.fuzz -max_total_time=300 -max_len=4096
 
 bench: $(INSTALLED) ## benchmark migration, failover, storage and idle load; write build/bench.html
@@ -122,9 +124,18 @@ clean: ## remove .venv, caches and build products
 	@rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis build dist *.egg-info
 	@find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
+$(INSTALLED): requirements.lock pyproject.toml
+	$(call install,requirements.lock)
+	@touch $(RUNTIME) $@
+
+$(RUNTIME): requirements-runtime.lock pyproject.toml
+	$(call install,requirements-runtime.lock)
+	@touch $@
+
+# Create .venv if needed, and install the lock file $(1) and hvlab into it.
 # Run each candidate interpreter, because version managers leave stubs on PATH that do not work.
 # Prefer the system Python: distributions build it with profile-guided optimisation.
-$(INSTALLED): requirements.lock pyproject.toml
+define install
 	@if ! .venv/bin/python -c 'import pip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then \
 		old=; bare=; \
 		for python in $(or $(PYTHON),/usr/bin/python3 python3.13 python3.12 python3.11 python3); do \
@@ -143,7 +154,7 @@ $(INSTALLED): requirements.lock pyproject.toml
 		echo "setup: creating .venv with $$("$$python" -V)"; \
 		"$$python" -m venv --clear .venv; \
 	fi
-	@echo "setup: installing the packages of requirements.lock into .venv (once, about a minute)"
-	@$(PIP) install --require-hashes -r requirements.lock
+	@echo "setup: installing the packages of $(1) into .venv (once, up to a minute)"
+	@$(PIP) install --require-hashes -r $(1)
 	@$(PIP) install --no-deps --no-build-isolation --editable .
-	@touch $@
+endef

@@ -222,14 +222,14 @@ def addresses_in_locks(root: Path) -> list[str]:
 
 
 def loose_pins(root: Path) -> list[str]:
-    """requirements.lock pins every package with a hash and sets no pip options."""
+    """The lock files pin every package with a hash and set no pip options."""
     problems = []
-    text = (root / "requirements.lock").read_text().replace("\\\n", " ")
-    for line in text.splitlines():
-        if line.startswith("-"):
-            problems.append(f"requirements.lock sets an option: {line[:60]}")
-        elif not re.match(r"[a-z0-9-]+==[\w.!]+ .*--hash=sha256:[0-9a-f]{64}", line):
-            problems.append(f"requirements.lock does not pin with a hash: {line[:60]}")
+    for lock in sorted(root.glob("requirements*.lock")):
+        for line in lock.read_text().replace("\\\n", " ").splitlines():
+            if line.startswith("-"):
+                problems.append(f"{lock.name} sets an option: {line[:60]}")
+            elif not re.match(r"[a-z0-9-]+==[\w.!]+ .*--hash=sha256:[0-9a-f]{64}", line):
+                problems.append(f"{lock.name} does not pin with a hash: {line[:60]}")
     return problems
 
 
@@ -243,15 +243,15 @@ def undocumented(root: Path) -> list[str]:
     """Each dependency is pinned and in dependencies.md, and each package in architecture.md."""
     problems = []
     project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
-    extras = project["optional-dependencies"].values()
-    wanted = [*project["dependencies"], *(name for extra in extras for name in extra)]
+    groups = {"": project["dependencies"], **project["optional-dependencies"]}
     rows = (root / "docs/reference/dependencies.md").read_text()
-    lock = (root / "requirements.lock").read_text()
-    for name in map(normalized_name, wanted):
-        if not re.search(rf"^\| {name} \|", rows, re.MULTILINE):
-            problems.append(f"dependencies.md has no row for {name}")
-        elif not re.search(rf"^{name}==", lock, re.MULTILINE):
-            problems.append(f"requirements.lock does not pin {name}")
+    for extra, wanted in groups.items():
+        lock = root / ("requirements-fuzz.lock" if extra == "fuzz" else "requirements.lock")
+        for name in map(normalized_name, wanted):
+            if not re.search(rf"^\| {name} \|", rows, re.MULTILINE):
+                problems.append(f"dependencies.md has no row for {name}")
+            elif not re.search(rf"^{name}==", lock.read_text(), re.MULTILINE):
+                problems.append(f"{lock.name} does not pin {name}")
     architecture = (root / "docs/concepts/architecture.md").read_text()
     for package in MAY_IMPORT:
         if f"{package}/" not in architecture:
