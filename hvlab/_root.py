@@ -45,6 +45,12 @@ def package_files() -> Iterator[tuple[Path, Path]]:
 
 def main() -> None:
     """Run the `hvlab` command."""
+    if sys.platform != "linux":  # the imports below would fail with a traceback
+        system = {"win32": "Windows", "darwin": "macOS"}.get(sys.platform, sys.platform)
+        sys.exit(
+            f"error: hvlab needs Linux, but this is {system}. Use a Linux VM or WSL 2, "
+            "or run the lab in containers: see compose/README.md."
+        )
     sys.path.insert(0, str(ROOT))
     from lab.start import main as run
 

@@ -27,6 +27,7 @@ COMMAND_MODULES = {
     "lab.commands.simulations": ("sim",),
     "lab.commands.demo": ("demo",),
     "lab.commands.bench": ("bench",),
+    "lab.commands.doctor": ("doctor",),
 }
 
 

@@ -129,12 +129,29 @@ def told(path: Path) -> Iterator[tuple[str, str]]:
         yield str(file), "\n".join(lines[-STORY_LINES:])
 
 
+def fail_skip_in_ci(report: pytest.TestReport | pytest.CollectReport) -> None:
+    """CI must run every test, so there a skip is a failure."""
+    in_ci = os.environ.get("CI", "").lower() not in ("", "0", "false")
+    if in_ci and report.skipped and not hasattr(report, "wasxfail"):
+        _, _, reason = report.longrepr
+        report.outcome = "failed"
+        report.longrepr = f"CI allows no skipped tests. {reason}"
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    report = yield
+    fail_skip_in_ci(report)
+    return report
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(
     item: pytest.Item,
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """A failure takes its story along, before the fixtures clear the logs away."""
     report = yield
+    fail_skip_in_ci(report)
     if report.failed:
         item.stash[FAILED] = True
         for path in item.stash.get(STORY, []):

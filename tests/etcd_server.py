@@ -8,6 +8,7 @@ from pathlib import Path
 import uvloop
 
 from lab.deploy.etcd import Member, allocate_members, argv, until_healthy
+from tests.support.needs import skip_without
 
 START_TIMEOUT_S = 30.0
 
@@ -43,6 +44,7 @@ class Etcd:
 
 @contextlib.contextmanager
 def running_etcd(folder: Path, count: int = 1) -> Iterator[Etcd]:
+    skip_without("etcd", "etcd-server")
     etcd = Etcd(folder, count)
     try:
         etcd.start()

@@ -18,6 +18,9 @@ from lab.polling import until
 from lab.process.procfs import is_running
 from lab.recording.worker_probe import running_on
 from tests.live.cluster import live_cluster
+from tests.support.needs import needs_program
+
+pytestmark = needs_program("etcd", "etcd-server")
 
 SEVERAL = "coordinators: 2\nstore: etcd\n"
 

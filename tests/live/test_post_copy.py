@@ -13,6 +13,9 @@ from lab.deploy.supervisor import kill_node
 from lab.polling import until
 from lab.recording.worker_probe import running_on
 from tests.live.cluster import FAILOVER_S, live_cluster
+from tests.support.needs import needs_kernel_tracking
+
+pytestmark = needs_kernel_tracking
 
 AFTER_ONE_ROUND = "post-copy:rounds=1"
 WAVE = "wave:rate=60MB/s"

@@ -20,11 +20,13 @@ from agent.vm.io.worker_handle import VmWorker, WorkerDied
 from lab.process.procfs import stat
 from protocol.io.kernel import pidfd_open
 from protocol.names import Epoch, Fill, Hold, VmSpec, Workload
+from tests.support.needs import needs_kernel_tracking
 
 MEMORY_BYTES = 16 << 20
 PATIENCE_S = 10.0
+BEST_TRACKER = KERNEL if probe_kernel() is None else MAP
 TRACKERS = [
-    pytest.param(KERNEL, marks=pytest.mark.skipif(probe_kernel() is not None, reason="kernel")),
+    pytest.param(KERNEL, marks=needs_kernel_tracking),
     MAP,
 ]
 
@@ -64,7 +66,7 @@ def now_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def order_of(workload: str, tracker: str = KERNEL, fill: Fill = Fill.ZERO) -> WorkerConfig:
+def order_of(workload: str, tracker: str = BEST_TRACKER, fill: Fill = Fill.ZERO) -> WorkerConfig:
     spec = VmSpec(MEMORY_BYTES, Workload(workload), fill, seed=1)
     return WorkerConfig(spec, boot=True, tracker=tracker)
 
@@ -240,7 +242,7 @@ async def test_a_guest_goes_on_in_another_worker_exactly_where_it_was(node: Node
     memory = VmMemory.create("there", MEMORY_BYTES)
     node.memories.append(memory)
     there = await node.spawn(
-        WorkerConfig(here.config.spec, boot=False, tracker=KERNEL), Hold.ATTEMPT, memory
+        WorkerConfig(here.config.spec, boot=False, tracker=BEST_TRACKER), Hold.ATTEMPT, memory
     )
 
     memory.array[:] = here.memory.array
@@ -255,7 +257,7 @@ async def test_a_guest_goes_on_in_another_worker_exactly_where_it_was(node: Node
 
 
 async def test_a_guest_whose_registers_never_came_ends_and_says_why(node: Node) -> None:
-    order = WorkerConfig(order_of("wave").spec, boot=False, tracker=KERNEL)
+    order = WorkerConfig(order_of("wave").spec, boot=False, tracker=BEST_TRACKER)
     worker = await node.spawn(order, Hold.ATTEMPT)
 
     worker.set_holds(Hold.NONE)

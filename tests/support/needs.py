@@ -1,14 +1,15 @@
-"""Skip tests that need a program this machine lacks. In CI, conftest.py makes a skip fail."""
-
-import os
-import shutil
+"""Skip tests that need something this machine lacks. In CI, conftest.py makes a skip fail."""
 
 import pytest
 
+from agent.memory.io.dirty_tracker import probe_kernel
+from lab.doctor import is_installed
 
-def is_installed(program: str) -> bool:
-    path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"
-    return shutil.which(program, path=path) is not None
+_TRACKING_PROBLEM = probe_kernel()
+needs_kernel_tracking = pytest.mark.skipif(
+    _TRACKING_PROBLEM is not None,
+    reason=f"no kernel dirty page tracking (PAGEMAP_SCAN, Linux 6.7): {_TRACKING_PROBLEM}",
+)
 
 
 def _reason(program: str, package: str) -> str:

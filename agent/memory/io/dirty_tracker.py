@@ -196,12 +196,14 @@ def choose_tracker(
     )
 
 
-def probe_kernel() -> str | None:
+def probe_kernel(host_page_bytes: int = mmap.PAGESIZE) -> str | None:
     """Test kernel tracking on a child process. Return the failure, or None if it works.
 
     A real test is needed because some kernels accept the calls and then report nothing. It waits
     for the child, so call it before the event loop starts or from a thread.
     """
+    if host_page_bytes != PAGE_BYTES:
+        return f"the host has {host_page_bytes}-byte pages, but guests have {PAGE_BYTES}-byte pages"
     memory = VmMemory.create("probe", _PROBE_PAGES * PAGE_BYTES)
     request_pipe, reply_pipe = os.pipe(), os.pipe()
     pid = os.fork()

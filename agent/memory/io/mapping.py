@@ -1,19 +1,20 @@
 """Mapping of a VM's memory file with a chosen alignment, and hole detection.
 
 The kernel maps a huge page with a single entry only at an address aligned to its size
-(Documentation/admin-guide/mm/transhuge.rst). Offsetting the mapping by one page forces one entry
-per page, and so per-page write tracking, on any kernel version and settings.
+(Documentation/admin-guide/mm/transhuge.rst). Offsetting the mapping by one host page forces one
+entry per page, and so per-page write tracking, on any kernel version and settings.
 """
 
 import ctypes
 import errno
 import mmap
 import os
-
-from protocol.names import PAGE_BYTES
+import re
+from pathlib import Path
 
 HUGE_BYTES = 2 << 20
 
+_HUGE_SETTING = Path("/sys/kernel/mm/transparent_hugepage/shmem_enabled")
 _MAP_FIXED = 0x10
 _READ_WRITE = mmap.PROT_READ | mmap.PROT_WRITE
 
@@ -22,7 +23,9 @@ _libc.mmap.argtypes = (ctypes.c_void_p, ctypes.c_size_t, *[ctypes.c_int] * 3, ct
 _libc.mmap.restype = ctypes.c_void_p
 
 
-def map_file(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
+def map_file(
+    fd: int, length_bytes: int, *, by_page: bool, host_page_bytes: int = mmap.PAGESIZE
+) -> memoryview:
     """Map the start of the file shared. The mapping lasts until its last view is released.
 
     `by_page`: force one page table entry per page. Raises `OSError` if the mapping fails.
@@ -30,12 +33,23 @@ def map_file(fd: int, length_bytes: int, *, by_page: bool) -> memoryview:
     # Python's mmap cannot choose an address, so reserve a larger range and map the file over it.
     reserved = mmap.mmap(-1, length_bytes + HUGE_BYTES, mmap.MAP_PRIVATE)
     address = ctypes.addressof(ctypes.c_char.from_buffer(reserved))
-    skipped = (PAGE_BYTES * by_page - address) % HUGE_BYTES
+    skipped = (host_page_bytes * by_page - address) % HUGE_BYTES
     start, flags = address + skipped, mmap.MAP_SHARED | _MAP_FIXED
     if _libc.mmap(start, length_bytes, _READ_WRITE, flags, fd, 0) != start:
         error = ctypes.get_errno()
         raise OSError(error, os.strerror(error))
     return memoryview(reserved)[skipped : skipped + length_bytes]
+
+
+def probe_huge_pages() -> str | None:
+    """Return why VM memory cannot use huge pages on this machine, or None if it can."""
+    if [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [6, 1]:
+        return "MADV_COLLAPSE needs Linux 6.1"
+    if not _HUGE_SETTING.exists() or "[deny]" in _HUGE_SETTING.read_text():
+        return "the kernel provides no huge pages for shared memory"
+    if mmap.PAGESIZE != 4096:
+        return "the host's huge pages are not 2 MiB"
+    return None
 
 
 def is_hole(fd: int, offset: int, length_bytes: int) -> bool:

@@ -35,6 +35,7 @@ from protocol.names import (
     VmSpec,
     Workload,
 )
+from tests.support.needs import skip_without
 
 Heard = TypeVar("Heard")
 
@@ -173,6 +174,7 @@ def connect_order(there: Machine, attempt: AttemptId = A, epoch: Epoch = E) -> C
 
 def encrypted(reserve: Reserve, connect: Connect, here: Machine, there: Machine) -> Orders:
     """The same for ends that know each other's certificate."""
+    skip_without("openssl", "openssl")
     travel = replace(connect.options, encrypted=True)
     return (
         replace(reserve, certificate=here.credentials.certificate),

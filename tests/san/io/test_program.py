@@ -11,6 +11,7 @@ import pytest
 from protocol.errors import Refused
 from san.io.program import read_chap, unit_id
 from tests.san.io.serving import TARGET, serving, told
+from tests.support.needs import needs_program
 
 
 async def asked(state: Path, *lines: object) -> list[dict[str, object]]:
@@ -118,6 +119,7 @@ def test_secrets_are_looked_at(tmp_path: Path, mode: int, words: dict[str, str],
 
 
 @pytest.mark.parametrize(("secret", "enters"), [("twelve_bytes", True), ("other__bytes", False)])
+@needs_program("iscsi-inq", "libiscsi-bin")
 async def test_an_initiator_that_is_not_ours_shows_its_secret(
     tmp_path: Path, secret: str, enters: bool
 ) -> None:

@@ -17,17 +17,15 @@ from agent.memory.io.dirty_tracker import (
     KernelTracker,
     MapTracker,
     choose_tracker,
-    probe_kernel,
 )
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.hot_page_tracker import HotPageTracker
 from agent.memory.io.uffd_write_protect import track_writes
 from protocol.names import PAGE_BYTES
+from tests.support.needs import needs_kernel_tracking
 
 PAGES = 300
 Write = Callable[[list[int]], None]
-
-kernel_tracks = pytest.mark.skipif(probe_kernel() is not None, reason="the kernel cannot track")
 
 
 @pytest.fixture
@@ -38,7 +36,7 @@ def memory() -> Iterator[VmMemory]:
     vm_memory.close()
 
 
-@pytest.fixture(params=[pytest.param(KERNEL, marks=kernel_tracks), MAP])
+@pytest.fixture(params=[pytest.param(KERNEL, marks=needs_kernel_tracking), MAP])
 def tracked(
     request: pytest.FixtureRequest, memory: VmMemory
 ) -> Iterator[tuple[DirtyTracker, Write]]:
@@ -100,7 +98,7 @@ def test_runs_hold_neighbours_together(tracked: tuple[DirtyTracker, Write]) -> N
     assert (found.starts.tolist(), found.counts.tolist()) == ([0, 7, 298], [3, 1, 2])
 
 
-@kernel_tracks
+@needs_kernel_tracking
 def test_more_runs_than_one_scan_holds_are_all_found() -> None:
     pages = 20_000
     memory = VmMemory.create("test", pages * PAGE_BYTES)
@@ -114,7 +112,7 @@ def test_more_runs_than_one_scan_holds_are_all_found() -> None:
     memory.close()
 
 
-@kernel_tracks
+@needs_kernel_tracking
 def test_what_the_kernel_need_not_watch_for_a_while_is_found_all_the_same() -> None:
     pages = 3 * REGION_PAGES
     made = VmMemory.create("test", pages * PAGE_BYTES)
@@ -138,7 +136,7 @@ def test_what_the_kernel_need_not_watch_for_a_while_is_found_all_the_same() -> N
     memory.close()
 
 
-@kernel_tracks
+@needs_kernel_tracking
 def test_a_mapping_that_is_not_tracked_is_an_error_and_not_clean(memory: VmMemory) -> None:
     tracker = KernelTracker(os.getpid(), memory.address, PAGES)
     with pytest.raises(PermissionError):

@@ -6,18 +6,13 @@ import pytest
 
 from agent.memory.io.dirty_tracker import KernelTracker
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.io.mapping import HUGE_BYTES, map_file
+from agent.memory.io.mapping import HUGE_BYTES, map_file, probe_huge_pages
 from agent.memory.io.uffd_write_protect import track_writes
 from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES
-from tests.agent.memory.io.test_dirty_tracker import kernel_tracks
+from tests.support.needs import needs_kernel_tracking
 
-HUGE_SETTING = Path("/sys/kernel/mm/transparent_hugepage/shmem_enabled")
-RELEASE = tuple(int(part) for part in os.uname().release.split(".")[:2])
-huge_pages = pytest.mark.skipif(
-    RELEASE < (6, 1) or not HUGE_SETTING.exists() or "[deny]" in HUGE_SETTING.read_text(),
-    reason="the kernel makes no huge pages of shared memory",
-)
+huge_pages = pytest.mark.skipif(probe_huge_pages() is not None, reason=str(probe_huge_pages()))
 
 
 def mapped_whole_bytes(memory: VmMemory) -> int:
@@ -38,7 +33,7 @@ def test_populated_memory_is_huge_pages_but_for_its_end_and_holds_what_it_held()
         assert memory.array[:, 7].nonzero()[0].tolist() == [7, 1024]
 
 
-@kernel_tracks
+@needs_kernel_tracking
 def test_what_a_guest_writes_into_huge_pages_is_found_page_by_page() -> None:
     with closing(VmMemory.create("test", 3 * HUGE_BYTES)) as memory:
         memory.populate()

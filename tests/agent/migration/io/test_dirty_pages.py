@@ -31,11 +31,11 @@ from agent.migration.stream.io.receiver import PageReceiver, RoundReceived, Stre
 from agent.migration.stream.io.sender import PageSender
 from protocol.migration_options import Marking
 from protocol.names import PAGE_BYTES, AttemptId
+from tests.support.needs import needs_kernel_tracking
 
 PAGES = 96
 PATIENCE_S = 30.0
-kernel_tracks = pytest.mark.skipif(probe_kernel() is not None, reason="the kernel cannot track")
-trackers = pytest.mark.parametrize("kind", [pytest.param(KERNEL, marks=kernel_tracks), MAP])
+trackers = pytest.mark.parametrize("kind", [pytest.param(KERNEL, marks=needs_kernel_tracking), MAP])
 markings = pytest.mark.parametrize("marking", list(Marking))
 
 Write = Callable[[list[int]], None]

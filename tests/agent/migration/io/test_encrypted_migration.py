@@ -36,6 +36,9 @@ from tests.agent.io.machine import (
 )
 from tests.agent.migration.io.relay import Relay
 from tests.agent.migration.io.test_migration import pages, rounds, switched
+from tests.support.needs import needs_program
+
+pytestmark = needs_program("openssl", "openssl")
 
 SMALL = spec_of(8 << 20, Workload("wave", 20_000_000))
 

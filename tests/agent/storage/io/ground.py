@@ -17,6 +17,7 @@ from agent.storage.iscsi.io.targets import IscsiLuns
 from lab.bench.tgtd import TARGET, tgtd
 from protocol.disks import RegistrationKey
 from protocol.iscsi.chap import Credentials
+from tests.support.needs import skip_without
 
 SECRET = Credentials("node", b"twelve bytes and more")
 DISK_BYTES = 64 << 20
@@ -34,6 +35,7 @@ class Target:
 
 @contextmanager
 def foreign(folder: Path, chap: bool, digests: bool) -> Iterator[Target]:
+    skip_without("tgtd", "tgt")
     credentials = SECRET if chap else None
     with tgtd(folder, (DISK_BYTES,), PORTALS, credentials, "CRC32C" if digests else "") as running:
         yield Target(running.ports)

@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import pytest
-
 from agent.actions import OpenStorage, SendRound
 from agent.events import GuestResumed, PeerMessageReceived, RoundArrived, RoundSent, StorageReady
 from agent.guests.ledger import read_entries
@@ -20,7 +18,7 @@ from agent.migration.postcopy.events import (
 )
 from protocol.messages import MissingPages
 from protocol.names import AttemptId, Epoch, Hold
-from tests.agent.io.machine import TRACKER, VM, A, E, Machine, connected
+from tests.agent.io.machine import VM, A, E, Machine, connected
 from tests.agent.vm.io.disk_machines import (
     LEDGER,
     WORK,
@@ -31,6 +29,7 @@ from tests.agent.vm.io.disk_machines import (
     stood,
     with_guest,
 )
+from tests.support.needs import needs_kernel_tracking
 
 
 async def pulled(here: Machine, there: Machine, epoch: Epoch, attempt: AttemptId) -> None:
@@ -68,7 +67,7 @@ async def pulled(here: Machine, there: Machine, epoch: Epoch, attempt: AttemptId
     await more(there, max(20, stands.steps + 20 - there.vms[VM].worker.steps))  # type: ignore[union-attr]
 
 
-@pytest.mark.skipif(TRACKER != KERNEL, reason="the kernel cannot track here")
+@needs_kernel_tracking
 async def test_a_ledger_that_is_pulled_to_and_fro_has_no_gap_and_no_entry_twice(
     tmp_path: Path,
 ) -> None:

@@ -20,7 +20,6 @@ from agent.events import (
     VmDestroyed,
 )
 from agent.guests import check_wave
-from agent.memory.io.dirty_tracker import KERNEL
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.events import (
     DiscardBitmapReady,
@@ -44,7 +43,6 @@ from tests.agent.io.machine import (
     PATIENCE_S,
     THERE,
     TOKEN,
-    TRACKER,
     VM,
     WAVE,
     A,
@@ -56,9 +54,10 @@ from tests.agent.io.machine import (
     with_guest,
 )
 from tests.agent.migration.io.test_migration import answer_to, decoded, pages, steps, until, works
+from tests.support.needs import needs_kernel_tracking
 
 NEXT = Epoch(4)
-needs_kernel = pytest.mark.skipif(TRACKER != KERNEL, reason="the kernel cannot track here")
+needs_kernel = needs_kernel_tracking
 
 
 async def copied(

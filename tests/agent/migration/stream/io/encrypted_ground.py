@@ -6,12 +6,14 @@ import socket
 from agent.migration.stream.io.tls_asyncio import start_tls
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
+from tests.support.needs import skip_without
 
 EncryptedPair = tuple[EncryptedSocket, EncryptedSocket]
 
 
 async def shaken(pair: tuple[socket.socket, socket.socket]) -> EncryptedPair:
     """What a source and a target make of a connection; both block afterwards."""
+    skip_without("openssl", "openssl")
     source, target = Credentials(), Credentials()
     for sock in pair:
         sock.setblocking(False)

@@ -4,6 +4,9 @@ import pytest
 
 from agent.migration.stream.io.tls_certificate import Credentials
 from protocol.errors import Refused
+from tests.support.needs import needs_program
+
+pytestmark = needs_program("openssl", "openssl")
 
 
 def test_each_life_has_a_key_of_its_own_and_shows_its_certificate_alone() -> None:

@@ -1,0 +1,113 @@
+"""Checks which optional kernel features, privileges and programs this machine offers."""
+
+import importlib.util
+import os
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+
+from agent.memory.io.dirty_tracker import probe_kernel
+from agent.memory.io.mapping import probe_huge_pages
+from lab.containers import engine
+from lab.netns.namespaces import missing_capabilities
+from lab.netns.rootless import CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWUSER
+from protocol.io.realtime import can_boost
+
+PROGRAMS = (
+    ("openssl", "openssl", "migrations cannot be encrypted"),
+    ("etcd", "etcd-server", "labs cannot use store: etcd or several coordinators"),
+    ("qemu-system-x86_64", "qemu-system-x86", "hvlab bench cannot compare with QEMU"),
+    ("gcc", "gcc", "hvlab bench cannot build QEMU's guests"),
+    ("cpio", "cpio", "hvlab bench cannot build QEMU's Linux guest"),
+    ("iperf3", "iperf3", "hvlab bench has no network baseline"),
+    ("fio", "fio", "hvlab bench has no disk baseline"),
+    ("tgtd", "tgt", "the iSCSI initiator is not tested or measured against another target"),
+    ("iscsi-test-cu", "libiscsi-bin", "the SAN's conformance tests are skipped"),
+    ("qemu-img", "qemu-utils", "the tests that convert exported disks are skipped"),
+    ("curl", "curl", "a test with third-party clients is skipped"),
+    ("redis-cli", "redis-tools", "a test with third-party clients is skipped"),
+)
+"""Each program, its Debian package, and what is lost without it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """One feature. `problem` is None if it is available; `cost` is what is lost without it."""
+
+    name: str
+    problem: str | None
+    cost: str
+    remedy: str
+
+
+def is_installed(program: str) -> bool:
+    """Return whether the program is on the path or in the sbin folders."""
+    path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"
+    return shutil.which(program, path=path) is not None
+
+
+def can_create_user_namespace() -> bool:
+    """Try it in a child process, because it cannot be undone."""
+    flags = CLONE_NEWUSER | CLONE_NEWNS | CLONE_NEWNET
+    code = f"import ctypes, sys; sys.exit(ctypes.CDLL(None).unshare({flags}))"
+    return subprocess.run([sys.executable, "-I", "-c", code], check=False).returncode == 0
+
+
+def check_machine() -> list[Check]:
+    """Probe every feature. It forks, so call it before starting threads or an event loop."""
+    capabilities = " and ".join(missing_capabilities())
+    has_extra = all(map(importlib.util.find_spec, ("matplotlib", "qemu")))
+    return [
+        Check(
+            "kernel dirty page tracking",
+            probe_kernel(),
+            "guests mark their own dirty pages, and post-copy falls back to pre-copy",
+            "use Linux 6.7 or newer with 4 KiB pages, and allow userfaultfd",
+        ),
+        Check(
+            "huge pages",
+            probe_huge_pages(),
+            "VM memory is slower to send and to free",
+            "use Linux 6.1 or newer with transparent huge pages for shared memory",
+        ),
+        Check(
+            "real-time priority",
+            None if can_boost() else "not permitted",
+            "blackouts are longer on a busy machine",
+            "run as root, or set ulimit -r 3",
+        ),
+        Check(
+            "network namespaces",
+            f"this process lacks {capabilities}" if capabilities else None,
+            "--fabric netns works only with --rootless",
+            "run as root",
+        ),
+        Check(
+            "user namespaces",
+            None if can_create_user_namespace() else "not permitted",
+            "--rootless does not work",
+            "allow unprivileged user namespaces",
+        ),
+        Check(
+            "docker",
+            None if engine.is_installed() else "no local engine with Compose is installed",
+            "the lab in compose/ needs an engine elsewhere",
+            "install the Debian packages docker.io and docker-compose",
+        ),
+        *(
+            Check(
+                program,
+                None if is_installed(program) else "not installed",
+                cost,
+                f"install the Debian package {package}",
+            )
+            for program, package, cost in PROGRAMS
+        ),
+        Check(
+            "hvlab[bench]",
+            None if has_extra else "not installed",
+            "hvlab bench cannot draw charts or control QEMU",
+            "run make setup, or install hvlab with the extra bench",
+        ),
+    ]
