@@ -1,0 +1,27 @@
+"""Skip tests that need something this machine lacks. In CI, conftest.py makes a skip fail."""
+
+import pytest
+
+from agent.memory.io.dirty_tracker import probe_kernel
+from lab.doctor import is_installed
+
+_TRACKING_PROBLEM = probe_kernel()
+needs_kernel_tracking = pytest.mark.skipif(
+    _TRACKING_PROBLEM is not None,
+    reason=f"no kernel dirty page tracking (PAGEMAP_SCAN, Linux 6.7): {_TRACKING_PROBLEM}",
+)
+
+
+def _reason(program: str, package: str) -> str:
+    return f"{program} is not installed (Debian package {package})"
+
+
+def needs_program(program: str, package: str) -> pytest.MarkDecorator:
+    """Return a mark that skips a test unless `program` is installed."""
+    return pytest.mark.skipif(not is_installed(program), reason=_reason(program, package))
+
+
+def skip_without(program: str, package: str) -> None:
+    """Like `needs_program`, for fixtures and helpers."""
+    if not is_installed(program):
+        pytest.skip(_reason(program, package))
