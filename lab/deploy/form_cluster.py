@@ -15,7 +15,7 @@ from lab.deploy.supervisor import start_lab, stop_lab
 from lab.errors import LabError, UnknownFabric
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
-from lab.home import PROVISIONING, Home, LabRecord, find_record, witness_path
+from lab.home import PROVISIONING, Home, LabRecord, find_record, locked, witness_path
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
@@ -61,11 +61,11 @@ async def bring_up(
 
     if fresh:
         await _discard(topology, home)
-    marker = home.folder(topology.name) / PROVISIONING
+    marker, held = home.folder(topology.name) / PROVISIONING, contextlib.ExitStack()
 
     def allowed() -> None:
         on_checked()
-        marker.touch()
+        held.enter_context(locked(marker))  # tells a second `up` that this one is still at work
         count = len(topology.all_coordinators)
         coordinators = "a coordinator" if count == 1 else f"{count} coordinators"
         san = "" if topology.san is None else "a SAN, "
@@ -74,12 +74,15 @@ async def bring_up(
         for remark in networks.warnings(topology):
             note(remark)
 
-    record = await start_lab(topology, home, networks, programs or Programs(), on_checked=allowed)
-    async with stop_on_failure(record, home):
-        api = Client(await leading_api(record))
-        luns = record.san.ready["luns"] if record.sans else {}
-        await provision(api, topology, note, record.state_dir, luns)
-    marker.unlink()
+    with held:
+        record = await start_lab(
+            topology, home, networks, programs or Programs(), on_checked=allowed
+        )
+        async with stop_on_failure(record, home):
+            api = Client(await leading_api(record))
+            luns = record.san.ready["luns"] if record.sans else {}
+            await provision(api, topology, note, record.state_dir, luns)
+        marker.unlink()
     return record
 
 

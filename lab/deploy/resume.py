@@ -19,7 +19,7 @@ from lab.deploy.leaders import leading_api
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
-from lab.home import PROVISIONING, Home, LabRecord, already_running, find_record
+from lab.home import PROVISIONING, Home, LabRecord, already_running, find_record, locked
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
@@ -47,6 +47,10 @@ async def resume(
     with home.reserved(topology.name) as folder:
         record = find_record(folder)
         is_unfinished = (folder / PROVISIONING).exists()
+        if is_unfinished:
+            with locked(folder / PROVISIONING, wait=False) as is_free:
+                if not is_free:
+                    raise already_running(topology.name)
         # Without an API, the last start was interrupted, and the command lines are incomplete.
         is_live = record is not None and record.is_running() and bool(record.api)
         if record is not None and is_live and not record.exited() and not is_unfinished:
@@ -57,7 +61,12 @@ async def resume(
             record = await _restart_exited(record, note)
         else:
             note(f"{topology.name}: resuming the lab in {folder}")
-            record = await _start_all(topology, home, fabric, record)
+            previous, record = record, await _start_all(topology, home, fabric, record)
+            if previous is not None and previous.api not in ("", record.api):
+                note(
+                    f"{record.name}: its previous addresses were not free, so its API and nodes "
+                    "have new ones; on loopback, clients cannot reach VMs that kept an old one"
+                )
         if is_unfinished:
             await _finish_provisioning(topology, record, note)
         if pending := await _wait_for_recovery(record):
