@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from agent.memory.io.dirty_tracker import probe_kernel
 from agent.memory.io.mapping import probe_huge_pages
 from lab.containers import engine
-from lab.netns.namespaces import missing_capabilities
-from lab.netns.rootless import CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWUSER
+from lab.netns.namespaces import CLONE_NEWNET, missing_capabilities
+from lab.netns.rootless import CLONE_NEWNS, CLONE_NEWUSER
 from protocol.io.realtime import can_boost
 
 PROGRAMS = (
