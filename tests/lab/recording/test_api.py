@@ -1,13 +1,16 @@
 from typing import Any
 
 from cli.io.client import Client
-from lab.checker.record import Line, Networks, View
+from lab.checker.record import Line, Networks, Status, View
 from lab.recording.api import ApiRecorder
 from lab.recording.file import ChangeFilter
 
 VIEW = {"number": 4, "members": ["node1"], "holds": True, "votes_index": 1}
 ANSWERS = {
-    "/status": {"leader": "coordinator", "term": 2, "groups": [], "view": VIEW},
+    "/status": {
+        **{"leader": "coordinator", "term": 2, "groups": [], "view": VIEW},
+        **{"quorum": {"has_quorum": True}, "nodes": []},
+    },
     "/migration-networks": {"effective": ["csv"]},
 }
 RESTART_S = 7.0
@@ -30,4 +33,4 @@ async def test_an_answer_is_as_old_as_itself_and_not_as_the_question() -> None:
     await answers.poll()
 
     seen = {type(line): line.at for line in lines}
-    assert seen[View] == seen[Networks] == 100.0 + RESTART_S
+    assert seen[View] == seen[Networks] == seen[Status] == 100.0 + RESTART_S
