@@ -52,6 +52,7 @@ class Ledger:
         self.entries = self._last_read_back = 0
         self.epoch = Epoch(0)
         self.is_ready = self.is_stopped = False
+        self._lost_reason = ""
         self._handle = 0
         self._io: GuestIo | None = None
         self._client: SimVolumeClient | None = None
@@ -153,8 +154,24 @@ class Ledger:
         if self.is_stopped or not self.worker.alive or not self.agent.alive:
             return
         self.world.after(self.interval_s, self._tick)
-        if self.worker.is_running() and self._io is None:
+        if self._lost_reason:
+            self.agent.call_soon(self._retry_lost_disk)
+        elif self.worker.is_running() and self._io is None:
             self.agent.call_soon(self._issue_next)
+
+    def _retry_lost_disk(self) -> None:
+        """Retry for a guest that a migration kept alive, as the real disk server does.
+
+        At a new epoch the file is reopened. If the disk is still lost, the next I/O fails again.
+        """
+        if self.is_stopped or not self.worker.alive or not self._lost_reason:
+            return
+        if self.worker.epoch == self.epoch:
+            self.agent.feed(events.VmDiskLost(self.vm, self._lost_reason))
+        else:
+            self._lost_reason = ""
+            self.set_epoch(self.worker.epoch)
+            self.agent.feed(events.VmDiskRecovered(self.vm))
 
     def _issue_next(self) -> None:
         if self.is_stopped or self._io is not None or not self.worker.is_running():
@@ -195,6 +212,7 @@ class Ledger:
             elif not self.is_stopped and self.worker.alive:
                 reason = f"The disk of {self.vm} no longer accepts I/O from this node."
                 if self.worker.epoch == self.epoch:
+                    self._lost_reason = reason
                     self.agent.feed(events.VmDiskLost(self.vm, reason))
                 else:
                     self.set_epoch(self.worker.epoch)  # reopen; the entry is written again
