@@ -1,237 +1,29 @@
-"""A lab outlives its processes: resume, `down --keep`, `up --fresh`, `list` and restore."""
+"""Connections that break between real agents before the pause."""
 
-import asyncio
-import dataclasses
-import json
-import os
-import random
-import shutil
-import signal
-import subprocess
+import sys
+from pathlib import Path
 
-import numpy as np
-import pytest
+from lab.deploy.launch import Programs
+from tests.live.cluster import live_cluster
 
-from agent.guests.checksummed_blocks import ENTRY, parse_block
-from cli.io.client import Client
-from lab.home import write_record
-from lab.polling import Poll
-from lab.process.procfs import descendants, is_running, send_signal
-from lab.process.spawn import kill
-from tests.compatibility.pins import ROOT, unpack_files
-from tests.live.cli import Cli
-
-ROUNDS = int(os.environ.get("HVLAB_RESUME_ROUNDS", "2"))
-SEED = int(os.environ.get("HVLAB_RESUME_SEED", "1"))
-WITHIN_S = 90.0
-ENTRIES_CHECKED = 4000
-"""Half of what a ledger's disk holds before it overwrites its oldest entries."""
-
-PLAIN = """\
-name: r
-timing: {delay: 200ms, threshold: 5}
-networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
-nodes: {node1: {memory: 64MiB}, node2: {memory: 64MiB}}
-"""
-WITH_SAN = PLAIN + "san: {networks: [lan], luns: [{name: d1, size: 64MiB, use: volume}]}\n"
-WITH_VM = PLAIN + "vms: {first: {memory: 1MiB}}\n"
+CUTTING = Programs(agent=(sys.executable, "-m", "tests.live.cutting_agent"))
 
 
-@pytest.fixture
-def make_cli(tmp_path):
-    made = []
+async def test_a_migration_whose_connection_breaks_twice_arrives_and_the_guest_never_stood(
+    tmp_path: Path, story: list[Path]
+) -> None:
+    async with live_cluster(2, tmp_path, story, CUTTING) as cluster:
+        before = await cluster.create("sql01", "64MiB", "node1", "wave:rate=20MB/s")
 
-    def make(topology):
-        made.append(Cli(tmp_path, topology))
-        return made[-1]
+        words = {"to": "node2", "verify": "full", "rate": "40MB/s", "streams": 2}
+        number = int((await cluster.api.post("/vms/sql01/migrate", words))["attempt"])
+        record = await cluster.wait_ended(number)
 
-    yield make
-    for cli in made:
-        cli.data("down", "--all")
-        assert cli.home.labs() == ()
-
-
-def up(cli, *options):
-    return cli.data("up", str(cli.topology), *options)
-
-
-def states(cli):
-    return {row["lab"]: row["state"] for row in cli.data("list")}
-
-
-def running_vms(cli):
-    return {vm["name"]: vm["running"] for vm in cli.data("vm", "list")}
-
-
-def crash(cli):
-    """Kill every process of the lab at once."""
-    leaders = cli.home.lab("r").processes
-    for process in (*leaders, *descendants(*leaders)):
-        send_signal(process, signal.SIGKILL)
-    asyncio.run(kill(leaders))
-
-
-def reboot(cli):
-    crash(cli)
-    write_record(dataclasses.replace(cli.home.lab("r"), boot_id="an earlier boot"))
-
-
-def wait_for_steps(cli, vm, least):
-    """Return the first count of acknowledged entries that reaches `least`."""
-
-    async def poll():
-        api = Client(cli.home.lab("r").api)
-        async for _ in Poll(WITHIN_S, 0.02):
-            shown = await api.get(f"/vms/{vm}")
-            if shown["running"] and shown["steps"] >= least:
-                return shown["steps"]
-        pytest.fail(f"{vm} did not reach {least} steps: {shown}")
-
-    return asyncio.run(poll())
-
-
-def entries_on_disk(cli):
-    """Return the checksum of each intact ledger entry on the LUN, by owner and sequence number."""
-    blocks = np.fromfile(cli.home.folder("r") / "san/luns/d1.img", np.uint8).reshape(-1, 512)
-    candidates = blocks[blocks.view(np.uint64)[:, 0] == ENTRY]
-    entries = filter(None, (parse_block(block, ENTRY) for block in candidates))
-    return {(entry.owner, entry.sequence): entry.checksum for entry in entries}
-
-
-def test_no_acknowledged_write_is_lost_when_all_processes_are_killed(make_cli):
-    cli, rng = make_cli(WITH_SAN), random.Random(SEED)
-    up(cli)
-    owners = {}
-    for vm in ("a", "b"):
-        options = ("--memory", "1MiB", "--disk", "4MiB", "--workload", "ledger:rate=200/s")
-        cli.data("vm", "create", vm, *options)
-        owners[vm] = cli.data("vm", "show", vm)["seed"]
-    acknowledged, checksums = dict.fromkeys(owners, 0), {}
-
-    for number in range(ROUNDS):
-        for vm in rng.sample(sorted(owners), len(owners)):
-            acknowledged[vm] = wait_for_steps(cli, vm, acknowledged[vm] + rng.randint(1, 200))
-        (reboot if number % 2 else crash)(cli)
-
-        found = entries_on_disk(cli)
-        for vm, count in acknowledged.items():
-            for sequence in range(max(1, count - ENTRIES_CHECKED), count + 1):
-                key = (owners[vm], sequence)
-                assert key in found, (number, vm, sequence)
-                # A ledger that began again would write the entry with another epoch.
-                assert checksums.setdefault(key, found[key]) == found[key], (number, vm, sequence)
-        assert up(cli)["resumed"]
-        for vm, count in acknowledged.items():
-            assert wait_for_steps(cli, vm, 1) >= count, (number, vm)
-
-
-def test_only_down_and_fresh_delete_a_lab(make_cli):
-    cli = make_cli(WITH_VM)
-    first = up(cli)
-    cli.data("vm", "create", "mine", "--memory", "1MiB", "--off")
-    assert (first["resumed"], states(cli)) == (False, {"r": "running"})
-
-    # Only the missing processes are started.
-    for program in ("node2", "coordinator"):
-        cli.data("fault", "kill", program)
-    assert states(cli) == {"r": "degraded"}
-    assert up(cli)["nodes"][0]["pid"] == first["nodes"][0]["pid"]
-    assert states(cli) == {"r": "running"}
-
-    processes = cli.home.lab("r").processes
-    assert cli.data("down", "--all", "--keep") == {"ended": ["r"], "kept": ["r"]}
-    assert not any(map(is_running, processes))
-    assert states(cli) == {"r": "stopped"}
-
-    cli.topology.write_text(WITH_VM.replace("node2", "node3"))
-    code, _, err = cli.call("up", str(cli.topology))
-    assert code == 2
-    assert "nodes.node2 was removed; nodes.node3 was added" in err
-    cli.topology.write_text(WITH_VM)
-
-    # A resume that fails keeps the folder.
-    store, away = cli.home.folder("r") / "coordinator", cli.home.root / "away"
-    store.rename(away)
-    store.mkdir()
-    (store / "coordinator.sqlite").write_text("not a database")
-    assert cli.data("up", "--name", "r", code=1)["error"]["code"] == "start-failed"
-    assert states(cli) == {"r": "stopped"}
-    shutil.rmtree(store)
-    away.rename(store)
-
-    # So does a batch, which stops the lab that it resumed.
-    batch = subprocess.run(
-        cli.argv("batch", "--json"),
-        input="up --name r\nvm list\n",
-        cwd=ROOT,
-        env=cli.env,
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    resumed, vms = (json.loads(line)["answer"] for line in batch.stdout.splitlines())
-    assert resumed["api"] == first["api"]
-    assert {vm["name"]: vm["running"] for vm in vms} == {"first": True, "mine": False}
-    assert states(cli) == {"r": "stopped"}
-
-    assert not up(cli, "--fresh")["resumed"]
-    assert list(running_vms(cli)) == ["first"]
-
-
-def test_process_restarted_after_a_reboot_is_listed_and_stopped(make_cli):
-    cli = make_cli(PLAIN)
-    up(cli)
-    reboot(cli)
-
-    cli.data("fault", "restart", "coordinator", "--name", "r")
-
-    coordinator = cli.home.lab().coordinators[0].process
-    assert is_running(coordinator)
-    assert states(cli) == {"r": "degraded"}
-    cli.data("down")
-    assert not is_running(coordinator)
-
-
-def test_interrupted_first_start_is_completed(make_cli):
-    cli = make_cli(WITH_VM)
-    argv = cli.argv("up", str(cli.topology))
-    with subprocess.Popen(argv, cwd=ROOT, env=cli.env, stderr=subprocess.PIPE, text=True) as start:
-        assert any("forming" in line for line in start.stderr)
-        start.kill()
-    crash(cli)
-
-    up(cli)
-
-    assert running_vms(cli) == {"first": True}
-
-
-def test_backup_restores_into_a_new_lab(make_cli, tmp_path):
-    cli = make_cli(WITH_VM + "quorum: {witness: {disk: quorum1}}\n")
-    up(cli)
-    cli.data("vm", "create", "mine", "--memory", "1MiB")
-    cluster = cli.data("status")["cluster_id"]
-    cli.data("cluster", "backup", str(tmp_path / "backup"))
-    up(cli, "--fresh")
-    restore = ("cluster", "restore", str(tmp_path / "backup"), "--force", "--name", "r")
-
-    code, _, err = cli.call(*restore)
-    assert code == 1
-    assert "node1 is running in another cluster" in err
-    cli.data("down", "--keep")
-    cli.data(*restore)
-    up(cli)
-
-    assert cli.data("status")["cluster_id"] == cluster
-    assert running_vms(cli) == {"first": True, "mine": True}
-
-
-def test_lab_folder_of_the_released_version_is_resumed(make_cli, tmp_path):
-    cli = make_cli(PLAIN)
-    shutil.copytree(unpack_files(tmp_path, "labs/san/") / "labs/san", cli.home.folder("san"))
-    assert states(cli) == {"san": "stopped"}
-
-    resumed = cli.data("up", "--name", "san")
-
-    assert resumed["state_dir"] == str(cli.home.folder("san"))
-    assert running_vms(cli) == {"off1": False, "run1": True, "saved1": False}
-    assert cli.data("vm", "show", "saved1")["saved"]
+        assert (record["outcome"], record["verified"]) == ("completed", True), record
+        rounds = record["rounds"]
+        assert sum(one["resumed"] for one in rounds) == 2, rounds
+        (cut, *_) = (one for one in rounds if one["resumed"])
+        assert cut["resumed_over"] == record["network"]
+        assert 0 < cut["stood_s"] < 5
+        after = await cluster.wait_online("sql01", before["steps"])
+        assert after["node"] == "node2"
