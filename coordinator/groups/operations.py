@@ -238,7 +238,7 @@ class Relocate(RequestPlan):
             cause = requirements.start_blocker(state, vm.spec) or (
                 f"node {self.node} cannot reach {', '.join(vm.spec.volumes)}, where it has files"
             )
-            message = f"Group {vm.name} cannot move now: {cause}. See hvlab csv list."
+            message = f"Group {vm.name} cannot move now: {cause}. See hvlab csv show."
             return Declined(409, "volume-offline", message)
         rules = without_anti_affinity(group)
         if self.node not in eligible_nodes(state, size, rules, avoid, soon=True):
