@@ -86,8 +86,8 @@ async def test_pages_that_are_text_shrink_and_random_ones_do_not(tmp_path: Path)
         await with_guest(one, spec_of(4 << 20, Workload("idle"), Fill.RANDOM))
         await with_guest(other, spec_of(4 << 20, Workload("idle"), Fill.FILES))
 
-        noise = await sampled(one, order(options=packs))
-        text = await sampled(other, order(options=packs))
+        noise = await sampled(one, order(travel=packs))
+        text = await sampled(other, order(travel=packs))
 
         assert noise.packed_share > 0.95
         assert text.packed_share < 0.7
