@@ -251,7 +251,7 @@ def test_a_guest_is_not_throttled_while_nobody_could_hear_the_consent() -> None:
     state, _ = step(state, RoundSent(A, a_round(4, left=1)), AUTO, at(), 1.0)
     landed = PeerMessageReceived(A, RoundReceived(A, 4, PAGES))
 
-    after, actions = step(state, landed, AUTO, at(linked=False), 1.0)
+    after, actions = step(state, landed, AUTO, at(has_leader=False), 1.0)
     assert isinstance(after, ReadyToPause)
     assert shares(actions) == [0.0]
 
@@ -276,7 +276,7 @@ def test_no_state_and_no_event_leaves_a_guest_throttled_that_no_round_needs() ->
     """
     for state in STATES:
         for event in EVENTS:
-            for place in (at(), at(linked=False), at(holds=Hold.ATTEMPT)):
+            for place in (at(), at(has_leader=False), at(holds=Hold.ATTEMPT)):
                 try:
                     after, actions = step(state, event, ORDER, place, 2.0)
                 except IllegalEvent:
@@ -303,7 +303,9 @@ def test_every_life_of_an_attempt_ends_with_a_guest_that_has_its_time(
     throttle = 0.0
     for chance, left in [*moves, (99, 0)]:
         event = likely(state, chance, left)
-        place = at(holds=Hold.ATTEMPT) if isinstance(state, Pausing) else at(linked=chance % 7 > 0)
+        place = (
+            at(holds=Hold.ATTEMPT) if isinstance(state, Pausing) else at(has_leader=chance % 7 > 0)
+        )
         try:
             state, actions = step(state, event, order, place, 1.0)  # type: ignore[arg-type]
         except IllegalEvent:
