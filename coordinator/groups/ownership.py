@@ -29,6 +29,7 @@ from protocol.names import (
     Epoch,
     Incarnation,
     NodeName,
+    NodeState,
     Outcome,
     VmName,
 )
@@ -146,14 +147,28 @@ def choose_node(
 
 
 def awaits_best_node(state: CoreState, vm: VmRow, stays: bool) -> bool:
-    """Return whether the node that the rules choose is still reconnecting to the VM's volumes.
+    """Return whether the node that the rules choose is about to be able to take the VM.
 
-    Placing the VM now would give it to whichever node reconnected first.
+    It may still be reconnecting to the VM's volumes or, after a cold start (`stays`), confirming
+    its links. Placing the VM now would give it to whichever node was ready first.
     """
+    if stays and vm.owner is not None and _is_confirming_links(state, vm.owner):
+        return True
     if not any(requirements.is_reconnecting(state, node, vm.spec) for node in state.cache.nodes):
         return False
     node = choose_node(state, vm, stays, soon=True)
     return node is not None and not requirements.has_access(state, node, vm.spec)
+
+
+def _is_confirming_links(state: CoreState, node: NodeName) -> bool:
+    """Return whether the node is a connected member that is not Up yet."""
+    agent = state.agents.by_node(node)
+    return (
+        agent is not None
+        and state.may_own(node, agent.incarnation)
+        and state.node_state(node) is NodeState.JOINING
+        and any(state.node_state(peer) is NodeState.UP for peer in state.cache.nodes)
+    )
 
 
 def _move_obstacle(state: CoreState, vm: VmRow, node: NodeName) -> str:
