@@ -36,7 +36,10 @@ def test_the_last_line_may_be_torn() -> None:
         (["3\n"], "not a JSON object"),
         (['{"what": "weather", "at": 1}\n'], "'weather': expected one of lab, guest"),
         ([serialize_line(GUEST), '{"what": "leader", "at": 1, "name": "c1"}\n'], "line 2, term: "),
-        (['{"what": "lab", "at": 1, "format": 2}\n'], "line 1, format: "),
+        (
+            ['{"what": "lab", "at": 1, "format": 2}\n'],
+            "format version 2, but this hvlab supports up to 1",
+        ),
     ],
 )
 def test_what_is_no_record_is_refused_with_its_line(text: list[str], said: str) -> None:
