@@ -152,7 +152,7 @@ def awaits_best_node(state: CoreState, vm: VmRow, stays: bool) -> bool:
     It may still be reconnecting to the VM's volumes or, after a cold start (`stays`), confirming
     its links. Placing the VM now would give it to whichever node was ready first.
     """
-    if stays and vm.owner is not None and _is_confirming_links(state, vm.owner):
+    if stays and _is_confirming_links(state, vm.owner):
         return True
     if not any(requirements.is_reconnecting(state, node, vm.spec) for node in state.cache.nodes):
         return False

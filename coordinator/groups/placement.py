@@ -8,6 +8,7 @@ from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import GroupRow
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, NodeState, VmName
+from protocol.naming import name_key
 
 NO_GROUP = GroupRow(VmName(""))
 """Stand-in group for a VM that does not exist yet: no preferred owners and no classes."""
@@ -133,7 +134,7 @@ def _has_affinity_conflict(
 ) -> bool:
     """Return whether `node` has another group in one of the anti-affinity classes."""
     known = state.cache.ownership.owned_by(node).classes
-    return any(known.get(name, frozenset()) - {group} for name in classes)
+    return any(known.get(name_key(name), frozenset()) - {group} for name in classes)
 
 
 def best_node(

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from coordinator.store.rows import VmRow
 from protocol.names import NodeName, VmName
+from protocol.naming import name_key
 
 
 @dataclass(slots=True)
@@ -14,7 +15,7 @@ class OwnedGroups:
     memory_bytes: int = 0
     groups: set[VmName] = field(default_factory=set)
     classes: dict[str, set[VmName]] = field(default_factory=dict)
-    """Groups by their AntiAffinityClassNames."""
+    """Groups by the `name_key` of their AntiAffinityClassNames."""
 
 
 NO_GROUPS = OwnedGroups()
@@ -34,6 +35,7 @@ class OwnershipIndex:
 
     def update(self, vm: VmRow, classes: tuple[str, ...]) -> None:
         """Index `vm` under its current owner and anti-affinity classes."""
+        classes = tuple(dict.fromkeys(map(name_key, classes)))
         entry = (vm.owner, vm.spec.memory_bytes, classes)
         if self._indexed.get(vm.name) == entry:
             return

@@ -6,10 +6,10 @@ import typer
 
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import LabName, enter_lab, print_json
+from lab.commands.labs import LabName, as_in_lab, enter_lab, print_json
 from lab.home import LabRecord
 from lab.process.procfs import Process
-from protocol.naming import resolve, same_name
+from protocol.naming import same_name
 from protocol.units import plural
 
 Target = Annotated[
@@ -78,14 +78,6 @@ PROCESS_RESULTS = {
 LINK_RESULTS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
 
 
-def _as_in_lab(record: LabRecord, name: str) -> str:
-    """Return the lab's spelling of a process or network, which share one namespace."""
-    programs = [one.name for one in record.nodes]
-    programs += [one.name for one in record.coordinators] + [one.name for one in record.stores]
-    networks = [network for node in record.nodes for network in node.addresses]
-    return resolve(name, ("coordinator", "san", *programs, *networks))
-
-
 def process_fault(
     word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False
 ) -> None:
@@ -94,7 +86,7 @@ def process_fault(
     from lab.faults.process_ops import resolve_name
 
     async def hit() -> tuple[str, tuple[Process, ...]]:
-        one = await resolve_name(record, _as_in_lab(record, target))
+        one = await resolve_name(record, as_in_lab(record, target))
         return one, await operations_for(record)[word](record, one, agent_only)
 
     target, processes = run(hit())
@@ -287,8 +279,8 @@ def link_fault(
     from lab.wires import faults as network_faults
 
     record = enter_lab(name)
-    target = _as_in_lab(record, target)
-    network, peer = network and _as_in_lab(record, network), peer and _as_in_lab(record, peer)
+    target = as_in_lab(record, target)
+    network, peer = network and as_in_lab(record, network), peer and as_in_lab(record, peer)
     requested = network_faults.build_cuts(
         record, target, network=network, peer=peer, way=way, kind=kind, port=port, share=share
     )
@@ -381,7 +373,7 @@ def san_path_fault(
     from lab.faults import san_admin
 
     record = _lab_with_san(target, name)
-    node, network = node and _as_in_lab(record, node), network and _as_in_lab(record, network)
+    node, network = node and as_in_lab(record, node), network and as_in_lab(record, network)
     sources = san_admin.source_addresses(record, node, network)
     closed = 0
     if word == "cut":

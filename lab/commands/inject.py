@@ -11,7 +11,7 @@ from cli.errors import UsageError
 from cli.io.runner import run
 from cli.session import Json, examples
 from lab.commands.faults import fault
-from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
+from lab.commands.labs import LabName, as_in_lab, enter_lab, find_api, print_json, progress_printer
 from lab.faults.catalog import CATALOG, FaultType, find
 from lab.home import LabRecord
 
@@ -107,6 +107,7 @@ def inject(
     except ValueError as exc:
         raise UsageError(str(exc)) from exc
     record, url = enter_lab(lab), find_api(lab)
+    role = as_in_lab(record, role)
     proofs = run(
         _inject(record, url, standard_name, role, duration_s, random.Random(seed), as_json)
     )
@@ -174,6 +175,7 @@ def clock(
     from lab.faults.clock_control import set_rate
 
     record = enter_lab(name)
+    node = as_in_lab(record, node)
     before = set_rate(record, node, rate)
     if as_json:
         data = {"fault": "clock", "target": node, "lab": record.name}

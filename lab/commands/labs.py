@@ -25,6 +25,7 @@ from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import Home, LabRecord, find_record
 from lab.process.procfs import boot_id
+from protocol.naming import resolve
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -52,6 +53,14 @@ def enter_lab(name: str | None) -> LabRecord:
 
         join(record)
     return record
+
+
+def as_in_lab(record: LabRecord, name: str) -> str:
+    """Return the lab's spelling of a process or network, which share one namespace."""
+    programs = [one.name for one in record.nodes]
+    programs += [one.name for one in record.coordinators] + [one.name for one in record.stores]
+    networks = [network for node in record.nodes for network in node.addresses]
+    return resolve(name, ("coordinator", "san", *programs, *networks))
 
 
 def find_api(name: str | None) -> str:

@@ -9,7 +9,7 @@ from cli.commands.networks import network as group
 from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
 from cli.render.tables import table
 from cli.session import Json, examples
-from lab.commands.labs import LabName, enter_lab, print_json, progress_printer
+from lab.commands.labs import LabName, as_in_lab, enter_lab, print_json, progress_printer
 from protocol.units import plural
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def probe(
     from lab.wires import probe as network_probe  # deferred: slow to import
 
     record = enter_lab(name)
-    chosen = network_probe.select_probes(record, network, kind)
+    chosen = network_probe.select_probes(record, network and as_in_lab(record, network), kind)
     note = progress_printer(as_json)
     note(f"{record.name}: measuring {plural(len(chosen), 'path')}, one at a time")
     rows = list(network_probe.measure(record, chosen))

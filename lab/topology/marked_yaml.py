@@ -41,6 +41,15 @@ class MarkedYaml:
         return TopologyError(f"{self.source}, line {self.line(place)}: {message}")
 
 
+class _Loader(yaml.SafeLoader):
+    """Stops at the first bracket beyond the limit: scanning time is quadratic in the depth."""
+
+    def fetch_flow_collection_start(self, token_class: type[yaml.Token]) -> None:
+        if self.flow_level > DEPTH_MAX:
+            raise yaml.MarkedYAMLError(problem=TOO_DEEP, problem_mark=self.get_mark())
+        super().fetch_flow_collection_start(token_class)
+
+
 def read_yaml(text: str, source: str) -> MarkedYaml:
     """Parse one document of plain data. Raises TopologyError for bad syntax or a duplicate key."""
     if len(text) > FILE_CHARS_MAX:
@@ -48,7 +57,7 @@ def read_yaml(text: str, source: str) -> MarkedYaml:
             f"{source}, line 1: the file is too large: the limit is {FILE_CHARS_MAX} characters"
         )
     try:
-        loader = yaml.SafeLoader(text)
+        loader = _Loader(text)
         root = loader.get_single_node()
         lines: dict[KeyPath, int] = {}
         if root is not None:

@@ -226,3 +226,11 @@ def test_the_tally_is_what_counting_all_rows_finds(changes: list[tuple[int, str,
         owned = stage.state.cache.ownership.owned_by(node)
         assert owned.groups == {vm.name for vm in rows if vm.owner == node}
         assert owned.memory_bytes == sum(v.spec.memory_bytes for v in rows if v.owner == node)
+
+
+def test_anti_affinity_classes_compare_without_case():
+    stage = Stage()
+    with_group(stage, group("dc1", AntiAffinityClassNames=("DC", "Dc")), "a")
+    second = group("dc2", PreferredOwners=("a",), AntiAffinityClassNames=("dc",))
+
+    assert best_node(stage.state, MIB, {C}, group=second) == B
