@@ -160,6 +160,11 @@ class CoordinatorCore:
         return self._leadership.leads
 
     @property
+    def is_loaded(self) -> bool:
+        """Whether the store has been read. Until then the snapshot is empty, and not true."""
+        return self._leadership.has_read_rows
+
+    @property
     def is_in_switchover(self) -> bool:
         return self._orchestrator.is_in_switchover
 

@@ -34,10 +34,12 @@ class FollowerCore:
         self._leader_of_term = ""
         self._holder: Candidate | None = None
         self._out_of_space: dict[str, str] = {}
+        self.is_loaded = False
 
     def reset(self, rows: tuple[Row, ...]) -> None:
         """Replace the mirror with a complete set of rows."""
         self._cache, self._revisions = StoreCache(), {}
+        self.is_loaded = True
         for row in rows:
             self.apply_row(row)
 

@@ -63,6 +63,11 @@ def test_every_fault_took_effect_at_every_step_of_a_migration(reports: list[Repo
     assert len(empty) <= EMPTY_MAX, empty
 
 
+@pytest.mark.parametrize("seed", [1284, 1308])
+def test_coordinator_leads_on_a_store_that_loses_half_of_its_requests(seed):
+    assert run_seed(seed).failure == ""
+
+
 def fingerprint(seed: int, hash_seed: str) -> str:
     """Return the hash of a seed's log, computed in a new process."""
     result = subprocess.run(

@@ -92,6 +92,10 @@ class Observer(Protocol):
 class Backend(Protocol):
     """The server of operator requests and agent links: a leader's driver, or a follower."""
 
+    @property
+    def is_loaded(self) -> bool:
+        """Whether the store has been read, so that the snapshot describes the cluster."""
+
     def snapshot(self) -> StatusSnapshot: ...
 
     async def ask(self, request: Request) -> Response: ...
@@ -137,6 +141,10 @@ class Driver:
 
     def set_observer(self, observer: Observer) -> None:
         self._observer = observer
+
+    @property
+    def is_loaded(self) -> bool:
+        return self.core.is_loaded
 
     def snapshot(self) -> StatusSnapshot:
         """Return the core's status snapshot, cached until the next event."""

@@ -67,6 +67,12 @@ class Leadership:
         self._at_least = 1
         self._works: dict[WorkId, str] = {}
         self._cache = StoreCache()
+        self._unread: list[str] = []
+        """The prefixes whose read failed and must be repeated."""
+
+        self.has_read_rows = False
+        """False until the first complete read. Before it, an empty cache means nothing."""
+
         self.witness = WitnessMonitor()
         self.ask_at = float("inf")
         """While gathering: when to consider asking another node to arbitrate for the witness."""
@@ -119,14 +125,16 @@ class Leadership:
         if self.phase is not Phase.TAKING or work not in self._works:
             return
         context.state.term = Term(term)
+        self.phase = Phase.READING
+        self._cache, self._works, self._unread = StoreCache(), {}, list(PREFIXES)
         self._read(context)
 
     def _read(self, context: CoreContext) -> None:
-        self.phase = Phase.READING
         self.retry_at = float("inf")
-        self._cache = StoreCache()
-        self._works = {context.next_work_id(): prefix for prefix in PREFIXES}
-        context.actions.extend(ReadRows(work, prefix) for work, prefix in self._works.items())
+        works = {context.next_work_id(): prefix for prefix in self._unread}
+        self._works.update(works)
+        self._unread = []
+        context.actions.extend(ReadRows(work, prefix) for work, prefix in works.items())
 
     def on_rows_read(self, work: WorkId, rows: tuple[Row, ...], context: CoreContext) -> None:
         if self.phase is not Phase.READING or work not in self._works:
@@ -134,16 +142,23 @@ class Leadership:
         del self._works[work]
         for row in rows:
             self._cache.apply_row(row)
-        if not self._works:
-            context.state.cache = self._cache
+        if not self._works and not self._unread:
+            context.state.cache, self.has_read_rows = self._cache, True
             self.phase = Phase.GATHERING
             self.retry_at = context.state.now + context.state.cache.timing.grant_s
 
     def on_store_failed(self, work: WorkId, context: CoreContext) -> None:
-        """Schedule a retry of the whole step after a failed term acquisition or read."""
-        if work in self._works:
-            self._works.clear()
-            self.retry_at = context.state.now + RETRY_S
+        """Schedule a retry of a failed term acquisition or read.
+
+        Reads that succeeded are kept, or a store that loses some requests would never be read
+        whole. They stay valid because only the holder of the newest term can write.
+        """
+        if work not in self._works:
+            return
+        prefix = self._works.pop(work)
+        if self.phase is Phase.READING:
+            self._unread.append(prefix)
+        self.retry_at = min(self.retry_at, context.state.now + RETRY_S)
 
     def retry(self, context: CoreContext) -> None:
         if context.state.now < self.retry_at:

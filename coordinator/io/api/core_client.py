@@ -27,6 +27,10 @@ class CoreClient:
         self._timeout_s = timeout_s
 
     @property
+    def is_loaded(self) -> bool:
+        return self._backend.is_loaded
+
+    @property
     def snapshot(self) -> StatusSnapshot:
         return self._backend.snapshot()
 

@@ -78,6 +78,10 @@ class Follower:
         self._core.set_store_full(reason)
         self._observer.on_change()
 
+    @property
+    def is_loaded(self) -> bool:
+        return self._core.is_loaded
+
     def snapshot(self) -> StatusSnapshot:
         return self._core.snapshot(self._clock())
 

@@ -105,6 +105,10 @@ class RoleSwitch:
 
     # ---- Called by the API and the agent listener
 
+    @property
+    def is_loaded(self) -> bool:
+        return self._backend.is_loaded
+
     def snapshot(self) -> StatusSnapshot:
         return self._backend.snapshot()
 

@@ -55,6 +55,10 @@ class ClusterSlot(Backend):
             await self.backend.run(api)
             stream_task.cancel()
 
+    @property
+    def is_loaded(self) -> bool:
+        return self.backend.is_loaded
+
     def snapshot(self) -> StatusSnapshot:
         return self._host.status_for(self)
 

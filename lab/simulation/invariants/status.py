@@ -31,10 +31,10 @@ def check_status(cluster: SimCluster, wait_s: float | None = None) -> None:
 
 
 def answering_coordinator(cluster: SimCluster) -> tuple[SimCoordinator, StatusSnapshot] | None:
-    """Return the coordinator of the latest term and its status, unless it is dead or frozen."""
+    """Return the coordinator of the latest term and its status, if its API would answer."""
     coordinator = cluster.coordinators[cluster.leader]
     process = coordinator.process
-    if process is None or process.frozen:
+    if process is None or process.frozen or not process.core.is_loaded:
         return None
     return coordinator, process.core.snapshot()
 

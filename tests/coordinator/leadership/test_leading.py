@@ -186,11 +186,13 @@ def test_a_store_that_fails_is_asked_again() -> None:
     first = reads[0]
     assert isinstance(first, ReadRows)
     world.core.handle(StoreFailed(first.work, "busy"), 3.0)
-    anew = world.core.handle(Tick(), world.core.wake_at())
-    assert len(anew) == len(reads)
-    for read in anew:
-        assert isinstance(read, ReadRows)
-        world.core.handle(RowsRead(read.work, ()), 4.0)
+    for read in reads[1:]:
+        world.core.handle(RowsRead(read.work, ()), 3.1)
+    assert not world.core.is_loaded
+    (repeated,) = world.core.handle(Tick(), world.core.wake_at())
+    assert repeated.prefix == first.prefix
+    world.core.handle(RowsRead(repeated.work, ()), 4.0)
+    assert world.core.is_loaded
     assert world.core.leads
 
 

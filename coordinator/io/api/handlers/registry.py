@@ -18,6 +18,7 @@ from coordinator.io.api.handlers.transfers import TransferHandlers, transfer_rou
 from coordinator.io.api.handlers.validation import ValidationHandlers, validation_routes
 from coordinator.io.api.handlers.vms import VmHandlers, vm_routes
 from coordinator.io.api.handlers.why import WhyHandlers, why_routes
+from coordinator.io.api.loading import after_loading
 from coordinator.io.api.names import with_stored_names
 from coordinator.io.api.route import Route
 from coordinator.io.driver import Backend
@@ -65,4 +66,5 @@ def routes(handlers: Handlers) -> tuple[Route, ...]:
         *validation_routes(handlers.validations),
         *log_routes(handlers.log),
     )
-    return tuple(with_stored_names(route, handlers.core) for route in declared)
+    core = handlers.core
+    return tuple(after_loading(with_stored_names(route, core), core) for route in declared)
