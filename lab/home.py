@@ -29,6 +29,7 @@ from typing import Any, TypeVar
 
 from lab.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
 from lab.process.procfs import Process, boot_id, is_running
+from protocol.naming import resolve
 
 FORMAT = 1
 PROVISIONING = "provisioning"
@@ -356,7 +357,10 @@ class Home:
         return cls(record.state_dir.parent.parent)
 
     def folder(self, name: str) -> Path:
-        return self.root / "labs" / name
+        """Return the folder of the lab, whichever way its name is capitalised."""
+        labs = self.root / "labs"
+        existing = [child.name for child in labs.iterdir()] if labs.is_dir() else []
+        return labs / resolve(name, existing)
 
     def labs(self) -> tuple[LabRecord, ...]:
         """Return every lab with a readable record, running or stopped, sorted by name."""
@@ -447,7 +451,7 @@ class Home:
             return not free
 
     def start_lock(self, name: str) -> Path:
-        return self.root / "locks" / f"{name}.lock"
+        return self.root / "locks" / f"{name.lower()}.lock"
 
     def remove(self, name: str) -> None:
         """Remove a lab's folder. Its processes must have exited."""

@@ -11,6 +11,7 @@ import structlog
 
 from protocol.errors import ClusterError
 from protocol.io.log_stream import lossy
+from protocol.naming import escape_controls
 from protocol.units import parse_size
 from san.config import TARGET_NAME
 
@@ -88,12 +89,25 @@ def _parse_lun(text: str) -> tuple[str, int]:
     return found[1], size_bytes
 
 
-def main() -> int:
-    args = parse_args()
+def configure_log() -> None:
+    """Log to stderr, one line for each entry, whatever text an initiator sends."""
     structlog.configure(
+        processors=[
+            structlog.processors.add_log_level,
+            structlog.processors.TimeStamper(fmt="%Y-%m-%d %H:%M:%S", utc=False),
+            structlog.dev.ConsoleRenderer(
+                colors=False, exception_formatter=structlog.dev.plain_traceback
+            ),
+            lambda _logger, _method, line: escape_controls(str(line)),
+        ],
         logger_factory=structlog.WriteLoggerFactory(lossy(sys.stderr)),
         wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
     )
+
+
+def main() -> int:
+    args = parse_args()
+    configure_log()
     os.umask(0o077)
     # numpy reads this on import. The SAN does no linear algebra, and idle threads cost memory.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")

@@ -185,6 +185,7 @@ def up(
         source, stored = ctx.get_parameter_source("topology"), home().folder(name) / "topology.yaml"
         if source is not None and source.name == "DEFAULT" and stored.exists():
             spec = load_topology(stored).with_name(name)
+    spec = spec.with_name(home().folder(spec.name).name)  # an existing lab keeps its spelling
     if relay:
         spec = spec.with_relay()
     if bare:

@@ -16,11 +16,11 @@ IQN_PREFIX = "iqn.2026-01.hvlab"
 
 
 def target_name(topology: Topology) -> str:
-    return f"{IQN_PREFIX}:{topology.name}.{SAN}"
+    return f"{IQN_PREFIX}:{topology.name.lower()}.{SAN}"
 
 
 def initiator_name(topology: Topology, node: str) -> str:
-    return f"{IQN_PREFIX}:{topology.name}.{node}"
+    return f"{IQN_PREFIX}:{topology.name.lower()}.{node}"
 
 
 def lun_ids(topology: Topology) -> dict[str, str]:

@@ -178,6 +178,8 @@ def _check_sequence(tokens: Sequence[str], state: _CheckState) -> Iterator[str]:
                 check_name(name)
             except ValueError as exc:
                 yield str(exc)
+            if name != name.lower():
+                yield f"invalid name {name!r}: scenarios are written in lower case"
         case ["quorum", mode]:
             state.has_witness = mode in WITNESS_KINDS
         case ["witness" | "cut-witness", _] if not state.has_witness:

@@ -7,7 +7,9 @@ from pydantic import BeforeValidator, Field, WithJsonSchema
 
 from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import Part
+from lab.topology.values import check_name
 from protocol.disks import WITNESS_BYTES_MIN
+from protocol.naming import same_name
 from protocol.units import SIZE_SCHEMA_PATTERN, exact_size, parse_size
 
 if TYPE_CHECKING:
@@ -109,7 +111,7 @@ def check_san(topology: "Topology") -> Iterator[tuple[KeyPath, str]]:
         place: KeyPath = ("san", "luns", index)
         if problem := _check_lun_name(lun.name):
             yield (*place, "name"), problem
-        if any(lun.name == other.name for other in san.luns[:index]):
+        if any(same_name(lun.name, other.name) for other in san.luns[:index]):
             yield place, f"duplicate LUN name {lun.name!r}: choose another"
     yield from _check_witness(topology)
     if san.chap is not None and len(san.chap.secret.encode()) not in SECRET_CHARS:
@@ -132,11 +134,11 @@ def _check_witness(topology: "Topology") -> Iterator[tuple[KeyPath, str]]:
 
 
 def _check_lun_name(name: str) -> str:
-    plain = name.replace("-", "")
-    is_valid = plain.isascii() and plain.isalnum() and plain == plain.lower() and len(name) <= 32
-    if is_valid and not name.startswith("-") and not name.endswith("-"):
-        return ""
-    return f"invalid LUN name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
+    try:
+        check_name(name)
+    except ValueError as exc:
+        return str(exc).replace("invalid name", "invalid LUN name", 1)
+    return ""
 
 
 def _check_networks(topology: "Topology", san: San) -> Iterator[tuple[KeyPath, str]]:

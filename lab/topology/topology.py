@@ -41,7 +41,6 @@ from lab.topology.references import resolve_references
 from lab.topology.san import Chap, Lun, San, networks_of_san
 from lab.topology.values import (
     ClockRate,
-    LabName,
     Memory,
     Name,
     ProcessorName,
@@ -154,7 +153,7 @@ class Topology(Part):
     Create it with `parse_topology`, which also runs the cross-field checks.
     """
 
-    name: LabName = Field(description="Name of the lab and its cluster.")
+    name: Name = Field(description="Name of the lab and its cluster.")
     timing: Timing = Timing()
     networks: Mapping[Name, Network]
     nodes: Mapping[Name, NodeEntry]

@@ -27,16 +27,7 @@ SWITCH_CHARS_MAX = 64
 
 
 def check_name(name: str) -> str:
-    """Return `name` if it is valid for a lab or in a scenario. Otherwise raise ValueError."""
-    if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,30}[a-z0-9])?", name):
-        raise ValueError(
-            f"invalid name {name!r}: use 1 to 32 of a-z, 0-9 and -, with no - at either end"
-        )
-    return name
-
-
-def _host_name(name: str) -> str:
-    """Check the name of a node, coordinator, network or site. These become host and NIC names."""
+    """Return `name` if it can be a host, interface or file name. Otherwise raise ValueError."""
     if not re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9-]{0,30}[A-Za-z0-9])?", name):
         raise ValueError(
             f"invalid name {name!r}: use 1 to 32 of a-z, A-Z, 0-9 and -, with no - at either end"
@@ -183,8 +174,7 @@ _SHARE_SCHEMA = {
 _PROCESSOR_SCHEMA = {"enum": list(PROCESSORS)}
 _SWITCH_SCHEMA = {"type": "string", "minLength": 1, "maxLength": SWITCH_CHARS_MAX}
 
-LabName = Annotated[str, AfterValidator(check_name)]
-Name = Annotated[str, AfterValidator(_host_name)]
+Name = Annotated[str, AfterValidator(check_name)]
 VmName = Annotated[str, AfterValidator(_vm_name)]
 Memory = Annotated[
     int, BeforeValidator(_size), AfterValidator(_memory), WithJsonSchema(_SIZE_SCHEMA)

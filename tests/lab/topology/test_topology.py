@@ -86,7 +86,7 @@ def test_a_topology_does_not_change_once_it_is_read() -> None:
             6,
             "duplicate key 'node1' in nodes, first used on line 5",
         ),
-        ("name: small", "name: Small", 1, "invalid name 'Small'"),
+        ("name: small", "name: my_lab", 1, "invalid name 'my_lab'"),
         ("name: small", "name: 7", 1, "should be a valid string"),
         ("node1:", "node_1:", 5, "invalid name 'node_1'"),
         ("node1:", "yes:", 5, "YAML does not read yes as a string: quote it"),

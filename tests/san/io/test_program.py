@@ -129,3 +129,16 @@ async def test_an_initiator_that_is_not_ours_shows_its_secret(
         code, said = await told("iscsi-inq", url)
 
     assert ("Vendor:HVLAB" in said) == enters, (code, said)
+
+
+async def test_control_characters_are_escaped_in_the_log():
+    script = (
+        "import structlog; from san.__main__ import configure_log; configure_log(); "
+        "structlog.get_logger().info('login-refused', reason='a\\x1b[2Jb', peer='c\\nd')"
+    )
+
+    code, logged = await told(sys.executable, "-c", script)
+
+    assert code == 0
+    assert logged.rstrip("\n").isprintable()
+    assert r"a\x1b[2Jb" in logged
