@@ -204,6 +204,14 @@ class SampleWrites:
 
 
 @dataclass(frozen=True, slots=True)
+class MapMemory:
+    """Compute the memory map of an outgoing migration. Completes with `QueryAnswered`."""
+
+    attempt: AttemptId
+    query: messages.SampleWrites
+
+
+@dataclass(frozen=True, slots=True)
 class ObserveGuests:
     """Sample every guest. One `GuestObserved` per guest is delivered before this action returns."""
 
@@ -396,6 +404,7 @@ Action = (
     | DestroyVm
     | ObserveGuests
     | SampleWrites
+    | MapMemory
     | RunMeasurement
     | Connect
     | Reconnect

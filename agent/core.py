@@ -28,6 +28,7 @@ from agent.membership.restart_wait import RestartWait, evicted_record, is_brand_
 from agent.membership.timeout import FreezeAwareTimeout
 from agent.membership.views import Verdict, Views
 from agent.memory import image_cache
+from agent.migration import memory_map
 from agent.migration.attempts import Attempts
 from agent.migration.context import DeadlinePassed, LeaderConnected, NodeContext
 from agent.storage.events import DiskEvent
@@ -78,6 +79,7 @@ from protocol.messages import (
     WitnessStatus,
     WriteWitnessCopy,
 )
+from protocol.messages.memory_maps import is_map_query
 from protocol.messages.validations import InventorySection, Topic
 from protocol.names import ClusterId, Hold, Incarnation, Term, View, ViewNumber, VmName
 
@@ -554,6 +556,8 @@ class AgentCore:
 
     def _answer_query(self, query: AgentQuery) -> Outcome:
         match query:
+            case SampleWrites() if is_map_query(query.request):
+                return [memory_map.on_query(query, self.attempts)]
             case SampleWrites():
                 is_migrating = self.attempts.is_migrating(query.vm)
                 return sampling.on_order(query, self.vms, self.config, is_migrating)

@@ -38,13 +38,14 @@ from coordinator.membership import removing, views
 from coordinator.membership.forming import Form
 from coordinator.migration.draining import DrainController
 from coordinator.migration.failback import Failback
+from coordinator.migration.memory_maps import MemoryMaps
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.networks.network_monitor import NetworkMonitor
 from coordinator.on_commit import CommitHooks, NodeReply
 from coordinator.properties import Configure
 from coordinator.quorum import force
 from coordinator.registration import Registration
-from coordinator.requests import Declined, ForceQuorum, Request, SetNetwork, Unknown
+from coordinator.requests import Declined, ForceQuorum, ReadMemoryMap, Request, SetNetwork, Unknown
 from coordinator.status.snapshot import StatusSnapshot, build_snapshot
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
@@ -56,12 +57,15 @@ from coordinator.txn.writer import Committed, Dropped, Failed, Outcome, TermLost
 from protocol.messages import (
     FromAgent,
     Hello,
+    MemoryMap,
     Pong,
     WitnessChanged,
     WitnessCopyPart,
     WitnessCopyWritten,
     WitnessStatus,
+    WritesForecast,
 )
+from protocol.messages.memory_maps import is_map_query
 from protocol.names import Term
 
 
@@ -77,6 +81,7 @@ class CoordinatorCore:
         self._quorum = QuorumMonitor()
         self._reconciler = VmReconciler(self._context)
         self._orchestrator = Orchestrator(self._context)
+        self._memory_maps = MemoryMaps(self._context, self._orchestrator.attempts)
         self._draining = DrainController(self._context)
         self._failback = Failback(self._context)
         self._networks = NetworkMonitor(self._context)
@@ -305,6 +310,7 @@ class CoordinatorCore:
             else:
                 context.answer(request, self._no_quorum_error())
         self._hooks.abandon_requests()
+        self._memory_maps.on_leadership_lost()
         self._db_restore.reset()
         self._db_copies.reset()
         self._orchestrator.attempts.clear()
@@ -323,7 +329,9 @@ class CoordinatorCore:
         return Declined(503, "no-quorum", message)
 
     def _on_request(self, request: RequestId, body: Request) -> None:
-        if (full := self._space.refusal) is not None:
+        if isinstance(body, ReadMemoryMap) and self._leadership.leads:
+            self._memory_maps.on_request(request, body.attempt)
+        elif (full := self._space.refusal) is not None:
             self._context.answer(request, full)
         elif self._context.state.is_split and not isinstance(body, SetNetwork):
             self._on_request_while_split(request, body)
@@ -364,6 +372,7 @@ class CoordinatorCore:
             return
         self._hooks.tick()
         self._space.tick()
+        self._memory_maps.tick()
         timing = state.cache.timing
         self._ping_at = max(self._ping_at, state.now - timing.delay_s) + timing.delay_s
         if state.cache.cluster is None:
@@ -425,6 +434,8 @@ class CoordinatorCore:
             return  # the message is resent, or requested again, once this coordinator leads
         if isinstance(message, Pong):
             self._on_pong(agent, message)
+        elif isinstance(message, MemoryMap | WritesForecast) and is_map_query(message.request):
+            self._memory_maps.on_reply(agent, message)
         elif isinstance(message, WitnessCopyWritten):
             self._db_copies.on_copy_stored(self._context, agent, message)
         else:

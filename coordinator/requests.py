@@ -461,6 +461,13 @@ class EstimateDrain:
     node: NodeName
 
 
+@dataclass(frozen=True, slots=True)
+class ReadMemoryMap:
+    """Read the map of a migrating VM's memory. It needs no transaction."""
+
+    attempt: AttemptId
+
+
 EstimateRequest = EstimateVm | EstimateDrain
 
 
@@ -531,6 +538,7 @@ Request = (
     | FailResource
     | StorageRequest
     | EstimateRequest
+    | ReadMemoryMap
     | ValidationRequest
 )
 

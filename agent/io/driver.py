@@ -24,6 +24,7 @@ from agent.io.state_dir import StateFolder
 from agent.membership.io.control_link import ControlLink
 from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from agent.memory.io.image_cache import ImageCache
+from agent.migration import memory_map
 from agent.migration.io.source import Source
 from agent.migration.io.target import Target
 from agent.migration.postcopy import events
@@ -337,6 +338,8 @@ class Driver:
                         side.send(attempt, message)
             case actions.DigestMemory(attempt):
                 (self._source if self._source.has(attempt) else self._target).digest(action)
+            case actions.MapMemory(attempt):
+                self._source.map_memory(action, partial(self._may_map, attempt))
             case actions.OpenStorage():
                 self._target.open_storage(action)
             case actions.CloseStorage(vm):
@@ -347,6 +350,9 @@ class Driver:
                 self._execute_postcopy_action(action)
             case _:
                 raise AssertionError(f"no handler for {type(action).__name__}")
+
+    def _may_map(self, attempt: AttemptId) -> bool:
+        return self._core is not None and memory_map.may_map(self._core.attempts, attempt)
 
     def _execute_postcopy_action(self, action: PostcopyAction) -> None:
         match action:

@@ -22,6 +22,7 @@ from protocol.messages.forecasts import (
 )
 from protocol.messages.heartbeats import Heartbeat, HeartbeatAnswer
 from protocol.messages.installations import ChangeInstallation, InstallationChanged
+from protocol.messages.memory_maps import MemoryMap, PageStates
 from protocol.messages.migration import (
     Abandoned,
     DeviceState,
@@ -160,7 +161,7 @@ from protocol.messages.volumes import (
 
 HeartbeatMessage = Heartbeat | HeartbeatAnswer
 AgentQuery = SampleWrites | Measure | ChangeInstallation
-AgentReply = WritesForecast | Measured | InstallationChanged
+AgentReply = WritesForecast | MemoryMap | Measured | InstallationChanged
 StorageOrder = (
     UseDisks
     | GrantDisk
@@ -324,6 +325,7 @@ __all__ = [
     "ListFolder",
     "Measure",
     "Measured",
+    "MemoryMap",
     "Message",
     "Migrate",
     "MigrationMessage",
@@ -336,6 +338,7 @@ __all__ = [
     "OutstandingPages",
     "OwnDisk",
     "PageRequest",
+    "PageStates",
     "PagesComplete",
     "PathEstimate",
     "Ping",

@@ -61,6 +61,8 @@ class SampleWrites:
 
     Predicts for each of `policies`, or for all if empty. `known` holds earlier samples, used for
     windows longer than can be measured now. The reply is `WritesForecast` with the same `request`.
+
+    With a negative `request` it asks for a memory map instead; see memory_maps.py.
     """
 
     cluster: ClusterId

@@ -99,6 +99,7 @@ REQUESTS: list[Request] = [
     LimitNode(A, 10**6),
     EstimateVm(SQL, B),
     EstimateDrain(A),
+    requests.ReadMemoryMap(AttemptId(1)),  # the core answers it before it needs a plan
     ValidateNodes((A,), ("Network",)),
     CancelValidation(1),
     ForceQuorum((A,), confirmed=True),

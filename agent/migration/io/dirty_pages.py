@@ -3,6 +3,7 @@
 import numpy as np
 
 from agent.memory.io.dirty_tracker import DirtyTracker
+from agent.memory.page_cells import clip
 from agent.memory.page_runs import PageMap, Runs, all_pages, minus, no_runs, runs_from_map, union
 from agent.migration.stream.io.round import BatchFilter, WriteCheck
 from protocol.migration_options import Marking
@@ -91,6 +92,19 @@ class DirtyPages:
         else:
             self.remaining = union(self.remaining, self._tracker.collect())
         return self.remaining
+
+    def peek(self, first: int, end: int) -> Runs:
+        """Return the pages from `first` to `end` that a later round must send, for display.
+
+        Any thread may call it, and it changes nothing. While a round begins or ends, it can miss
+        pages.
+        """
+        written = self._tracker.peek(Runs(np.array([first]), np.array([end - first])))
+        found = union(written, clip(self.remaining, first, end))
+        if self._cleared is None:
+            return found
+        cleared = runs_from_map(self._cleared[first:end].copy())
+        return union(found, Runs(cleared.starts + first, cleared.counts))
 
     def _skip_redirtied(self, batch: Runs) -> Runs:
         """Drop pages that were dirtied again. They stay dirty and go in the next round."""

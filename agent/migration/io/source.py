@@ -8,19 +8,29 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from agent.actions import Connect, DigestMemory, SendLastPages, SendRound
-from agent.events import Connected, Event, LastPagesSent, PeerLost, RoundProgressed, RoundSent
+from agent.actions import Connect, DigestMemory, MapMemory, SendLastPages, SendRound
+from agent.events import (
+    Connected,
+    Event,
+    LastPagesSent,
+    PeerLost,
+    QueryAnswered,
+    RoundProgressed,
+    RoundSent,
+)
 from agent.io.clock import boottime
 from agent.io.log import Logger
 from agent.memory.image_cache import Hashes
 from agent.memory.io.dirty_tracker import DirtyTracker, describe_tracking_error
 from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.page_runs import Runs, no_runs, union
+from agent.migration import memory_map
 from agent.migration.io import handshake, kept_pages
 from agent.migration.io.control_stream import ControlStream
 from agent.migration.io.dialer import Streams, open_streams, reopen_streams
 from agent.migration.io.dirty_pages import DirtyPages
 from agent.migration.io.interrupted_round import InterruptedRound, with_parts
+from agent.migration.io.memory_map import PageCounter, PostcopyCounter, PrecopyCounter, compute_map
 from agent.migration.io.nic_counters import NicMeter
 from agent.migration.io.precopy import RoundRequest, run_round
 from agent.migration.postcopy.events import DiscardBitmapReady, OpenPostcopy, SendLatePages
@@ -88,6 +98,16 @@ class OutgoingMigration:
         """Return the lower of the round's and the migration's rate limit; 0 means no limit."""
         rates = (rate_bytes_per_s, self.options.rate_bytes_per_s)
         return min((rate for rate in rates if rate), default=0)
+
+    def page_counter(self) -> PageCounter | None:
+        """Return the source of the memory map, or None if no transfer has started."""
+        if self.postcopy is not None:
+            missing = self.postcopy.missing_pages()
+            return None if missing is None else PostcopyCounter(self.postcopy.round, missing)
+        if self.dirty is None or self.dirty.number < 0:
+            return None
+        interrupted = None if self.interrupted is None else self.interrupted.sender
+        return PrecopyCounter(self.dirty, self.sender or interrupted)
 
 
 class Source:
@@ -371,6 +391,22 @@ class Source:
         """
         if (postcopy := self._attempts[attempt].postcopy) is not None:
             postcopy.report_state()
+
+    # ---- The memory map
+
+    def map_memory(self, order: MapMemory, may_continue: Callable[[], bool]) -> None:
+        """Compute the map for as long as `may_continue`. Completes with `QueryAnswered`."""
+        self._spawn(self._map_memory(order, may_continue))
+
+    async def _map_memory(self, order: MapMemory, may_continue: Callable[[], bool]) -> None:
+        def is_allowed() -> bool:
+            return self.has(order.attempt) and may_continue()  # closing frees the tracker
+
+        vm, states = self._vms.get(order.query.vm), None
+        if vm is not None and is_allowed():
+            counter = self._attempts[order.attempt].page_counter()
+            states = counter and await compute_map(counter, vm.spec.pages, is_allowed)
+        self._feed(QueryAnswered(memory_map.reply(order.query, states)))
 
     # ---- Running a round
 

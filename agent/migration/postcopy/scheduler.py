@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 import numpy as np
 
-from agent.memory.page_runs import NO_PAGES, Pages
+from agent.memory.page_runs import NO_PAGES, PageMap, Pages
 from agent.memory.quantiles import distinct
 from agent.migration.postcopy import wire
 
@@ -35,6 +35,11 @@ class PageScheduler:
     def has_faults(self) -> bool:
         """Whether the guest is blocked on a page."""
         return bool(self.remaining and self._demanded)
+
+    @property
+    def missing(self) -> PageMap | None:
+        """The pages still to send, or None if there are none or they are not known. Read-only."""
+        return self._missing if self.remaining else None
 
     def reset(self) -> None:
         """Reset for a new connection, on which the target sends its bitmap again."""

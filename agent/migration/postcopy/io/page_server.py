@@ -16,7 +16,7 @@ from collections.abc import Callable
 import numpy as np
 
 from agent.memory.io.guest_memory import VmMemory
-from agent.memory.page_runs import NO_PAGES, Pages, Runs, batches, union
+from agent.memory.page_runs import NO_PAGES, PageMap, Pages, Runs, batches, union
 from agent.migration.postcopy import wire
 from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.scheduler import PageScheduler
@@ -70,6 +70,10 @@ class PageServer:
         self._lock = threading.Lock()
         self._sock: socket.socket | None = None
         self._late: wire.LatePages | None = None
+
+    def missing_pages(self) -> PageMap | None:
+        """Return the pages still to send, which the serving thread keeps changing, or None."""
+        return self._scheduler.missing
 
     def send_late_pages(self, scan: FinalScan) -> Runs:
         """Run the final scan and send the late pages, now and first on each later connection.

@@ -14,7 +14,7 @@ from agent.actions import Connect
 from agent.events import Event, MemoryDigested, PeerLost
 from agent.io.clock import boottime
 from agent.memory.io.dirty_tracker import describe_tracking_error
-from agent.memory.page_runs import Runs
+from agent.memory.page_runs import PageMap, Runs
 from agent.migration.io import handshake
 from agent.migration.postcopy.events import PostcopyConnected, PostcopyDisconnected, PostcopyServed
 from agent.migration.postcopy.io.final_scan import FinalScan
@@ -70,6 +70,10 @@ class PostcopySource:
         except TimeoutError:
             message = f"cannot open the post-copy connection ({self._last_error})."
             raise PeerUnreachable(message) from None
+
+    def missing_pages(self) -> PageMap | None:
+        """Return the pages still to send, or None unless the target is fetching them."""
+        return self._server.missing_pages()
 
     def report_state(self) -> None:
         """Emit an event with the connection's current state."""

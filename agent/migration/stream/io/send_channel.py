@@ -117,6 +117,11 @@ class SendChannel:
         done = [pages for batches, pages in self._checkpoints if batches <= received_batches]
         return without_first(self._share, done[-1]) if done else self._share
 
+    def unsent(self) -> Runs:
+        """Return the pages of the share that are neither sent nor deferred."""
+        share, latest = self._share, self._checkpoints[-1:]
+        return without_first(share, latest[0][1]) if latest else share
+
     def send_share(self, job: Round, runs: Runs) -> None:
         """Send this stream's pages of the round, followed by an END batch."""
         began_s = time.thread_time()

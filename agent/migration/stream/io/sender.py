@@ -143,6 +143,10 @@ class PageSender:
         """The pages sent so far in the current round. Safe to read from another thread."""
         return sum(channel.counters.pages for channel in self._channels)
 
+    def unsent(self) -> Runs:
+        """Return the pages that the current round has yet to reach. Any thread may call it."""
+        return functools.reduce(union, (channel.unsent() for channel in self._channels))
+
     def split_interrupted(self, received: Sequence[int], seconds: float) -> tuple[RoundStats, Runs]:
         """After `close`, return the last round's statistics and the pages that did not arrive.
 

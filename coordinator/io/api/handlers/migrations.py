@@ -10,6 +10,7 @@ from coordinator.io.api.schemas import attempts, from_status, requests, response
 from coordinator.requests import (
     CancelAttempt,
     MigrateVm,
+    ReadMemoryMap,
 )
 from protocol.names import AttemptId, NodeName, VmName
 
@@ -61,6 +62,12 @@ class MigrationHandlers:
             return self._core.unknown_attempt(number)
         return Reply(HTTPStatus.OK, from_status.attempt(found))
 
+    async def memory_map(self, call: Call) -> Reply:
+        number = call.path_params["attempt"]
+        if not _is_number(number):
+            return self._core.unknown_attempt(number)
+        return await self._core.ask(ReadMemoryMap(AttemptId(int(number))), HTTPStatus.OK)
+
     async def cancel(self, call: Call) -> Reply:
         number = call.path_params["attempt"]
         if not _is_number(number):
@@ -102,6 +109,15 @@ def migration_routes(handlers: MigrationHandlers) -> tuple[Route, ...]:
             attempts.Attempt,
             handlers.attempt,
             error_statuses=(NOT_FOUND,),
+        ),
+        Route(
+            "GET",
+            "/attempts/{attempt}/memory",
+            "attemptMemoryMap",
+            "Get the map of a migrating VM's memory: not sent, sent and dirty again",
+            attempts.MemoryMap,
+            handlers.memory_map,
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "POST",

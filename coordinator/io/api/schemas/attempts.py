@@ -58,6 +58,24 @@ class Live(Answered):
     seconds: float
 
 
+class MemoryMap(Answered):
+    """The state of a migrating VM's memory, in at most 1,024 cells in address order.
+
+    Memory that is neither `not_sent` nor `dirty` is up to date on the target.
+    """
+
+    attempt: int
+    round: int = Field(description="the round in progress; 0 is the first")
+    post_copy: bool = Field(description="the guest runs on the target, which fetches the rest")
+    age_s: float = Field(description="time since the source computed this map")
+    memory_bytes: int
+    not_sent_bytes: int = Field(description="memory that the first round has yet to reach")
+    dirty_bytes: int = Field(description="memory that was written since and must be sent again")
+    cell_bytes: int = Field(description="memory per cell; the last cell may have less")
+    not_sent: list[int] = Field(description="percentage of each cell; at least 1 if any page is")
+    dirty: list[int] = Field(description="percentage of each cell; at least 1 if any page is")
+
+
 class Attempt(Answered):
     attempt: int
     vm: str

@@ -1,0 +1,146 @@
+"""Fetches the map of a migrating VM's memory from the source node, on request.
+
+Nothing is stored, and a node computes a map only when it is asked. All watchers of an attempt share
+one query and its result.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from coordinator.connectivity.agents import Agent
+from coordinator.events import RequestId
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.requests import Accepted, Declined, Response
+from coordinator.txn.context import CoreContext
+from protocol.messages import MemoryMap, PageStates, WritesForecast
+from protocol.messages.memory_maps import map_query
+from protocol.names import PAGE_BYTES, AttemptId, Incarnation, Step
+
+REUSE_MIN_S = 0.2
+REUSE_FACTOR = 50
+"""A map is reused for this many times as long as it took, which bounds the load on the node."""
+
+REPLY_TIMEOUT_S = 2.0
+SENDING_STEPS = (Step.FIRST_ROUND, Step.ROUND, Step.PULL)
+
+
+@dataclass(slots=True)
+class _Watch:
+    """The latest map of one attempt, and the requests that wait for the reply to `query`."""
+
+    states: PageStates | None = None
+    mapped_at: float = 0.0
+    query: int = 0
+    asked: Incarnation | None = None
+    asked_at: float = float("-inf")
+    waiting: list[RequestId] = field(default_factory=list)
+    is_unsupported: bool = False
+
+
+class MemoryMaps:
+    def __init__(self, context: CoreContext, attempts: Mapping[AttemptId, ActiveAttempt]) -> None:
+        self._context = context
+        self._attempts = attempts
+        self._watches: dict[AttemptId, _Watch] = {}
+        self._queries = 0
+
+    def on_request(self, request: RequestId, attempt: AttemptId) -> None:
+        """Answer with the latest map, after asking the source for a new one if that is due."""
+        if attempt not in self._attempts:
+            self._context.answer(request, self._not_running(attempt))
+            return
+        watch = self._watches.setdefault(attempt, _Watch())
+        is_pending = bool(watch.waiting)
+        watch.waiting.append(request)
+        if not is_pending and not self._ask_source(attempt, watch):
+            self._answer(attempt, watch)
+
+    def on_reply(self, agent: Agent, reply: MemoryMap | WritesForecast) -> None:
+        """Handle a node's reply. A `WritesForecast` is the refusal of version 0.1.0."""
+        for attempt, watch in self._watches.items():
+            if (watch.query, watch.asked) != (reply.request, agent.incarnation):
+                continue
+            if isinstance(reply, WritesForecast):
+                watch.is_unsupported = True
+            elif reply.states is not None:
+                watch.states, watch.mapped_at = reply.states, self._context.state.now
+            self._answer(attempt, watch)
+
+    def tick(self) -> None:
+        """Stop waiting for silent nodes, and forget the attempts that have ended."""
+        for attempt, watch in list(self._watches.items()):
+            if self._context.state.now >= watch.asked_at + REPLY_TIMEOUT_S:
+                self._answer(attempt, watch)
+                if attempt not in self._attempts:
+                    del self._watches[attempt]
+
+    def on_leadership_lost(self) -> None:
+        for attempt, watch in self._watches.items():
+            self._answer(attempt, watch)
+        self._watches.clear()
+
+    def _ask_source(self, attempt: AttemptId, watch: _Watch) -> bool:
+        """Send a query, unless the last is recent or a paused guest waits for the coordinator."""
+        state = self._context.state
+        row = state.cache.attempts[attempt]
+        agent = state.agents.by_incarnation(row.source, row.source_incarnation)
+        cost_s = 0.0 if watch.states is None else watch.states.cost_s
+        if (
+            agent is None
+            or watch.is_unsupported
+            or self._attempts[attempt].step not in SENDING_STEPS
+            or state.now < watch.asked_at + max(REUSE_MIN_S, REUSE_FACTOR * cost_s)
+        ):
+            return False
+        self._queries += 1
+        query = map_query(
+            self._context.cluster, state.term, agent.incarnation, self._queries, row.vm, row.epoch
+        )
+        watch.query, watch.asked, watch.asked_at = query.request, agent.incarnation, state.now
+        self._context.send(agent, query)
+        return True
+
+    def _answer(self, attempt: AttemptId, watch: _Watch) -> None:
+        waiting, watch.waiting = watch.waiting, []
+        for request in waiting:
+            self._context.answer(request, self._response(attempt, watch))
+
+    def _response(self, attempt: AttemptId, watch: _Watch) -> Response:
+        states = watch.states
+        if watch.is_unsupported:
+            message = (
+                f"The source node of attempt {attempt} runs an older version of hvlab, which has "
+                "no memory map: restart its agent with this version."
+            )
+            return Declined(409, "map-unsupported", message)
+        if states is None:
+            message = (
+                f"Attempt {attempt} has no memory map yet, because its source is not copying "
+                "pages or has not replied: try again."
+            )
+            return Declined(409, "no-map-yet", message)
+        return Accepted(
+            {
+                "attempt": attempt,
+                "round": states.round,
+                "post_copy": states.is_postcopy,
+                "age_s": self._context.state.now - watch.mapped_at,
+                "memory_bytes": states.pages * PAGE_BYTES,
+                "not_sent_bytes": states.not_sent_pages * PAGE_BYTES,
+                "dirty_bytes": states.dirty_pages * PAGE_BYTES,
+                "cell_bytes": states.cell_pages * PAGE_BYTES,
+                "not_sent": list(states.not_sent),
+                "dirty": list(states.dirty),
+            }
+        )
+
+    def _not_running(self, attempt: AttemptId) -> Declined:
+        cache = self._context.state.cache
+        if attempt in cache.queued:
+            message = f"Attempt {attempt} is queued: try again when it has started."
+            return Declined(409, "no-map-yet", message)
+        if attempt in cache.attempts:
+            message = f"Attempt {attempt} has ended. Only a running migration has a memory map."
+            return Declined(409, "attempt-ended", message)
+        message = f"There is no migration attempt {attempt}: check the attempt number."
+        return Declined(404, "unknown-attempt", message)

@@ -1,0 +1,37 @@
+"""The memory map of a real migration, through pre-copy and post-copy."""
+
+from cli.errors import RequestRefused
+from lab.polling import Poll
+from tests.live.cluster import live_cluster
+from tests.support.needs import needs_kernel_tracking
+
+MEMORY_BYTES = 16 << 20
+
+
+@needs_kernel_tracking
+async def test_a_watched_migration_shows_its_pages_and_arrives_intact(tmp_path, story):
+    async with live_cluster(2, tmp_path, story) as cluster:
+        await cluster.create("sql01", "16MiB", "node1", "uniform:rate=8MB/s")
+        body = {"policy": "post-copy:rounds=2", "downtime": "1ms", "rate": "8MB/s"}
+        asked = await cluster.api.post("/vms/sql01/migrate", {**body, "verify": "full"})
+        maps = []
+        async for _ in Poll(60, 0.1):
+            try:
+                maps.append(await cluster.api.get(f"/attempts/{asked['attempt']}/memory"))
+            except RequestRefused as refusal:
+                if refusal.code == "attempt-ended":
+                    break
+                if refusal.code != "no-map-yet":
+                    raise
+        record = await cluster.wait_ended(asked["attempt"])
+
+    assert (record["outcome"], record["verified"]) == ("completed", True), record
+    first = [one for one in maps if one["round"] == 0]
+    fetching = [one for one in maps if one["post_copy"]]
+    assert first[0]["not_sent_bytes"] > first[-1]["not_sent_bytes"]
+    assert first[0]["not_sent"][-1] == 100
+    assert (first[-1]["not_sent"][0], any(first[-1]["dirty"])) == (0, True)
+    assert fetching[0]["dirty_bytes"] >= fetching[-1]["dirty_bytes"] > 0
+    for one in maps:
+        assert len(one["dirty"]) * one["cell_bytes"] == one["memory_bytes"] == MEMORY_BYTES
+        assert sum(one["dirty"]) * one["cell_bytes"] == 100 * one["dirty_bytes"]
