@@ -1,18 +1,21 @@
 """The main row types (cluster, view, node, VM, attempt, counter) and their stored form."""
 
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from typing import Any
 
+from coordinator.store.core_rows import CoreGroupRow
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.prediction_row import Prediction
 from coordinator.store.serialization import (
     Data,
+    changed_fields,
     known_fields,
     migration_options_data,
     read_migration_options,
     read_spec,
     read_view,
     round_data,
+    shallow_dict,
     spec_data,
     view_data,
 )
@@ -76,7 +79,20 @@ class ClusterRow:
     quorum_lost: bool = False
     """Event 1177 was logged, and no member has reported a lease since. Stored only if true."""
 
+    address: str = ""
+    """The static address of `Cluster IP Address`. If empty, one is derived from the networks."""
+
+    cluster_group: CoreGroupRow = field(default_factory=CoreGroupRow)
+    available_storage: CoreGroupRow = field(default_factory=CoreGroupRow)
+    stopped: bool = False
+    """An operator stopped the cluster. `started` lists the nodes that were started since."""
+
+    started: tuple[NodeName, ...] = ()
+    keeps_offline: bool = False
+    """It was started with IgnorePersistentState, and not all groups are marked as offline yet."""
+
     def data(self) -> dict[str, Any]:
+        core = {"cluster_group": self.cluster_group, "available_storage": self.available_storage}
         return {
             "id": self.id,
             "name": self.name,
@@ -84,7 +100,8 @@ class ClusterRow:
             "personality": self.personality.value,
             "properties": dict(self.properties),
             "longest_s": self.longest_s,
-            **({"quorum_lost": True} if self.quorum_lost else {}),
+            **changed_fields(self, "quorum_lost", "address", "stopped", "started", "keeps_offline"),
+            **{key: data for key, group in core.items() if (data := group.data())},
         }
 
     @staticmethod
@@ -97,6 +114,12 @@ class ClusterRow:
             tuple(sorted(data.get("properties", {}).items())),
             data.get("longest_s", 0.0),
             data.get("quorum_lost", False),
+            data.get("address", ""),
+            CoreGroupRow.read(data.get("cluster_group", {})),
+            CoreGroupRow.read(data.get("available_storage", {})),
+            data.get("stopped", False),
+            tuple(data.get("started", ())),
+            data.get("keeps_offline", False),
         )
 
 
@@ -159,6 +182,26 @@ class ViewRow:
 
 
 @dataclass(frozen=True, slots=True)
+class Drain:
+    """A node's latest drain, kept until the node is resumed and any failback has ended.
+
+    `groups` has the keys (`identity_key`, or a core group's name) of the groups that the node owned
+    when the drain began. `failure` says which VMs could not leave. `failback` is the mode of a
+    failback in progress.
+    """
+
+    groups: tuple[str, ...] = ()
+    target: NodeName | None = None
+    force: bool = False
+    failure: str = ""
+    failback: str = ""
+
+    @staticmethod
+    def read(data: Data) -> "Drain":
+        return Drain(**{**known_fields(Drain, data), "groups": tuple(data.get("groups", ()))})
+
+
+@dataclass(frozen=True, slots=True)
 class NodeRow:
     """A configured node. Its vote counts whether it is up or down.
 
@@ -183,12 +226,20 @@ class NodeRow:
     approval: str = ""
     """Result of that validation."""
 
+    drain: Drain | None = None
+    failback_result: str = ""
+    """Completed or Failed, once the failback of the latest resume has ended."""
+
     def data(self) -> dict[str, Any]:
-        return asdict(self)
+        data = shallow_dict(self)
+        del data["drain"], data["failback_result"]
+        drain = {} if self.drain is None else {"drain": changed_fields(self.drain)}
+        return {**data, **drain, **changed_fields(self, "failback_result")}
 
     @staticmethod
     def read(data: Data) -> "NodeRow":
-        return NodeRow(**known_fields(NodeRow, data))
+        drain = Drain.read(data["drain"]) if "drain" in data else None
+        return NodeRow(**{**known_fields(NodeRow, data), "drain": drain})
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +270,13 @@ class VmRow:
     transfer: Transfer | None = None
     """The latest export or import."""
 
+    identity: str = ""
+    """What its GUIDs are derived from, so that they survive a rename. If empty, its name."""
+
+    @property
+    def identity_key(self) -> str:
+        return self.identity or self.name
+
     @property
     def is_moving_storage(self) -> bool:
         return self.move is not None and not self.move.is_closed
@@ -238,6 +296,7 @@ class VmRow:
             "move": None if self.move is None else self.move.data(),
             "saves": self.saves,
             "transfer": None if self.transfer is None else self.transfer.data(),
+            **({"identity": self.identity} if self.identity else {}),
         }
 
     @staticmethod
@@ -257,6 +316,7 @@ class VmRow:
             move=None if move is None else StorageMove.read(move),
             saves=data.get("saves"),
             transfer=None if transfer is None else Transfer.read(transfer),
+            identity=data.get("identity", ""),
         )
 
 
@@ -303,6 +363,9 @@ class AttemptRow:
     steps: tuple[tuple[str, float], ...] = ()
     """Seconds from the start of the attempt until the coordinator learned of each step."""
 
+    refusal: str = ""
+    """The API's error code, if the attempt was refused."""
+
     @property
     def blackout_s(self) -> float | None:
         """The sum of the blackout parts, or None if the source was lost before it reported."""
@@ -341,6 +404,7 @@ class AttemptRow:
             "predicted": self.predicted and self.predicted.data(),
             "because": self.because,
             "steps": [list(mark) for mark in self.steps],
+            **({"refusal": self.refusal} if self.refusal else {}),
         }
 
     @staticmethod
@@ -373,6 +437,7 @@ class AttemptRow:
             predicted=Prediction.read(data.get("predicted")),
             because=data.get("because", ""),
             steps=tuple((step, seconds) for step, seconds in data.get("steps", ())),
+            refusal=data.get("refusal", ""),
         )
 
 

@@ -53,6 +53,19 @@ def shallow_dict(value: object) -> dict[str, Any]:
     return {name: getattr(value, name) for name in field_names(kind)}
 
 
+def changed_fields(value: Any, *names: str) -> dict[str, Any]:
+    """Return the named fields of a dataclass (by default all) that differ from their defaults.
+
+    Tuples become lists. Optional fields are stored this way, so that most rows stay small.
+    """
+    found = ((field, getattr(value, field.name)) for field in fields(value))
+    return {
+        field.name: list(held) if isinstance(held, tuple) else held
+        for field, held in found
+        if held != field.default and (not names or field.name in names)
+    }
+
+
 def round_data(record: RoundRecord) -> dict[str, Any]:
     return shallow_dict(record)
 
