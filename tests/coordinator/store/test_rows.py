@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.store.cache import StoreCache
+from coordinator.store.core_rows import CoreGroupRow
 from coordinator.store.interface import pack, unpack
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.network_rows import NetworkRow
@@ -13,6 +14,7 @@ from coordinator.store.rows import (
     AttemptRow,
     ClusterRow,
     CounterRow,
+    Drain,
     DroppedMember,
     NodeRow,
     ViewRow,
@@ -95,6 +97,7 @@ VM = VmRow(
     MOVE,
     saves=True,
     transfer=Transfer(2, "/srv", True, NODE, LIFE, 1.5, Outcome.FAILED, "no room", 3.5),
+    identity="sql00/7",
 )
 ATTEMPT = AttemptRow(
     AttemptId(3),
@@ -125,6 +128,7 @@ ATTEMPT = AttemptRow(
     predicted=PREDICTION,
     because="node a is being drained",
     steps=(("S4", 0.5), ("S5", 0.75)),
+    refusal="node-busy",
 )
 QUEUED = QueuedRow(
     AttemptId(4),
@@ -141,6 +145,19 @@ ROWS: list[Any] = [
     ViewRow(VIEW, None, Term(2), True, (DroppedMember(NODE, LIFE, "gone"),), (LIFE,)),
     ViewRow(VIEW, VIEW, Term(2)),
     NodeRow(NODE, 4096, True, True, 1.0, migration_rate_bytes_per_s=10**6),
+    NodeRow(NODE, 4096, drain=Drain(), failback_result="Failed"),
+    NodeRow(NODE, 4096, drain=Drain(("sql01", "Cluster Group"), NODE, True, "why", "Policy")),
+    ClusterRow(
+        ClusterId("id"),
+        "name",
+        Timing(),
+        address="10.0.1.50",
+        cluster_group=CoreGroupRow(NODE, ("Cluster Name",), "text", (NODE,)),
+        available_storage=CoreGroupRow(NODE),
+        stopped=True,
+        started=(NODE,),
+        keeps_offline=True,
+    ),
     VM,
     ATTEMPT,
     QUEUED,
