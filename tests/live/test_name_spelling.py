@@ -6,12 +6,12 @@ from tests.live.cli import Cli
 
 VM = "Caf\u00e9 Server 01"
 TYPED_VM = "CAFE\u0301 server 01"
-TOPOLOGY = f"""\
+TOPOLOGY = """\
 name: Prod-A
-timing: {{delay: 200ms, threshold: 10}}
-networks: {{Lan: {{subnet: 10.0.1.0/24, gateway: true}}}}
-nodes: {{HV1: {{memory: 64MiB, clock: 1.0}}, HV2: {{memory: 64MiB}}}}
-san: {{networks: [LAN], luns: [{{name: Data1, size: 64MiB, use: volume}}]}}
+timing: {delay: 200ms, threshold: 10}
+networks: {Lan: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {HV1: {memory: 64MiB, clock: 1.0}, HV2: {memory: 64MiB}}
+san: {networks: [LAN], luns: [{name: Data1, size: 64MiB, use: volume}]}
 """
 
 
