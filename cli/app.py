@@ -2,16 +2,19 @@
 
 from collections.abc import Mapping, Sequence
 from importlib import import_module
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+from typer.core import TyperGroup
 
 from cli.session import get_runner
+from protocol.version import VERSION
 
 COMMAND_MODULES: Mapping[str, Sequence[str]] = {
     "cli.commands.status": ("status",),
     "cli.commands.vm": ("vm",),
     "cli.commands.migrate": ("migrate",),
+    "cli.commands.migrations": ("migrations",),
     "cli.commands.estimate": ("estimate",),
     "cli.commands.why": ("why",),
     "cli.commands.node": ("node",),
@@ -30,6 +33,36 @@ COMMAND_MODULES: Mapping[str, Sequence[str]] = {
 }
 """Each command module and the top-level commands that it defines."""
 
+SUBJECTS: Mapping[str, Sequence[str]] = {
+    "Get started": ("demo", "up", "status", "console", "down"),
+    "VMs and live migration": ("vm", "migrate", "migrations", "estimate", "why", "client"),
+    "Cluster and nodes": (
+        *("cluster", "node", "drain", "resume", "quorum", "group", "resource"),
+        *("events", "validate", "sconfig"),
+    ),
+    "Storage and networks": ("disk", "csv", "network"),
+    "Automation": ("shell", "inventory", "batch", "token"),
+    "Faults and testing": ("fault", "play", "chaos", "sim", "record", "check", "bench"),
+    "Labs and this machine": ("list", "logs", "topology", "schema", "doctor", "completion"),
+}
+"""The sections of `hvlab --help`, in order. `python -m cli` has only some of these commands."""
+
+
+class CommandsBySubject(TyperGroup):
+    """The top-level commands, which the help lists in the sections of SUBJECTS."""
+
+    def list_commands(self, ctx: Any) -> list[str]:
+        subjects = {name: subject for subject, names in SUBJECTS.items() for name in names}
+        for name, command in self.commands.items():
+            vars(command)["rich_help_panel"] = subjects.get(name)
+        return [name for name in {**subjects, **self.commands} if name in self.commands]
+
+
+def print_version(wanted: bool) -> None:
+    if wanted:
+        typer.echo(f"hvlab {VERSION}")
+        raise typer.Exit
+
 
 def global_options(
     ctx: typer.Context,
@@ -39,6 +72,12 @@ def global_options(
             metavar="CLUSTER", help="Cluster to manage, if the lab has several. Default: the first."
         ),
     ] = None,
+    version: Annotated[
+        bool,
+        typer.Option(
+            "--version", "-V", callback=print_version, is_eager=True, help="Print hvlab's version."
+        ),
+    ] = False,
 ) -> None:
     """Apply the global options, which precede the command."""
     if cluster is not None:
@@ -55,6 +94,8 @@ def build(command: str = "", modules: Mapping[str, Sequence[str]] = COMMAND_MODU
         name="hvlab",
         help="Run a Hyper-V failover cluster with live migration on this machine, inject faults, "
         "and measure the results. To start, try hvlab demo or hvlab up.",
+        cls=CommandsBySubject,
+        context_settings={"help_option_names": ["--help", "-h"]},
         no_args_is_help=True,
         add_completion=False,
         pretty_exceptions_enable=False,
@@ -62,6 +103,8 @@ def build(command: str = "", modules: Mapping[str, Sequence[str]] = COMMAND_MODU
         "found, 4 inconclusive (the operation may have happened).",
     )
     app.callback()(global_options)
+    if command in ("--version", "-V"):
+        return app
     for module in [name for name, commands in modules.items() if command in commands] or modules:
         import_module(module).add_to(app)
     return app

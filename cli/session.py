@@ -30,6 +30,9 @@ Complete = Callable[[str], Sequence[Choice]]
 
 Renderables = Sequence[rich.console.RenderableType]
 
+UpdateView = Callable[[Any, Renderables, str], None]
+"""Shows a state, given its data for --json, its rendering, and a title for terminals only."""
+
 
 @dataclass(frozen=True, slots=True)
 class CommonOptions:
@@ -85,6 +88,9 @@ class Session(Protocol):
 
     def show(self, data: Any, people: Callable[[], Renderables]) -> None:
         """Print the result: `data` with --json, otherwise what `render` returns."""
+
+    def live_view(self) -> AbstractContextManager[UpdateView]:
+        """Return a context for a result that keeps changing."""
 
     def now(self) -> float:
         """Return monotonic time in seconds."""

@@ -15,6 +15,12 @@ def format_clock(at: float) -> str:
     return local.strftime("%H:%M:%S.%f")[:-3]
 
 
+def format_age(seconds: float) -> str:
+    """Format a time span in its largest whole unit, such as `3m`."""
+    unit = next((unit for unit in "dhm" if seconds >= SECONDS[unit]), "s")
+    return f"{max(0, int(seconds // SECONDS[unit]))}{unit}"
+
+
 def parse_time(text: str, now: float) -> float:
     """Parse `text` into Unix time. An ISO time without a zone is local time."""
     if ago := AGO.fullmatch(text):

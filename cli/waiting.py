@@ -6,6 +6,7 @@ from typing import Any
 from cli.errors import CliError, Inconclusive, Interrupted, NoApi, RequestRefused
 from cli.paths import path
 from cli.session import Data, Session
+from protocol.naming import same_name
 
 OUTAGE_TIMEOUT_S = 60.0
 """How long a command keeps polling while no coordinator answers."""
@@ -23,6 +24,21 @@ class GroupFailed(CliError):
     """The group will not reach the expected state."""
 
     code = "group-failed"
+
+
+class MovedElsewhere(CliError):
+    """A disk or volume did not arrive at the node that was asked for."""
+
+    code = "moved-elsewhere"
+
+
+def check_owner(name: str, row: Data, node: str | None) -> None:
+    """Raise MovedElsewhere if the move of a disk or volume has ended without `node` owning it."""
+    if node is not None and not same_name(row["owner"] or "", node):
+        raise MovedElsewhere(
+            f"{name} is owned by {row['owner'] or 'no node'} instead of {node}, because {node} "
+            "could no longer take it or another move intervened: hvlab events says which"
+        )
 
 
 async def wait_for_vm(

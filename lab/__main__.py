@@ -28,6 +28,7 @@ COMMAND_MODULES = {
     "lab.commands.simulations": ("sim",),
     "lab.commands.demo": ("demo",),
     "lab.commands.bench": ("bench",),
+    "lab.commands.completion": ("completion", "complete-line"),
     "lab.commands.doctor": ("doctor",),
 }
 

@@ -18,7 +18,7 @@ from cli.session import (
     examples,
     get_runner,
 )
-from cli.waiting import wait_for_row
+from cli.waiting import check_owner, wait_for_row
 
 Volume = Annotated[
     str, typer.Argument(metavar="VOLUME", help="Name of the volume, such as Volume1.")
@@ -96,6 +96,21 @@ def enable(
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
+async def list_volumes(session: Session) -> int:
+    rows = await session.api.get("/volumes")
+    empty_message = "There are no shared volumes. Create one from a disk with hvlab csv add."
+    session.show(rows, lambda: [views.volumes(rows)] if rows else [empty_message])
+    return EXIT_OK
+
+
+@csv.command("list", epilog=examples("hvlab csv list", "hvlab csv list --json"))
+def list_all(
+    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+) -> None:
+    """List the volumes with their owners, free space and VMs."""
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), list_volumes)
+
+
 @csv.command(epilog=examples("hvlab csv show", "hvlab csv show Volume1 --json"))
 def show(
     ctx: typer.Context,
@@ -110,13 +125,10 @@ def show(
     """List all volumes, or show one and how each node accesses it."""
 
     async def command(session: Session) -> int:
-        if name is not None:
-            row = await session.api.get(path("volumes", name))
-            session.show(row, lambda: views.volume(row))
-            return EXIT_OK
-        rows = await session.api.get("/volumes")
-        empty_message = "There are no shared volumes. Create one from a disk with hvlab csv add."
-        session.show(rows, lambda: [views.volumes(rows)] if rows else [empty_message])
+        if name is None:
+            return await list_volumes(session)
+        row = await session.api.get(path("volumes", name))
+        session.show(row, lambda: views.volume(row))
         return EXIT_OK
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
@@ -168,7 +180,8 @@ def move(
     ctx: typer.Context,
     name: Volume,
     to: Annotated[
-        str | None, typer.Option(help="New owner node. Default: chosen automatically.")
+        str | None,
+        typer.Option(metavar="NODE", help="New owner node. Default: chosen automatically."),
     ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
@@ -180,7 +193,10 @@ def move(
     async def command(session: Session) -> int:
         await session.api.post(path("volumes", name, "move"), {"to": to})
         row = await wait_until_settled(session, name, no_wait)
-        session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}."])
+        if not no_wait:
+            check_owner(name, row, to)
+        moving = f", and is moving to {row['moving_to']}" if row["moving_to"] else ""
+        session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}{moving}."])
         return EXIT_OK
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)

@@ -19,7 +19,7 @@ from cli.session import (
     examples,
     get_runner,
 )
-from cli.waiting import wait_for_row
+from cli.waiting import check_owner, wait_for_row
 
 Name = Annotated[str, typer.Argument(metavar="DISK", help="Name or ID of the disk.")]
 
@@ -140,6 +140,8 @@ def owner(
         if node is not None:
             await session.api.post(path("disks", name, "owner"), {"to": node})
             row = await wait_until_online(session, name, no_wait)
+            if not no_wait:
+                check_owner(name, row, node)
         else:
             row = await session.api.get(path("disks", name))
         owner_name = row["owner"] or "no node"

@@ -1,10 +1,19 @@
 """`hvlab status`: a summary of the cluster."""
 
+import contextlib
+from functools import partial
+from typing import Annotated
+
 import typer
 
-from cli.errors import EXIT_OK
+from cli.errors import EXIT_OK, CliError, Interrupted, UsageError, error_json
 from cli.render import tables
 from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.times import format_clock
+from protocol.units import parse_seconds
+
+WATCH_INTERVAL_S = 1.0
+WATCH_INTERVAL_MIN_S = 0.05
 
 
 async def show_status(session: Session) -> int:
@@ -13,10 +22,65 @@ async def show_status(session: Session) -> int:
     return EXIT_OK
 
 
-def status(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None) -> None:
+async def watch_status(interval_s: float, session: Session) -> int:
+    """Show the status until Ctrl-C. During an outage, keep the last one and mark it as stale."""
+    data, seen_at = await session.api.get("/status"), session.wall_time()
+    error: CliError | None = None
+    with session.live_view() as update:
+        while True:
+            clock = format_clock(seen_at).partition(".")[0]
+            if error is None:
+                update(data, tables.status(data), f"Updated at {clock}. Ctrl-C quits.")
+            else:
+                warning = f"STALE: this is the status of {clock}. Now: {error}"
+                update(error_json(error), [warning, *tables.status(data)], "Ctrl-C quits.")
+            await session.sleep(interval_s)
+            try:
+                data, seen_at, error = await session.api.get("/status"), session.wall_time(), None
+            except CliError as exc:
+                error = exc
+
+
+def parse_interval(text: str) -> float:
+    try:
+        seconds = parse_seconds(text)
+    except ValueError as exc:
+        raise UsageError(str(exc)) from exc
+    if seconds < WATCH_INTERVAL_MIN_S:
+        raise UsageError(f"--interval {text} is too short: use 50ms or more")
+    return seconds
+
+
+def status(
+    ctx: typer.Context,
+    watch: Annotated[
+        bool,
+        typer.Option(
+            "--watch",
+            "-w",
+            help="Keep the status up to date until Ctrl-C. In a pipe or with --json, print it "
+            "whenever it changes.",
+        ),
+    ] = False,
+    interval: Annotated[
+        str | None,
+        typer.Option(metavar="TIME", help="Time between updates. Implies --watch. Default: 1s."),
+    ] = None,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
     """Show the cluster's quorum, nodes, networks and groups."""
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), show_status)
+    options = CommonOptions(as_json, lab, api)
+    if not watch and interval is None:
+        get_runner(ctx).run(options, show_status)
+        return
+    interval_s = WATCH_INTERVAL_S if interval is None else parse_interval(interval)
+    with contextlib.suppress(Interrupted):  # the normal way to end a watch
+        get_runner(ctx).run(options, partial(watch_status, interval_s))
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab status", "hvlab status --json"))(status)
+    app.command(epilog=examples("hvlab status", "hvlab status --watch", "hvlab status --json"))(
+        status
+    )

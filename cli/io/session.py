@@ -15,7 +15,7 @@ import rich.console
 
 from cli.errors import Interrupted, UsageError
 from cli.io.client import Client
-from cli.session import CommonOptions, Complete, Renderables
+from cli.session import CommonOptions, Complete, Renderables, UpdateView
 from protocol.io.text_file import read_input_line, read_text_file
 
 FILE_BYTES_MAX = 4 * 2**20
@@ -89,6 +89,11 @@ class LiveSession:
             return
         for part in people():
             self.out.print(part, markup=False, highlight=False, soft_wrap=isinstance(part, str))
+
+    def live_view(self) -> contextlib.AbstractContextManager[UpdateView]:
+        from cli.io.live_view import live_view  # rarely needed
+
+        return live_view(self.out, self.options.as_json)
 
     def now(self) -> float:
         return time.monotonic()

@@ -85,7 +85,7 @@ def test_volumes_are_listed_and_shown_with_how_each_node_reaches_them(api: FakeA
             "/volumes",
             {"disk": "Cluster Disk 1", "force": True},
         ),
-        (["move", "Volume1", "--to", "node2"], f"{AT}/move", {"to": "node2"}),
+        (["move", "Volume1", "--to", "NODE1"], f"{AT}/move", {"to": "NODE1"}),
         (["redirect", "Volume1", "on"], f"{AT}/redirect", {"on": True}),
         (["maintenance", "Volume1", "off"], f"{AT}/maintenance", {"on": False}),
         (["rename", "Volume1", "Data"], f"{AT}/rename", {"name": "Data"}),
@@ -99,6 +99,28 @@ def test_what_is_said_is_what_is_asked(
 
     assert call(api.url, "csv", *words).code == EXIT_OK
     assert api.bodies(f"POST {route}") == [body]
+
+
+def test_csv_list_prints_the_same_as_show_without_a_name(api: FakeApi) -> None:
+    api.say("GET /volumes", (200, [VOLUME]))
+
+    assert call(api.url, "csv", "list") == call(api.url, "csv", "show")
+    assert call(api.url, "csv", "list", "--json").data == [VOLUME]
+
+
+@pytest.mark.parametrize(
+    "words", [("csv", "move", "Volume1", "--to", "node2"), ("disk", "owner", "6001", "node2")]
+)
+def test_move_that_ends_on_another_node_fails_and_names_it(api: FakeApi, words) -> None:
+    for at, action, row in ((AT, "move", VOLUME), ("/disks/6001", "owner", DISK)):
+        api.say(f"POST {at}/{action}", (202, {**row, "moving_to": "node2"}))
+        api.say(f"GET {at}", (200, {**row, "owner": "node3"}))
+
+    failed = call(api.url, *words, "--json")
+
+    assert (failed.code, failed.data["error"]["code"]) == (EXIT_FAILED, "moved-elsewhere")
+    assert "node3 instead of node2" in failed.data["error"]["message"]
+    assert call(api.url, *words, "--no-wait").code == EXIT_OK
 
 
 def test_a_check_that_finds_something_ends_with_one(api: FakeApi) -> None:

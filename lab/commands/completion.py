@@ -1,0 +1,51 @@
+"""`hvlab completion`, and the hidden command that its scripts call."""
+
+import os
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from cli.errors import UsageError
+from cli.session import examples
+from lab.completion import names, resolver, shells
+from lab.completion.shells import Shell
+
+
+def completion(
+    shell: Annotated[
+        Shell | None,
+        typer.Argument(metavar="[bash|zsh|fish]", help="The shell. Default: the one in $SHELL."),
+    ] = None,
+) -> None:
+    """Print a script that makes Tab complete commands, options and names.
+
+    Load it from ~/.bashrc, from ~/.zshrc after compinit, or from fish's config.fish, with the line
+    for your shell from the examples.
+    """
+    name = shell or Path(os.environ.get("SHELL", "")).name
+    if name not in shells.SCRIPTS:
+        raise UsageError(f"$SHELL is {name or 'not set'}: name one of bash, zsh and fish")
+    typer.echo(shells.SCRIPTS[Shell(name)], nl=False)
+
+
+def complete_line(ctx: typer.Context, shell: Shell, text: str) -> None:
+    """Print the completions of a command line that ends at the cursor."""
+    from lab.__main__ import program  # deferred to avoid an import cycle
+
+    line = resolver.split(text)
+    found = resolver.complete(program, line, partial(names.look_up, ctx.find_root().obj))
+    for reply in shells.reply(shell, line, found):
+        typer.echo(reply)
+
+
+def add_to(app: typer.Typer) -> None:
+    app.command(
+        epilog=examples(
+            'eval "$(hvlab completion bash)"',
+            'eval "$(hvlab completion zsh)"',
+            "hvlab completion fish | source",
+        )
+    )(completion)
+    app.command(hidden=True)(complete_line)
