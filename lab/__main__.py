@@ -23,6 +23,7 @@ COMMAND_MODULES = {
     "lab.commands.records": ("record", "check"),
     "lab.commands.stores": ("cluster",),
     "lab.commands.networks": ("network",),
+    "lab.commands.inventory": ("inventory",),
     "lab.commands.token": ("token",),
     "lab.commands.topologies": ("topology",),
     "lab.commands.simulations": ("sim",),

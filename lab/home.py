@@ -10,6 +10,7 @@ HOME/labs/NAME/lab.json        its processes, with the pid and start time of eac
                san/            the SAN's LUNs and write log, if any
                relay.json      the relay's addresses, if any; relay.sock is its control socket
                chap.json       the initiators' CHAP credentials, if any
+               winrm-password  the password of the WinRM endpoints, if any; winrm/ has their files
                provisioning    exists until the topology's cluster, disks and VMs have been created
 HOME/netns/TAG.json            what the netns fabric has created and not yet removed
 HOME/failed/NAME/              the logs of the last failed start
@@ -33,6 +34,7 @@ from protocol.naming import resolve
 
 FORMAT = 1
 PROVISIONING = "provisioning"
+WINRM_HOST, WINRM_USER = "127.0.0.1", "Administrator"
 NEVER_STARTED = 2**62
 """A start time that no process has, and after which none has started."""
 
@@ -71,6 +73,11 @@ class CoordinatorRecord(ProgramRecord):
     control: tuple[str, ...]
     """The ADDR:PORT endpoints on which it accepts control links."""
 
+    @property
+    def api(self) -> str:
+        """The URL of its HTTP API. Unlike the ready line, this is known during a restart too."""
+        return f"http://{self.argv[self.argv.index('--api') + 1]}"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoreRecord(ProgramRecord):
@@ -99,6 +106,18 @@ class RelayRecord(ProgramRecord):
     networks: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EndpointRecord(ProgramRecord):
+    """A node's WinRM endpoint. It is killed, paused and restarted with the node."""
+
+    node: str
+    port: int
+
+    @property
+    def url(self) -> str:
+        return f"http://{WINRM_HOST}:{self.port}/wsman"
+
+
 Program = TypeVar("Program", NodeRecord, CoordinatorRecord, StoreRecord, SanRecord, RelayRecord)
 
 
@@ -124,6 +143,9 @@ class LabRecord:
     relays: tuple[RelayRecord, ...] = ()
     """The relay, if any."""
 
+    endpoints: tuple[EndpointRecord, ...] = ()
+    """The nodes' WinRM endpoints, if any."""
+
     @property
     def topology_path(self) -> Path:
         return self.state_dir / "topology.yaml"
@@ -132,7 +154,8 @@ class LabRecord:
     def programs(self) -> tuple[ProgramRecord, ...]:
         # In shutdown order. The SAN comes late, or exiting processes would wait for missing disks.
         # The relay comes last, because any traffic may pass through it.
-        return (*self.nodes, *self.coordinators, *self.stores, *self.sans, *self.relays)
+        machines = (*self.nodes, *self.endpoints)
+        return (*machines, *self.coordinators, *self.stores, *self.sans, *self.relays)
 
     @property
     def processes(self) -> tuple[Process, ...]:
@@ -157,6 +180,7 @@ class LabRecord:
             stores=void(self.stores),
             sans=void(self.sans),
             relays=void(self.relays),
+            endpoints=void(self.endpoints),
         )
 
     def witness_path(self, name: str) -> Path:
@@ -165,6 +189,14 @@ class LabRecord:
 
     def node(self, name: str) -> NodeRecord:
         return self._find(name, "node", self.nodes)
+
+    def endpoints_of(self, node: str) -> tuple[EndpointRecord, ...]:
+        """Return the node's WinRM endpoint, or none."""
+        return tuple(one for one in self.endpoints if one.node == node)
+
+    @property
+    def winrm_password_path(self) -> Path:
+        return self.state_dir / "winrm-password"
 
     def coordinator(self, name: str) -> CoordinatorRecord:
         return self._find(name, "coordinator", self.coordinators)
@@ -226,6 +258,7 @@ class LabRecord:
             ),
             **({"san": _public_san(self.san)} if self.sans else {}),
             **({"relay": _public_relay(self.relays[0])} if self.relays else {}),
+            **({"winrm": _public_winrm(self)} if self.endpoints else {}),
         }
 
 
@@ -243,6 +276,17 @@ def _public_relay(relay: RelayRecord) -> dict[str, Any]:
     return {"name": relay.name, "pid": relay.pid, "networks": list(relay.networks)}
 
 
+def _public_winrm(lab: LabRecord) -> dict[str, Any]:
+    return {
+        "user": WINRM_USER,
+        "password_file": str(lab.winrm_password_path),
+        "endpoints": [
+            {"node": one.node, "pid": one.pid, "host": WINRM_HOST, "port": one.port, "url": one.url}
+            for one in lab.endpoints
+        ],
+    }
+
+
 def witness_path(state_dir: Path, name: str) -> Path:
     return state_dir / "witness" / name
 
@@ -250,6 +294,8 @@ def witness_path(state_dir: Path, name: str) -> Path:
 def write_record(record: LabRecord) -> None:
     """Replace lab.json atomically."""
     data = {"format": FORMAT, **dataclasses.asdict(record), "state_dir": str(record.state_dir)}
+    if not record.endpoints:
+        del data["endpoints"]  # 0.1.0 refuses keys that it does not know
     path = record.state_dir / "lab.json"
     temporary = path.with_suffix(".json.new")
     with temporary.open("w", encoding="utf-8") as file:
@@ -280,6 +326,7 @@ def read_record(folder: Path) -> LabRecord | None:
         stores = tuple(StoreRecord(**_tuples(store)) for store in data.pop("stores", ()))
         sans = tuple(SanRecord(**_tuples(san)) for san in data.pop("sans", ()))
         relays = tuple(RelayRecord(**_tuples(relay)) for relay in data.pop("relays", ()))
+        endpoints = tuple(EndpointRecord(**_tuples(one)) for one in data.pop("endpoints", ()))
         state_dir = Path(data.pop("state_dir"))
         return LabRecord(
             state_dir=state_dir,
@@ -288,6 +335,7 @@ def read_record(folder: Path) -> LabRecord | None:
             stores=stores,
             sans=sans,
             relays=relays,
+            endpoints=endpoints,
             **data,
         )
     except FileNotFoundError:

@@ -23,7 +23,7 @@ from cli.io.runner import LiveRunner, run
 from cli.session import Json, examples
 from hvlab._root import child_environment
 from lab.errors import LabError
-from lab.home import Home, LabRecord, find_record
+from lab.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.process.procfs import boot_id
 from protocol.naming import resolve
 from protocol.units import plural
@@ -153,6 +153,15 @@ def up(
             help="Route loopback traffic through a relay, so that every link can be cut or slowed.",
         ),
     ] = False,
+    winrm: Annotated[
+        bool | None,
+        typer.Option(
+            "--winrm/--no-winrm",
+            help="Give each node a WinRM endpoint on loopback, also in a running lab. It is a "
+            "shell with your rights. Default: as in the topology or the existing lab, else off.",
+            show_default=False,
+        ),
+    ] = None,
     bare: Annotated[
         bool,
         typer.Option(
@@ -195,6 +204,15 @@ def up(
     runner = ctx.find_root().obj
     reaper = runner.reaper() if isinstance(runner, ReapingRunner) else None
     previous = find_record(home().folder(spec.name))
+    if winrm is None and "winrm" not in spec.model_fields_set and previous and not fresh:
+        winrm = bool(previous.endpoints)
+    if winrm is not None:
+        spec = spec.with_winrm(winrm)
+    if spec.winrm and (rootless or (previous and not fresh and is_in_other_namespace(previous))):
+        raise LabError(
+            "a rootless lab cannot have WinRM endpoints, because its loopback interface is "
+            "private: use --fabric loopback (with --relay for link faults), or pass --no-winrm"
+        )
     if previous is not None and fresh and is_in_other_namespace(previous):
         stop_from_inside(previous, keep=True)
     was_running = previous is not None and not fresh and previous.is_running()
@@ -235,6 +253,9 @@ def up(
         f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
         f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; stop it with hvlab down."
     )
+    if record.endpoints:
+        ports = ", ".join(f"{one.node} on port {one.port}" for one in record.endpoints)
+        typer.echo(f"WinRM at {WINRM_HOST}: {ports}. hvlab inventory prints the credentials.")
 
 
 def down(
@@ -401,7 +422,7 @@ def logs(
 ) -> None:
     """Print the logs of a lab's processes."""
     record = home().lab(name)
-    others = (*record.stores, *record.sans, *record.relays)
+    others = (*record.endpoints, *record.stores, *record.sans, *record.relays)
     programs = (*record.coordinators, *record.nodes, *others)
     names = [one.name for one in programs]
     if target is not None:

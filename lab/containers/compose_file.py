@@ -62,6 +62,11 @@ def document(topology: Topology, state: Path = STATE) -> Document:
     """
     if reason := unsupported_reason(topology):
         raise LabError(f"{topology.name} cannot run in containers: {reason}")
+    if topology.winrm:
+        raise LabError(
+            f"{topology.name} cannot run in containers, where nodes have no WinRM endpoints: "
+            "remove winrm from the topology, or start it with hvlab up"
+        )
     layout = build_layout(topology)
     san = {SAN: _san(topology, layout, state)} if topology.san is not None else {}
     etcd = stores.services(topology)

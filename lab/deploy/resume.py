@@ -5,6 +5,7 @@ Nothing here deletes data: a resume that fails stops what it started and leaves 
 
 import asyncio
 import contextlib
+import os
 from collections.abc import Callable
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from lab.deploy.form_cluster import Note, create_vms, form
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Launch
 from lab.deploy.leaders import leading_api
+from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
@@ -24,7 +26,7 @@ from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
 from lab.process.procfs import machine_memory_bytes
 from lab.topology.checks import check_machine
-from lab.topology.topology import Topology, parse_topology
+from lab.topology.topology import Topology, dump_topology, parse_topology
 from lab.wires import faults as network_faults
 
 RECOVERY_TIMEOUT_S = 45.0
@@ -53,10 +55,13 @@ async def resume(
                     raise already_running(topology.name)
         # Without an API, the last start was interrupted, and the command lines are incomplete.
         is_live = record is not None and record.is_running() and bool(record.api)
-        if record is not None and is_live and not record.exited() and not is_unfinished:
+        is_complete = record is not None and is_live and not (record.exited() or is_unfinished)
+        if record is not None and is_complete and topology.winrm == bool(record.endpoints):
             raise already_running(topology.name)
-        _check_unchanged(topology, fabric, folder, record)
+        stored = _check_unchanged(topology, fabric, folder, record)
         on_checked()
+        if stored.winrm != topology.winrm:
+            _store_topology(stored.with_winrm(topology.winrm), folder)
         if record is not None and is_live:
             record = await _restart_exited(record, note)
         else:
@@ -67,6 +72,9 @@ async def resume(
                     f"{record.name}: its previous addresses were not free, so its API and nodes "
                     "have new ones; on loopback, clients cannot reach VMs that kept an old one"
                 )
+        record = await (
+            start_endpoints(record, note) if topology.winrm else remove_endpoints(record)
+        )
         if is_unfinished:
             await _finish_provisioning(topology, record, note)
         if pending := await _wait_for_recovery(record):
@@ -79,7 +87,8 @@ async def resume(
 
 def _check_unchanged(
     topology: Topology, fabric: str, folder: Path, record: LabRecord | None
-) -> None:
+) -> Topology:
+    """Return the stored topology, if it differs from the given one in nothing but `winrm`."""
     name, path = topology.name, folder / "topology.yaml"
     try:
         stored = parse_topology(path.read_text(encoding="utf-8"), str(path))
@@ -88,7 +97,7 @@ def _check_unchanged(
             f"lab {name!r} exists, but its topology cannot be read ({exc}): copy the topology "
             f"that it was started from to {path}, or {DISCARD}"
         ) from exc
-    found = differences(stored.with_name(name), topology)
+    found = differences(stored.with_name(name).with_winrm(topology.winrm), topology)
     if record is not None and record.fabric != fabric:
         found.append(f"the fabric was {record.fabric} and is now {fabric}")
     if found:
@@ -98,6 +107,16 @@ def _check_unchanged(
         )
     if fabric == COMPOSE or fabric not in FABRICS:
         raise LabExists(f"lab {name!r} cannot be resumed on the fabric {fabric!r}: {DISCARD}")
+    return stored
+
+
+def _store_topology(topology: Topology, folder: Path) -> None:
+    temporary = folder / "topology.yaml.new"
+    with temporary.open("w", encoding="utf-8") as file:
+        file.write(dump_topology(topology))
+        file.flush()
+        os.fsync(file.fileno())
+    temporary.replace(folder / "topology.yaml")
 
 
 async def _start_all(

@@ -12,6 +12,7 @@ from pathlib import Path
 from lab.containers.launch import ContainerLaunch
 from lab.deploy.etcd import until_healthy
 from lab.deploy.launch import Launch, Programs
+from lab.deploy.winrm import restart_endpoint, start_endpoints
 from lab.errors import LabError, StartFailed
 from lab.fabric.layout import COMPOSE, Fabric
 from lab.fabric.registry import FABRICS
@@ -22,6 +23,7 @@ from lab.home import (
     LabRecord,
     NodeRecord,
     Program,
+    ProgramRecord,
     RelayRecord,
     SanRecord,
     StoreRecord,
@@ -74,7 +76,8 @@ async def start_lab(
         else:
             launch = Launch(topology, layout, programs, folder, fabric.name, ready_within_s)
         try:
-            return await launch.run()
+            record = await launch.run()
+            return await start_endpoints(record) if topology.winrm else record
         except BaseException as exc:
             with uninterrupted():
                 await launch.undo()
@@ -118,26 +121,27 @@ def release_networks(home: Home, lab: str, fabric: str) -> None:
 def signal_node(
     record: LabRecord, node: str, sig: signal.Signals, *, whole: bool
 ) -> tuple[Process, ...]:
-    """Send `sig` to the node's agent, and with `whole` to its descendants. Return the recipients.
+    """Send `sig` to the node's agent, and with `whole` to all the node's other processes.
 
-    To kill a node, use `kill_node`, which also waits for it to exit.
+    Return the recipients. To kill a node, use `kill_node`, which also waits for it to exit.
     """
     agent = record.node(node).process
     reached = [agent] if send_signal(agent, sig) else []
-    members = set(descendants(agent)) if whole else set()
+    endpoints = [one.process for one in record.endpoints_of(node)]
+    members = {*endpoints, *descendants(agent, *endpoints)} if whole else set()
     signalled: set[Process] = set()
     while new := members - signalled:  # repeat for processes that were forked meanwhile
         reached += [member for member in new if send_signal(member, sig)]
         signalled |= new
-        members = set(descendants(agent))
+        members = set(descendants(agent, *endpoints))
     if not reached:
         raise LabError(f"{node} is not running: restart it first")
     return tuple(reached)
 
 
 async def kill_node(record: LabRecord, node: str) -> tuple[Process, ...]:
-    """SIGKILL the agent, its fork server and its workers, and wait until they exit."""
-    return await _kill_program(record.node(node))
+    """SIGKILL the agent, its workers and its WinRM endpoint, and wait until they exit."""
+    return await _kill_program(record.node(node), *record.endpoints_of(node))
 
 
 async def kill_store(record: LabRecord, name: str) -> tuple[Process, ...]:
@@ -155,10 +159,8 @@ async def kill_coordinator(record: LabRecord, name: str = COORDINATOR) -> tuple[
     return await _kill_program(record.coordinator(name))
 
 
-async def _kill_program(
-    program: NodeRecord | CoordinatorRecord | StoreRecord | SanRecord,
-) -> tuple[Process, ...]:
-    killed = await kill([program.process])
+async def _kill_program(program: ProgramRecord, *others: ProgramRecord) -> tuple[Process, ...]:
+    killed = await kill(one.process for one in (program, *others))
     if not killed:
         raise LabError(f"{program.name} is not running: there is nothing to kill")
     return killed
@@ -167,7 +169,7 @@ async def _kill_program(
 async def restart_node(
     record: LabRecord, node: str, *, ready_within_s: float = READY_TIMEOUT_S
 ) -> LabRecord:
-    """Restart a stopped agent with its state directory. Return the updated lab record."""
+    """Restart a stopped agent, and then its WinRM endpoint. Return the updated lab record."""
 
     def note(restarted: NodeRecord) -> LabRecord:
         def change(now: LabRecord) -> LabRecord:
@@ -177,7 +179,8 @@ async def restart_node(
         return update_record(record, change)
 
     fresh = _current_record(record)
-    return await _restart(fresh, fresh.node(node), note, ready_within_s)
+    restarted = await _restart(fresh, fresh.node(node), note, ready_within_s)
+    return await restart_endpoint(restarted, node)
 
 
 async def restart_coordinator(

@@ -20,12 +20,12 @@ def token_options(folder: Path) -> tuple[str, ...]:
     full, read_only = token_path(folder, read_only=False), token_path(folder, read_only=True)
     for path in (full, read_only):
         if not path.exists():
-            _create(path)
+            create_secret(path)
     return ("--token-file", str(full), "--read-only-token-file", str(read_only))
 
 
-def _create(path: Path) -> None:
-    """Write a new token with mode 0600. The file appears complete or not at all."""
+def create_secret(path: Path) -> None:
+    """Write a new token or password with mode 0600. The file appears complete or not at all."""
     try:
         descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
         try:

@@ -185,6 +185,11 @@ class Topology(Part):
         description="Route unshaped loopback networks through the relay too, so that faults can "
         "be injected.",
     )
+    winrm: bool = Field(
+        default=False,
+        description="Give each node a WinRM endpoint on loopback: a shell with the rights of the "
+        "lab's owner.",
+    )
     san: San | None = Field(
         default=None, description="Shared disks, served by a real iSCSI target."
     )
@@ -252,6 +257,10 @@ class Topology(Part):
     def with_relay(self) -> "Topology":
         """Return a copy in which faults can be injected into all links, including unshaped ones."""
         return self.model_copy(update={"relay": True})
+
+    def with_winrm(self, enabled: bool) -> "Topology":
+        """Return a copy whose nodes have WinRM endpoints, or have none."""
+        return self.model_copy(update={"winrm": enabled})
 
     def with_clocks(self, rates: Mapping[str, float]) -> "Topology":
         """Return a copy in which the given nodes' clocks run at these rates."""

@@ -1,0 +1,77 @@
+"""`hvlab inventory`: print the Ansible inventory of a lab's WinRM endpoints."""
+
+import contextlib
+import os
+import re
+import stat
+import sys
+from typing import Annotated
+
+import typer
+
+from cli.session import Json, examples
+from lab.commands.labs import LabName, home, print_json
+from lab.errors import LabError
+from lab.home import WINRM_HOST, WINRM_USER
+from lab.winrm.inventory import Connection, build_inventory
+
+
+def inventory(
+    connection: Annotated[
+        Connection, typer.Option(case_sensitive=False, help="Ansible's connection plugin.")
+    ] = Connection.WINRM,
+    groups: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--group", metavar="GROUP", help="Also put the nodes into this group. Repeatable."
+        ),
+    ] = None,
+    name: LabName = None,
+    as_json: Json = False,
+) -> None:
+    """Print an Ansible inventory for the WinRM endpoints of a lab (see hvlab up --winrm).
+
+    It contains the password, so a file that it is redirected to gets mode 600.
+    """
+    import yaml
+
+    from lab.deploy.winrm import read_password
+
+    for group in groups or ():
+        if not re.fullmatch(r"[A-Za-z_]\w*", group, re.ASCII) or group in ("all", "ungrouped"):
+            raise typer.BadParameter(
+                f"invalid group {group!r}: use letters, digits and _, no digit first, and neither "
+                "all nor ungrouped"
+            )
+    record = home().lab(name)
+    if not record.endpoints:
+        raise LabError(
+            f"lab {record.name!r} has no WinRM endpoints: add them with hvlab up --name "
+            f"{record.name} --winrm"
+        )
+    ports = {one.node: one.port for one in record.endpoints}
+    password = read_password(record)
+    data = build_inventory(WINRM_HOST, ports, WINRM_USER, password, connection, groups or ())
+    _make_output_private()
+    if as_json:
+        print_json(data)
+    else:
+        typer.echo(yaml.safe_dump(data, sort_keys=False), nl=False)
+
+
+def _make_output_private() -> None:
+    """If stdout is a regular file, let only its owner read it."""
+    with contextlib.suppress(OSError):  # in a batch it has no descriptor
+        descriptor = sys.stdout.fileno()
+        if stat.S_ISREG(os.fstat(descriptor).st_mode):
+            os.fchmod(descriptor, 0o600)
+
+
+def add_to(app: typer.Typer) -> None:
+    app.command(
+        epilog=examples(
+            "hvlab inventory > inventory.yml",
+            "hvlab inventory --connection psrp --group hyperv",
+            "hvlab inventory --json",
+        )
+    )(inventory)

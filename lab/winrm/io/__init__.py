@@ -1,0 +1,1 @@
+"""The endpoint's sockets, files and child processes."""

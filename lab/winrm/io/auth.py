@@ -1,0 +1,92 @@
+"""HTTP authentication: Basic for one request, or NTLM for a connection and its encryption."""
+
+import base64
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import spnego
+
+from lab.winrm import access, encryption
+from lab.winrm.faults import malformed
+
+CHALLENGES = ("Negotiate", 'Basic realm="WSMAN"')
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """Whether a request may proceed, and the WWW-Authenticate headers of its response."""
+
+    is_accepted: bool
+    challenges: tuple[str, ...] = ()
+
+
+REFUSED = Verdict(False, CHALLENGES)
+
+
+def configure_ntlm(node: str, password: str, path: Path) -> None:
+    """Write the accounts to `path` for pyspnego, which takes its settings from the environment."""
+    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
+        file.write(access.ntlm_user_file(node, password))
+    os.environ["NTLM_USER_FILE"] = str(path)
+    os.environ["NETBIOS_COMPUTER_NAME"] = node.upper()
+    os.environ["LM_COMPAT_LEVEL"] = "5"  # NTLMv2 only
+
+
+class ConnectionAuth:
+    """The authentication state of one TCP connection."""
+
+    def __init__(self, node: str, password: str) -> None:
+        self._node, self._password = node, password
+        self._context: spnego.ContextProxy | None = None
+
+    def check(self, authorization: str) -> Verdict:
+        """Process a request's Authorization header, which may be empty."""
+        scheme, _, token = authorization.partition(" ")
+        if not scheme:
+            return Verdict(True) if self._session() else REFUSED
+        if scheme.lower() in ("negotiate", "ntlm"):
+            return self._step(scheme, token.strip())
+        self._context = None
+        is_basic = scheme.lower() == "basic"
+        is_valid = is_basic and access.is_valid_basic(token.strip(), self._node, self._password)
+        return Verdict(True) if is_valid else REFUSED
+
+    def decrypt(self, body: bytes) -> bytes:
+        """Return the message in an encrypted body. Raises WsmanFault if it does not verify."""
+        signature, ciphertext = encryption.unframe(body)
+        if (session := self._session()) is None:
+            raise malformed("it is encrypted, but this connection has no NTLM session")
+        try:
+            return session.unwrap_winrm(signature, ciphertext)
+        except Exception:  # see `_step`
+            self._context = None  # its key stream has advanced
+            raise malformed("it was not encrypted with this connection's session key") from None
+
+    def encrypt(self, message: bytes) -> bytes:
+        """Return the body of the response to a request that `decrypt` accepted."""
+        assert self._context is not None
+        wrapped = self._context.wrap_winrm(message)
+        return encryption.frame(wrapped.header, wrapped.data)
+
+    def _session(self) -> spnego.ContextProxy | None:
+        return self._context if self._context is not None and self._context.complete else None
+
+    def _step(self, scheme: str, text: str) -> Verdict:
+        try:
+            token = base64.b64decode(text, validate=True)
+            if self._context is None or self._context.complete:
+                self._context = _new_context(is_wrapped=not token.startswith(b"NTLMSSP\0"))
+            reply = self._context.step(token)
+        except Exception:  # on a malformed token, pyspnego's parsers raise errors of many types
+            self._context = None
+            return REFUSED
+        challenges = (f"{scheme} {base64.b64encode(reply).decode()}",) if reply else ()
+        return Verdict(self._context.complete, challenges)
+
+
+def _new_context(*, is_wrapped: bool) -> spnego.ContextProxy:
+    """Return an acceptor for bare NTLM tokens, or for those that are wrapped in SPNEGO."""
+    if is_wrapped:
+        return spnego.server(protocol="negotiate", options=spnego.NegotiateOptions.use_negotiate)
+    return spnego.server(protocol="ntlm", options=spnego.NegotiateOptions.use_ntlm)

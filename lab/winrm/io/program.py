@@ -1,0 +1,89 @@
+"""Set up a node's endpoint from its lab's folder, and serve until the node's agent exits."""
+
+import asyncio
+import json
+import logging
+import os
+import signal
+import socket
+from pathlib import Path
+
+from aiohttp import web
+
+from cli.pwsh.io.launch import prepare
+from lab.deploy.winrm import read_password
+from lab.errors import LabError
+from lab.home import WINRM_HOST, Home, LabRecord, find_record
+from lab.process.procfs import is_running
+from lab.winrm.io.auth import configure_ntlm
+from lab.winrm.io.node import Node
+from lab.winrm.io.server import Server
+from lab.winrm.io.service import Service
+from lab.winrm.io.shells import Host
+from lab.winrm.requests import IDLE_TIMEOUT_S_MAX
+from protocol.io.kernel import pidfd_open
+
+SHUTDOWN_TIMEOUT_S = 0.5
+
+log = logging.getLogger(__name__)
+
+
+def run(folder: Path, name: str, port: int, pwsh: Path, ready_fd: int | None) -> None:
+    """Serve the endpoint of node `name`. Raises LabError or CliError if it cannot start."""
+    lab = find_record(folder)
+    if lab is None:
+        raise LabError(f"there is no lab in {folder}")
+    agent = lab.node(name).process
+    if not is_running(agent):
+        raise LabError(f"{name} is not running: start it with hvlab fault restart {name}")
+    agent_fd = pidfd_open(agent.pid)
+    try:
+        listener = socket.create_server((WINRM_HOST, port))
+    except OSError as exc:
+        raise LabError(
+            f"cannot listen on {WINRM_HOST}:{port} ({os.strerror(exc.errno or 0)}): run "
+            f"hvlab up --name {lab.name}, which moves the endpoint to a free port"
+        ) from exc
+    host, password, node = _host(lab, name, pwsh), read_password(lab), Node(lab, name)
+    configure_ntlm(name, password, host.home.with_name(f"{name}.accounts"))
+    service = Service(node, host, f"http://{WINRM_HOST}:{port}/wsman")
+
+    async def serve() -> None:
+        loop, stopped = asyncio.get_running_loop(), asyncio.Event()
+        loop.add_signal_handler(signal.SIGTERM, stopped.set)
+        loop.add_reader(agent_fd, stopped.set)
+        runner = web.AppRunner(
+            Server(node, service, password).application(),
+            access_log=None,
+            auto_decompress=False,
+            handler_cancellation=True,
+            keepalive_timeout=IDLE_TIMEOUT_S_MAX,  # an NTLM session ends with its connection
+            shutdown_timeout=SHUTDOWN_TIMEOUT_S,
+        )
+        await runner.setup()
+        await web.SockSite(runner, listener).start()
+        filtering = asyncio.create_task(node.filter_connections(listener))
+        log.info("listening on %s:%d", WINRM_HOST, port)
+        if ready_fd is not None:
+            os.write(ready_fd, f"ready {json.dumps({'port': port})}\n".encode())
+            os.close(ready_fd)
+        await stopped.wait()
+        loop.remove_reader(agent_fd)
+        filtering.cancel()
+        service.close()
+        await runner.cleanup()
+
+    asyncio.run(serve())
+
+
+def _host(lab: LabRecord, node: str, pwsh: Path) -> Host:
+    home = lab.state_dir / "winrm" / node
+    for folder in (home.parent, home):
+        folder.mkdir(mode=0o700, exist_ok=True)
+    environ = {**os.environ, "HVLAB_HOME": str(Home.containing(lab).root), "HVLAB_PWSH": str(pwsh)}
+    apis = ",".join(one.api for one in lab.coordinators)
+    launch = prepare(apis, node=node, cluster="", remote=True, environ=environ)
+    programs = Path(launch.env["PATH"].partition(os.pathsep)[0])
+    # Output goes to programs, so it must have no escape sequences.
+    environment = {**launch.env, "NO_COLOR": "1", "TERM": "dumb"}
+    return Host(tuple(map(str, launch.argv())), environment, programs, home)
