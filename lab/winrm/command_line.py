@@ -166,8 +166,9 @@ def _is_one_of(option: str, options: Mapping[str, str]) -> bool:
 
 
 def _without_outer_quotes(line: str) -> str:
-    """Remove the quotes around the argument of `cmd /c`, unless they only quote its program."""
-    return line[1:-1] if len(line) > 1 and line[0] == line[-1] == '"' else line
+    """Remove the quotes around the argument of `cmd /c`, but not those of its program."""
+    is_quoted = len(line) > 1 and line[0] == line[-1] == '"'
+    return line[1:-1] if is_quoted and not re.match(r'"[^"]+"\s', line) else line
 
 
 def _expand(line: str, environment: Mapping[str, str]) -> str:
