@@ -6,12 +6,15 @@ Also defines the options that all commands share. The implementations are in `cl
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from typing import Annotated, Any, Protocol
+from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
 import rich.console
 import typer
 
 from cli.sse import ServerEvent
+
+if TYPE_CHECKING:
+    from cli.pwsh.options import ShellOptions
 
 Data = dict[str, Any]
 
@@ -137,6 +140,9 @@ class CommandRunner(Protocol):
     """Runs commands: finds the lab, opens a session and exits with the command's code."""
 
     def run(self, call: CommonOptions, command: Command) -> None: ...
+
+    def run_shell(self, call: CommonOptions, options: "ShellOptions") -> None:
+        """Run PowerShell against the lab, and exit with its code."""
 
     def select_cluster(self, cluster: str) -> None:
         """Direct later commands to this cluster of the lab instead of the first (`""`)."""

@@ -8,7 +8,7 @@ from cli.app import COMMAND_MODULES as CLI_MODULES
 from cli.app import build
 from cli.errors import CliError
 from cli.io import runner
-from lab.commands.labs import find_api
+from lab.commands.labs import find_api, find_folder
 from lab.errors import LabError
 
 COMMAND_MODULES = {
@@ -17,6 +17,7 @@ COMMAND_MODULES = {
     "lab.commands.batch": ("batch",),
     "lab.commands.faults": ("fault",),
     "lab.commands.inject": ("fault",),
+    "lab.commands.power": ("power",),
     "lab.commands.clients": ("client",),
     "lab.commands.scenarios": ("play",),
     "lab.commands.chaos": ("chaos",),
@@ -41,7 +42,7 @@ def program(command: str = "") -> typer.Typer:
 
 
 def main() -> None:
-    runner.main(program, runner.LiveRunner(find_api), (CliError, LabError))
+    runner.main(program, runner.LiveRunner(find_api, find_folder=find_folder), (CliError, LabError))
 
 
 if __name__ == "__main__":

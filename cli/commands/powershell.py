@@ -1,11 +1,16 @@
-"""`hvlab shell`: run the PowerShell cmdlets of Windows Failover Clustering."""
+"""`hvlab shell`: run PowerShell as if on a node of the lab."""
 
+import json
+from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from cli.errors import UsageError
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.pwsh.options import ShellOptions
+from cli.session import ApiUrl, CommonOptions, Json, Lab, examples, get_runner
+
+MODULES = Path(__file__).parent.parent / "pwsh/modules"
 
 
 def shell(
@@ -26,13 +31,26 @@ def shell(
         str | None,
         typer.Option("-File", "--file", "-f", metavar="FILE", help="Run this script and exit."),
     ] = None,
+    node: Annotated[
+        str | None,
+        typer.Option(
+            "--node", metavar="NODE", help="Run as if on this node. Default: the first running one."
+        ),
+    ] = None,
+    module_path: Annotated[
+        bool,
+        typer.Option(
+            "--module-path", help="Print the modules' folder, for the PSModulePath of your pwsh."
+        ),
+    ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Run PowerShell with the FailoverClusters cmdlets. Get-Command lists them.
+    """Run PowerShell 7 with the FailoverClusters and Hyper-V modules, as if on a node.
 
-    Without -Command or -File, starts an interactive session.
+    Without -Command or -File, starts an interactive session. Scripts run with your rights on this
+    machine. If there is no pwsh, the first call installs one into your cache folder.
     """
     if command is not None and file is not None:
         raise UsageError("-Command and -File are mutually exclusive")
@@ -43,26 +61,14 @@ def shell(
             "code"
         )
 
-    async def run(session: Session) -> int:
-        if command is None and file is None:
-            from cli.powershell.conversing import converse
+    if module_path:
+        if command is not None or file is not None:
+            raise UsageError("--module-path only prints a folder: omit -Command and -File")
+        typer.echo(json.dumps({"module_path": str(MODULES)}) if as_json else MODULES)
+        return
 
-            return await converse(session)
-        # Imported late, so that other commands do not load the grammar.
-        from cli.powershell.running import run_script
-
-        return await run_script(session, read_script(session, command, file), words or ())
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), run)
-
-
-def read_script(session: Session, command: str | None, file: str | None) -> str:
-    if file is None:
-        return command or ""
-    try:
-        return session.read(file)
-    except OSError as exc:
-        raise UsageError(f"cannot read {file}: {exc.strerror}") from exc
+    options = ShellOptions(command, file, words or (), node)
+    get_runner(ctx).run_shell(CommonOptions(as_json, lab, api), options)
 
 
 def add_to(app: typer.Typer) -> None:
@@ -70,7 +76,8 @@ def add_to(app: typer.Typer) -> None:
         epilog=examples(
             'hvlab shell -Command "Get-ClusterNode"',
             "hvlab shell -Command \"Get-ClusterGroup | ? { $_.State -ne 'Online' }\" --json",
-            "hvlab shell -File drain.ps1 -- -Node node1",
+            "hvlab shell --node node2 -File drain.ps1 -- -Node node1",
+            "hvlab shell --module-path",
             "hvlab shell",
         )
     )(shell)

@@ -6,6 +6,7 @@ import os
 import sys
 import traceback
 from collections.abc import Callable, Coroutine, Sequence
+from pathlib import Path
 from typing import Any, TypeVar
 
 import rich.console
@@ -17,6 +18,7 @@ import uvloop
 from cli.errors import EXIT_FAILED, EXIT_USAGE, CliError, Interrupted, NoApi, error_json
 from cli.io.client import RETRY_TIMEOUT_S, Client
 from cli.io.session import POLL_INTERVAL_S, LiveSession
+from cli.pwsh.options import ShellOptions
 from cli.session import Command, CommonOptions
 
 T = TypeVar("T")
@@ -53,6 +55,7 @@ class LiveRunner:
         self,
         find_api: FindApi = no_labs,
         *,
+        find_folder: Callable[[str], Path | None] = lambda url: None,
         out: rich.console.Console | None = None,
         stderr: rich.console.Console | None = None,
         timeout_s: float = RETRY_TIMEOUT_S,
@@ -60,6 +63,9 @@ class LiveRunner:
         read_answer: Callable[[str], str | None] = prompt_terminal,
     ) -> None:
         self.find_api = find_api
+        self.find_folder = find_folder
+        """Returns the folder of the lab with this API, if it is on this machine."""
+
         self.read_answer = read_answer
         self.out = out or rich.console.Console()
         self.stderr = stderr or rich.console.Console(stderr=True)
@@ -94,6 +100,14 @@ class LiveRunner:
             return await command(session.for_cluster(self._cluster) if self._cluster else session)
 
         raise typer.Exit(run(live()))
+
+    def run_shell(self, call: CommonOptions, options: ShellOptions) -> None:
+        from cli.pwsh.io.command import run_shell  # deferred: it imports this module
+
+        url = self.api_for(call)
+        raise typer.Exit(
+            run_shell(url, self._cluster, self.find_folder(url), options, call.as_json)
+        )
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:

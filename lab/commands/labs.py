@@ -80,11 +80,27 @@ def find_api(name: str | None) -> str:
     return str(run(any_api(record)))
 
 
+def lab_at(api: str) -> LabRecord | None:
+    """Return the running lab that has this API URL, or one of this comma-separated list."""
+    urls = {url.strip().rstrip("/").removesuffix("/api/v1") for url in api.split(",")}
+    with contextlib.suppress(LabError, OSError):
+        for record in home().running():
+            if urls & {record.api, *(one.api for one in record.coordinators)}:
+                return record
+    return None
+
+
+def find_folder(api: str) -> Path | None:
+    """Return the folder of the lab with this API, if it is on this machine."""
+    record = lab_at(api)
+    return record and record.state_dir
+
+
 class ReapingRunner(LiveRunner):
     """A runner whose labs are stopped when its process ends."""
 
     def __init__(self, process: contextlib.ExitStack) -> None:
-        super().__init__(find_api)
+        super().__init__(find_api, find_folder=find_folder)
         self._process = process
         self._reaper: Reaper | None = None
 

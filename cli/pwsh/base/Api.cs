@@ -1,0 +1,168 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using System.Threading;
+
+namespace Hvlab;
+
+/// <summary>The API client of one cluster. Like cli/io/client.py, it retries only requests that certainly had no effect.</summary>
+public sealed class Api
+{
+    const string Prefix = "/api/v1";
+    const double RetryTimeoutS = 3, ViewPendingTimeoutS = 24;
+    const int RetryIntervalMs = 100, LeaderProbeTimeoutMs = 1000, BackgroundTimeoutMs = 5000, Misdirected = 421, Unavailable = 503;
+
+    static long requestCount, writeCount;
+    static volatile string leader;
+    static Tuple<string, Api> clusterOfNode;
+
+    readonly string headers;
+
+    Api(string cluster, string headers = "") => (Cluster, this.headers) = (cluster, headers);
+
+    /// <summary>The cluster's name in the path, or "" for the lab's first cluster.</summary>
+    public string Cluster { get; }
+
+    /// <summary>How many requests this process has made, and how many of them were not GET.</summary>
+    public static long RequestCount => Interlocked.Read(ref requestCount);
+    public static long WriteCount => Interlocked.Read(ref writeCount);
+
+    /// <summary>The client for paths without a cluster.</summary>
+    public static Api Lab { get; } = new("");
+
+    /// <summary>The session's cluster: that of --cluster, or else that of the session's node, or else the first.</summary>
+    public static Api Session
+    {
+        get
+        {
+            if (Environment.GetEnvironmentVariable("HVLAB_CLUSTER") is { Length: > 0 } named) return new(named);
+            if (!Node.IsChosen) return Lab;
+            var node = Node.Current;
+            if (clusterOfNode is { } known && known.Item1 == node) return known.Item2;
+            var found = OfNode(node);
+            if (found != null) clusterOfNode = new(node, found);
+            return found ?? Lab;
+        }
+    }
+
+    /// <summary>The cluster that -Cluster names, by its own name or by that of one of its nodes.</summary>
+    public static Api For(string cluster)
+    {
+        if (Node.MeansLocal(cluster)) return Session;
+        var clusters = Lab.List($"/clusters").ToList();
+        var name = Node.WithoutDomain(cluster);
+        var found = clusters.Find(row => Names.Same(row.Str("name"), cluster) || Names.Same(row.Str("name"), name))
+            ?? clusters.Find(row => HasNode(row, name))
+            ?? throw HvlabException.Unknown("unknown-cluster", "cluster", cluster, clusters.Select(row => row.Str("name")));
+        return new(found.Str("name"));
+    }
+
+    /// <summary>The cluster that a node belongs to, or null.</summary>
+    public static Api OfNode(string node) =>
+        Lab.List($"/clusters").FirstOrDefault(row => HasNode(row, node)) is { } found ? new(found.Str("name")) : null;
+
+    static bool HasNode(JsonNode cluster, string node) => cluster.Rows("nodes").Any(row => Names.Same(row.Str("name"), node));
+
+    /// <summary>The same client, but its reads fail without quorum instead of returning stale data.</summary>
+    public Api RequiringQuorum => new(Cluster, "Hvlab-Require-Quorum: 1\r\n");
+
+    public JsonNode Get(FormattableString path) => Request("GET", path, null);
+    public IEnumerable<JsonNode> List(FormattableString path) => Get(path).AsArray();
+    public JsonNode Post(FormattableString path, object body = null) => Request("POST", path, body);
+    public JsonNode Put(FormattableString path, object body = null) => Request("PUT", path, body);
+    public JsonNode Patch(FormattableString path, object body = null) => Request("PATCH", path, body);
+    public JsonNode Delete(FormattableString path) => Request("DELETE", path, null);
+
+    /// <summary>List without retries and with a short timeout, for work that the user did not ask for.</summary>
+    internal IEnumerable<JsonNode> ListOnce(FormattableString path) =>
+        Http.Send(Server(Servers()), "GET", Target(path), null, headers, BackgroundTimeoutMs).AsArray();
+
+    string Target(FormattableString path) => Prefix + (Cluster == "" ? "" : "/clusters/" + Escape(Cluster))
+        + string.Format(path.Format, Array.ConvertAll(path.GetArguments(), one => (object)Escape(one)));
+
+    static string Server(string[] servers) =>
+        servers.Length == 1 ? servers[0] : leader is { } known && Array.IndexOf(servers, known) >= 0 ? known : FindLeader(servers);
+
+    JsonNode Request(string method, FormattableString path, object body)
+    {
+        Interlocked.Increment(ref requestCount);
+        try { return Retry(method, Target(path), body == null ? null : Serialize(body)); }
+        finally { if (method != "GET") Interlocked.Increment(ref writeCount); }
+    }
+
+    JsonNode Retry(string method, string target, string content)
+    {
+        var servers = Servers();
+        var server = Server(servers);
+        var clock = Stopwatch.StartNew();
+        while (true)
+        {
+            try
+            {
+                return Http.Send(server, method, target, content, headers, Http.ResponseTimeoutMs);
+            }
+            catch (HvlabException error)
+            {
+                if (error.Code == "no-api" || error.Status == Misdirected) leader = null;
+                if (clock.Elapsed.TotalSeconds >= RetryWindowS(error)) throw;
+                Thread.Sleep(RetryIntervalMs);
+                var reported = error.Status == Misdirected ? Probe(server).Str("leader_api") : null;
+                server = reported != null ? Trim(reported) : servers.Length == 1 ? servers[0] : FindLeader(servers);
+            }
+        }
+    }
+
+    double RetryWindowS(HvlabException error) => error switch
+    {
+        { Code: "view-pending" } => ViewPendingTimeoutS,
+        { Code: "cluster-stopped" } => 0,
+        { Code: "no-quorum" } when headers != "" => 0,
+        { Code: "no-api" } or { Status: Misdirected or Unavailable } => RetryTimeoutS,
+        _ => 0,
+    };
+
+    /// <summary>The leader among several coordinators, or else one that answers.</summary>
+    static string FindLeader(string[] servers)
+    {
+        string answering = null;
+        foreach (var server in servers)
+        {
+            if (Probe(server) is not { } status) continue;
+            if (!string.IsNullOrEmpty(status.Str("leader")) && string.IsNullOrEmpty(status.Str("leader_api"))) return leader = server;
+            answering ??= server;
+        }
+        return answering ?? servers[0];
+    }
+
+    static JsonNode Probe(string server)
+    {
+        try { return Http.Send(server, "GET", Prefix + "/status", null, "", LeaderProbeTimeoutMs); }
+        catch (HvlabException) { return null; }
+    }
+
+    /// <summary>The value of HVLAB_API. In a pwsh that hvlab did not start, it defaults to the running lab's.</summary>
+    public static string Url =>
+        Environment.GetEnvironmentVariable("HVLAB_API") is { Length: > 0 } url ? url : HvlabProgram.FindApi();
+
+    static string[] Servers() => Array.ConvertAll(Url.Split(','), Trim);
+
+    static string Trim(string url)
+    {
+        url = url.Trim().TrimEnd('/');
+        return url.EndsWith(Prefix, StringComparison.Ordinal) ? url[..^Prefix.Length] : url;
+    }
+
+    static string Escape(object value)
+    {
+        var text = value is bool flag ? (flag ? "true" : "false") : Convert.ToString(value, CultureInfo.InvariantCulture);
+        return text is "." or ".." ? text.Replace(".", "%2E") : Uri.EscapeDataString(text);
+    }
+
+    static string Serialize(object body) => body is JsonNode node ? node.ToJsonString() : JsonSerializer.Serialize(body, Bodies.Options);
+
+    static class Bodies
+    {
+        public static readonly JsonSerializerOptions Options = new() { DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull };
+    }
+}

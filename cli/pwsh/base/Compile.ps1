@@ -1,0 +1,24 @@
+# Compiles the C# files below $Source into the assembly $Output, whose folder must not exist yet.
+# The folder appears atomically, so several processes may compile the same sources at once.
+param([string]$Source, [string]$Output, [string[]]$Reference = @())
+$ErrorActionPreference = 'Stop'
+$WhatIfPreference = $false
+
+$folder = [IO.Path]::GetDirectoryName($Output)
+$draft = [IO.Directory]::CreateDirectory("$folder.$([Guid]::NewGuid().ToString('N'))").FullName
+try {
+    $files = [Collections.Generic.SortedSet[string]][IO.Directory]::GetFiles($Source, '*.cs', 'AllDirectories')
+    $null = $files.Add([IO.Path]::Combine($PSScriptRoot, 'Usings.cs'))
+    $references = [IO.Directory]::GetFiles("$PSHOME/ref", '*.dll') + $Reference +
+        [psobject].Assembly.Location + "$PSHOME/Newtonsoft.Json.dll"
+    $assembly = [IO.Path]::Combine($draft, [IO.Path]::GetFileName($Output))
+    Microsoft.PowerShell.Utility\Add-Type -LiteralPath @($files) -OutputAssembly $assembly `
+        -ReferencedAssemblies $references -CompilerOptions '-optimize', '-warn:0' `
+        -ErrorAction SilentlyContinue -ErrorVariable problems
+    if ($problems) { throw ($problems -join "`n") }
+    try { [IO.Directory]::Move($draft, $folder) }
+    catch { if (-not [IO.File]::Exists($Output)) { throw } }
+}
+finally {
+    if ([IO.Directory]::Exists($draft)) { [IO.Directory]::Delete($draft, $true) }
+}

@@ -1,0 +1,80 @@
+using System.Diagnostics;
+using System.Management.Automation.Host;
+using System.Threading;
+
+namespace Hvlab;
+
+/// <summary>The base class of hvlab's cmdlets: error records, waiting, progress and confirmation.</summary>
+public abstract class HvlabCmdlet : PSCmdlet
+{
+    const int PollIntervalMs = 100;
+
+    ProgressRecord progress;
+
+    /// <summary>Process one pipeline object. An HvlabException becomes a non-terminating error.</summary>
+    protected abstract void Process();
+
+    protected override void ProcessRecord() => Try(Process);
+
+    protected void ForEach<T>(IEnumerable<T> items, Action<T> action)
+    {
+        foreach (var item in items) Try(() => action(item));
+    }
+
+    protected void Try(Action action)
+    {
+        try
+        {
+            action();
+            CompleteProgress();
+        }
+        catch (HvlabException error)
+        {
+            CompleteProgress();
+            WriteError(error.ToErrorRecord());
+        }
+    }
+
+    /// <summary>Poll until `done` holds. Returns false on timeout.</summary>
+    protected bool WaitUntil(Func<bool> done, double? timeoutS = null)
+    {
+        var clock = Stopwatch.StartNew();
+        while (!done())
+        {
+            if (clock.Elapsed.TotalSeconds >= timeoutS) return false;
+            Thread.Sleep(PollIntervalMs);
+            if (Stopping) throw new PipelineStoppedException();
+        }
+        return true;
+    }
+
+    protected void Progress(string activity, string status, int percent = -1)
+    {
+        status = string.IsNullOrWhiteSpace(status) ? "Working" : status;
+        percent = Math.Clamp(percent, -1, 100);
+        if (progress != null && (progress.Activity, progress.StatusDescription, progress.PercentComplete) == (activity, status, percent)) return;
+        WriteProgress(progress = new ProgressRecord(0, activity, status) { PercentComplete = percent });
+    }
+
+    void CompleteProgress()
+    {
+        if (progress == null) return;
+        WriteProgress(new ProgressRecord(0, progress.Activity, progress.StatusDescription) { RecordType = ProgressRecordType.Completed });
+        progress = null;
+    }
+
+    /// <summary>Whether to do something irreversible. A person is asked; a script must pass -Force or -Confirm:$false.</summary>
+    protected bool Confirm(string target, string action, bool force)
+    {
+        if (!ShouldProcess(target, action)) return false;
+        if (force || MyInvocation.BoundParameters.ContainsKey("Confirm")) return true;
+        try
+        {
+            return ShouldContinue($"{action}: {target}. Are you sure?", "Confirm");
+        }
+        catch (Exception error) when (error is HostException or PSInvalidOperationException or NotImplementedException)
+        {
+            throw new HvlabException("confirmation-required", $"{action}: {target}: pass -Force if that is meant", target: target);
+        }
+    }
+}

@@ -1,0 +1,66 @@
+namespace Hvlab;
+
+/// <summary>An error with one of hvlab's error codes.</summary>
+/// <remarks>PowerShell discards the exceptions of property getters, except for MethodException.</remarks>
+public class HvlabException : MethodException
+{
+    public const int ExitFailed = 1, ExitUsage = 2, ExitNoApi = 3, ExitInconclusive = 4;
+
+    ErrorRecord record;
+
+    public HvlabException(string code, string message, ErrorCategory category = ErrorCategory.InvalidOperation, object target = null)
+        : base(message)
+    {
+        (Code, Category, Target) = (code, category, target);
+    }
+
+    protected HvlabException(HvlabException other) : this(other.Code, other.Message, other.Category, other.Target)
+    {
+        (Status, Body, ExitCode, HResult) = (other.Status, other.Body, other.ExitCode, other.HResult);
+    }
+
+    public string Code { get; }
+    public ErrorCategory Category { get; }
+    public object Target { get; }
+
+    /// <summary>The HTTP status, or 0 if the error is not the API's.</summary>
+    public int Status { get; init; }
+
+    /// <summary>The API's whole response.</summary>
+    public JsonNode Body { get; init; }
+
+    /// <summary>The exit code of `hvlab shell` if this error ends the script.</summary>
+    public int ExitCode { get; init; } = ExitFailed;
+
+    public override ErrorRecord ErrorRecord =>
+        record ??= new ErrorRecord(new ParentContainsErrorRecordException(this), Code, Category, Target);
+
+    public ErrorRecord ToErrorRecord() => new(this, Code, Category, Target);
+
+    public HvlabException WithHResult(uint hresult)
+    {
+        HResult = unchecked((int)hresult);
+        return this;
+    }
+
+    /// <summary>The error for a name that does not exist, with the nearest one that does.</summary>
+    public static HvlabException Unknown(string code, string kind, string name, IEnumerable<string> known)
+    {
+        var nearest = Names.Nearest(name, known);
+        var hint = nearest == null ? "" : $"; did you mean '{nearest}'?";
+        return new(code, $"there is no {kind} '{name}'{hint}", ErrorCategory.ObjectNotFound, name);
+    }
+
+    public static HvlabException NoApi(string message) =>
+        new("no-api", message, ErrorCategory.ConnectionError) { ExitCode = ExitNoApi };
+
+    /// <summary>The HvlabException that caused an error, if one did.</summary>
+    public static HvlabException Find(Exception error)
+    {
+        for (; error != null; error = error.InnerException)
+        {
+            if (error is HvlabException ours) return ours;
+        }
+        return null;
+    }
+}

@@ -1,0 +1,42 @@
+using System.IO;
+using System.Reflection;
+
+namespace Hvlab;
+
+/// <summary>Locates the cached assemblies of the modules. Load.ps1 calls this.</summary>
+public static class Modules
+{
+    /// <summary>The cache folder that holds one folder for each compiled assembly.</summary>
+    public static string Cache => Path.GetDirectoryName(Path.GetDirectoryName(typeof(Modules).Assembly.Location));
+
+    /// <summary>Where the assembly of these sources belongs. The path changes with the base, and so with pwsh.</summary>
+    public static string AssemblyPath(string folder)
+    {
+        var files = Directory.GetFiles(folder, "*.cs", SearchOption.AllDirectories);
+        Array.Sort(files, StringComparer.Ordinal);
+        var hash = Hash(FnvOffset, typeof(Modules).Module.ModuleVersionId.ToByteArray());
+        foreach (var file in files) hash = Hash(hash, File.ReadAllBytes(file));
+        var name = Path.GetFileName(folder);
+        return Path.Combine(Cache, $"{name}-{hash:x16}", name + ".dll");
+    }
+
+    /// <summary>Check that the module may be imported, write its help, and return the path.</summary>
+    public static string Prepare(string assembly, EngineIntrinsics engine)
+    {
+        // A failed auto-load would hide the reason, so then the cmdlet reports the missing feature itself.
+        if (Path.GetFileName(assembly) == "FailoverClusters.dll" && Node.IsChosen && !Internals.IsAutoLoading(engine))
+            Node.RequireClusteringFeature();
+        var help = assembly + "-Help.xml";
+        if (!File.Exists(help)) HelpFile.Write(Assembly.LoadFrom(assembly), help);
+        return assembly;
+    }
+
+    const ulong FnvOffset = 14695981039346656037, FnvPrime = 1099511628211;
+
+    // FNV-1a, because SHA-256 would load OpenSSL at every start.
+    static ulong Hash(ulong hash, byte[] bytes)
+    {
+        foreach (var one in bytes) hash = (hash ^ one) * FnvPrime;
+        return hash;
+    }
+}

@@ -1,0 +1,71 @@
+namespace Hvlab;
+
+/// <summary>The node that the session runs on, and the names of the others.</summary>
+public static class Node
+{
+    public const string Domain = "hvlab.test";
+
+    /// <summary>The session's node as the API spells it: the chosen one, or else the first that is running.</summary>
+    public static string Current
+    {
+        get
+        {
+            if (Environment.GetEnvironmentVariable("HVLAB_NODE") is { Length: > 0 } node) return node;
+            var running = Installations();
+            var first = running.Find(row => row.Bool("member")) ?? running.FirstOrDefault()
+                ?? throw new HvlabException("node-unreachable", "no node of the lab is running: start one with hvlab fault restart NODE");
+            foreach (var name in NameVariables) Environment.SetEnvironmentVariable(name, first.Str("node"));
+            return first.Str("node");
+        }
+    }
+
+    internal static readonly string[] NameVariables = ["HVLAB_NODE", "COMPUTERNAME"];
+
+    /// <summary>Whether the user named the session's node, with --node or by remoting.</summary>
+    public static bool IsChosen => Environment.GetEnvironmentVariable("HVLAB_SESSION") is "node" or "remote";
+
+    public static bool MeansLocal(string name) => name is null or "" or "." or "127.0.0.1" or "::1" || Names.Same(name, "localhost");
+
+    public static string WithoutDomain(string name) =>
+        name.EndsWith("." + Domain, StringComparison.OrdinalIgnoreCase) ? name[..^(Domain.Length + 1)] : name;
+
+    /// <summary>The setup of each node that is running.</summary>
+    public static List<JsonNode> Installations() => Api.Lab.List($"/installations").ToList();
+
+    /// <summary>The node that a -ComputerName means: by name or address, or the owner of a cluster's name.</summary>
+    public static string Resolve(string computerName)
+    {
+        if (MeansLocal(computerName)) return Current;
+        var name = WithoutDomain(computerName);
+        var running = Installations();
+        var found = running.Find(row => Names.Same(row.Str("node"), name))
+            ?? running.Find(row => row["addresses"] is JsonObject addresses && addresses.Any(one => one.Value?.ToString() == name));
+        if (found != null) return found.Str("node");
+        var clusters = Api.Lab.List($"/clusters").ToList();
+        var members = clusters.SelectMany(row => row.Rows("nodes")).Select(row => row.Str("name")).ToList();
+        if (members.Find(member => Names.Same(member, name)) is { } down) return down;
+        if (clusters.Exists(row => Names.Same(row.Str("name"), name)))
+            return Api.For(name).RequiringQuorum.Get($"/groups/{"Cluster Group"}").Str("owner");
+        throw HvlabException.Unknown("unknown-node", "node", computerName, members.Concat(running.Select(row => row.Str("node"))));
+    }
+
+    /// <summary>The setup of a running node.</summary>
+    public static JsonNode Installation(string node) =>
+        Installations().Find(row => Names.Same(row.Str("node"), node))
+        ?? throw new HvlabException("node-unreachable", $"{node} does not answer: it is off or cut off from the network",
+            ErrorCategory.ConnectionError, node).WithHResult(RpcServerUnavailable);
+
+    const uint RpcServerUnavailable = 0x800706BA;
+
+    public static void RequireReachable(string node) => Installation(node);
+
+    public static void RequireClusteringFeature()
+    {
+        if (!IsChosen) return;
+        var node = Current;
+        if (Installations().Find(row => Names.Same(row.Str("node"), node)) is { } row && !row.Bool("failover_clustering"))
+            throw new HvlabException("feature-missing",
+                $"there is no module FailoverClusters on {node}: install the Failover Clustering feature with hvlab sconfig {node}, entry 11",
+                ErrorCategory.NotInstalled, node);
+    }
+}

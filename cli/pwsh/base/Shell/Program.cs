@@ -1,0 +1,79 @@
+using System.Management.Automation.Language;
+using System.Runtime.Loader;
+
+namespace Hvlab.Shell;
+
+/// <summary>`hvlab shell` without a prompt. It takes the place of pwsh's console host, for hvlab's exit codes and --json.</summary>
+static class Program
+{
+    /// <summary>Compile on a second thread the methods that the previous run needed, as the console host does.</summary>
+    public static void CompileAhead()
+    {
+        AssemblyLoadContext.Default.SetProfileOptimizationRoot(System.IO.Path.GetDirectoryName(typeof(Program).Assembly.Location));
+        AssemblyLoadContext.Default.StartProfileOptimization("startup.profile");
+    }
+
+    public static int Run(Request request)
+    {
+        var report = new Report(request.AsJson);
+        if (request.AsJson) Environment.SetEnvironmentVariable("HVLAB_JSON", "1");
+        using var runner = new Runner(report, entersSessions: request.Mode == "stdin");
+        return request.Mode switch
+        {
+            "script" => RunScript(runner, report, request),
+            "stdin" => RunInput(runner, report),
+            _ => Serve(runner, report),
+        };
+    }
+
+    static int RunScript(Runner runner, Report report, Request request)
+    {
+        if (SyntaxError(request.Text, request.File) is { } error) return report.Refuse("bad-script", Describe(error), HvlabException.ExitUsage);
+        var code = request.File == null ? runner.RunText(request.Text) : runner.RunFile(request.File, request.Text, request.Arguments);
+        if (runner.Interrupted) return report.Refuse("interrupted", "interrupted before completion", HvlabException.ExitFailed);
+        report.Finish();
+        return code;
+    }
+
+    /// <summary>Run each statement once it is complete.</summary>
+    static int RunInput(Runner runner, Report report)
+    {
+        var (pending, code) = ("", 0);
+        for (var more = true; more && !runner.Exited;)
+        {
+            string line;
+            try { line = StandardInput.ReadLine(); }
+            catch (HvlabException unreadable) { return report.Refuse(unreadable.Code, unreadable.Message, unreadable.ExitCode); }
+            more = line != null;
+            pending += line + "\n";
+            var error = SyntaxError(pending, null);
+            if (more && error is { IncompleteInput: true }) continue;
+            if (error != null)
+            {
+                report.Error(new ErrorRecord(new ParseException(Describe(error)), "bad-script", ErrorCategory.ParserError, null));
+                code = HvlabException.ExitUsage;
+            }
+            else if (!string.IsNullOrWhiteSpace(pending)) code = runner.RunText(pending);
+            if (runner.Interrupted) return report.Refuse("interrupted", "interrupted before completion", HvlabException.ExitFailed);
+            pending = "";
+        }
+        report.Finish();
+        return code;
+    }
+
+    static int Serve(Runner runner, Report report)
+    {
+        while (StandardInput.ReadLine() is { } line)
+            report.Finish(runner.RunText((string)JsonNode.Parse(line), childScope: true));
+        return 0;
+    }
+
+    /// <summary>The first syntax error. A type that is not found is none: a module may yet define it.</summary>
+    static ParseError SyntaxError(string text, string file)
+    {
+        Parser.ParseInput(text, file, out _, out var errors);
+        return Array.Find(errors, error => error.ErrorId != "TypeNotFound");
+    }
+
+    static string Describe(ParseError error) => $"line {error.Extent.StartLineNumber}, column {error.Extent.StartColumnNumber}: {error.Message}";
+}

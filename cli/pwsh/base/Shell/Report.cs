@@ -1,0 +1,106 @@
+using System.IO;
+
+namespace Hvlab.Shell;
+
+/// <summary>Where a script's output, errors and warnings go: to the terminal as they come, or into one JSON object.</summary>
+sealed class Report(bool asJson)
+{
+    JsonArray output, errors, warnings;
+    bool showsProgress;
+
+    public bool AsJson { get; } = asJson;
+
+    public JsonArray Output => output ??= [];
+
+    /// <summary>The stream for text that is meant for people. With --json, standard output is only for the result.</summary>
+    public TextWriter Screen
+    {
+        get
+        {
+            ClearProgress();
+            return AsJson ? Console.Error : Console.Out;
+        }
+    }
+
+    public void Error(ErrorRecord error)
+    {
+        var message = error.ErrorDetails?.Message ?? error.Exception.Message;
+        if (error.FullyQualifiedErrorId.StartsWith("NativeCommandError", StringComparison.Ordinal))
+        {
+            Note(message); // a program's stderr
+            return;
+        }
+        var command = error.InvocationInfo?.MyCommand is CmdletInfo or FunctionInfo ? error.InvocationInfo.MyCommand.Name : error.CategoryInfo.Activity;
+        var cause = HvlabException.Find(error.Exception);
+        var code = cause?.Code ?? (error.Exception is RuntimeException { WasThrownFromThrowStatement: true }
+            ? "RuntimeException" : error.FullyQualifiedErrorId.Split(',')[0]);
+        if (AsJson)
+        {
+            (errors ??= []).Add(new JsonObject { ["code"] = code, ["message"] = cause?.Message ?? message, ["command"] = command ?? "" });
+            return;
+        }
+        var named = !string.IsNullOrEmpty(command);
+        var text = named ? $"{command} : {message}" : message;
+        if (error.InvocationInfo is { ScriptLineNumber: > 0 } place)
+            text += $"\nAt {(string.IsNullOrEmpty(place.ScriptName) ? "" : place.ScriptName + ", ")}line {place.ScriptLineNumber}, column {place.OffsetInLine}";
+        Note($"{text}\n    + FullyQualifiedErrorId : {code}{(named ? "," + command : "")}", Red);
+    }
+
+    public void Warning(string message)
+    {
+        if (AsJson) (warnings ??= []).Add((JsonNode)message);
+        else Note($"WARNING: {message}", Yellow);
+    }
+
+    const string Red = "\u001b[31m", Yellow = "\u001b[33m", Plain = "\u001b[0m", EraseLine = "\r\u001b[K";
+
+    public static bool AllowsColour { get; } =
+        Environment.GetEnvironmentVariable("NO_COLOR") == null && Environment.GetEnvironmentVariable("TERM") != "dumb";
+
+    /// <summary>Write a line to standard error.</summary>
+    public void Note(string text, string colour = null)
+    {
+        ClearProgress();
+        Console.Error.WriteLine(colour != null && AllowsColour && !Console.IsErrorRedirected ? colour + text + Plain : text);
+    }
+
+    /// <summary>Show progress in one line of the terminal.</summary>
+    public void Progress(ProgressRecord record, int width)
+    {
+        if (Console.IsErrorRedirected || !AllowsColour) return;
+        ClearProgress();
+        if (record.RecordType == ProgressRecordType.Completed) return;
+        var line = $"{record.Activity}: {record.StatusDescription}{(record.PercentComplete < 0 ? "" : $" ({record.PercentComplete} %)")}".ReplaceLineEndings(" ");
+        Console.Error.Write(line[..Math.Min(line.Length, width - 1)]);
+        showsProgress = true;
+    }
+
+    public void ClearProgress()
+    {
+        if (showsProgress) Console.Error.Write(EraseLine);
+        showsProgress = false;
+    }
+
+    /// <summary>With --json, print what was collected and start afresh.</summary>
+    public void Finish(int? exitCode = null)
+    {
+        if (AsJson) PrintJson(exitCode);
+    }
+
+    void PrintJson(int? exitCode)
+    {
+        var result = new JsonObject { ["output"] = Output, ["errors"] = errors ?? [] };
+        if (warnings != null) result["warnings"] = warnings;
+        if (exitCode != null) result["exit_code"] = exitCode;
+        Console.Out.WriteLine(result.ToJsonString());
+        output = errors = warnings = null;
+    }
+
+    /// <summary>Report an error of the command as a whole, as every hvlab command does. Returns the exit code.</summary>
+    public int Refuse(string code, string message, int exitCode)
+    {
+        if (AsJson) Console.Out.WriteLine(new JsonObject { ["error"] = new JsonObject { ["code"] = code, ["message"] = message } }.ToJsonString());
+        else Note($"hvlab: {message}");
+        return exitCode;
+    }
+}

@@ -1,0 +1,23 @@
+using System.IO;
+
+namespace Hvlab.Shell;
+
+/// <summary>What `hvlab shell` is to run. cli/pwsh/io/shell.py writes it to the descriptor that HVLAB_REQUEST names.</summary>
+/// <param name="Mode">"script", "stdin" (statement by statement), or "serve" (one JSON string a line, each answered in JSON).</param>
+/// <param name="File">The path that the text was read from, or null.</param>
+sealed record Request(string Mode, bool AsJson, string Text, string File, string[] Arguments)
+{
+    const string Variable = "HVLAB_REQUEST";
+
+    /// <summary>The request to this process, or null. Child processes do not inherit it.</summary>
+    public static Request Take()
+    {
+        if (Environment.GetEnvironmentVariable(Variable) is not { } descriptor) return null;
+        Environment.SetEnvironmentVariable(Variable, null);
+        using var reader = new StreamReader(new FileStream(new Microsoft.Win32.SafeHandles.SafeFileHandle(int.Parse(descriptor), true), FileAccess.Read));
+        // Fields end with NUL. The text comes last, because only it may contain one.
+        var fields = reader.ReadToEnd().Split('\0');
+        var textAt = 4 + int.Parse(fields[3]);
+        return new(fields[0], fields[1] == "json", string.Join('\0', fields[textAt..]), fields[2] == "" ? null : fields[2], fields[4..textAt]);
+    }
+}

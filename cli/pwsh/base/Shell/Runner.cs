@@ -1,0 +1,113 @@
+using System.Management.Automation.Runspaces;
+using System.Text.RegularExpressions;
+
+namespace Hvlab.Shell;
+
+/// <summary>Runs scripts in one runspace and returns their exit codes.</summary>
+sealed class Runner : IDisposable
+{
+    readonly Report report;
+    readonly ScriptHost host;
+    volatile PowerShell running;
+
+    /// <param name="entersSessions">Whether input comes line by line, so that Enter-PSSession can redirect later lines.</param>
+    public Runner(Report report, bool entersSessions)
+    {
+        this.report = report;
+        host = new ScriptHost(report);
+        Windows.EnterPSSessionCommand.SwitchesInProcess = !entersSessions;
+        host.Local = RunspaceFactory.CreateRunspace(host, InitialSessionState.CreateDefault2());
+        host.Local.ThreadOptions = PSThreadOptions.ReuseThread;
+        host.Local.Open();
+        Runspace.DefaultRunspace = host.Local;
+        if (!host.UI.SupportsVirtualTerminal) PSStyle.Instance.OutputRendering = OutputRendering.PlainText;
+        Console.CancelKeyPress += (_, press) =>
+        {
+            // A second Ctrl-C, or one between statements, ends the process.
+            press.Cancel = !Interrupted && running != null;
+            Interrupted = true;
+            running?.BeginStop(null, null);
+        };
+    }
+
+    /// <summary>Whether the last script ended the shell with `exit`.</summary>
+    public bool Exited => host.ExitCode != null;
+
+    public bool Interrupted { get; private set; }
+
+    public int RunText(string text, bool childScope = false)
+    {
+        if (!host.IsRunspacePushed) return Run(PowerShell.Create(host.Local).AddScript(text, childScope));
+        return RunRemotely(text);
+    }
+
+    /// <summary>Run a script in the global scope, with its arguments as pwsh -File takes them.</summary>
+    public int RunFile(string path, string text, string[] arguments)
+    {
+        var shell = PowerShell.Create(host.Local).AddCommand(Internals.MainScript(host.Local, path, text));
+        var command = shell.Commands.Commands[0];
+        Internals.DotSource(command);
+        foreach (var argument in arguments)
+        {
+            var named = Regex.Match(argument, @"^([-–—―][^\W\d][\w-]*)(?::(.+))?$", RegexOptions.Singleline);
+            if (!named.Success) command.Parameters.Add(null, argument);
+            else if (!named.Groups[2].Success) command.Parameters.Add(new CommandParameter(named.Groups[1].Value));
+            else command.Parameters.Add(named.Groups[1].Value, AsSwitchValue(named.Groups[2].Value));
+        }
+        return Run(shell);
+    }
+
+    static object AsSwitchValue(string text) => bool.TryParse(text.TrimStart('$'), out var value) ? value : text;
+
+    int RunRemotely(string text)
+    {
+        var session = host.Runspace;
+        var code = Run(PowerShell.Create(session).AddScript(text));
+        if (host.ExitCode != null || session.RunspaceStateInfo.State != RunspaceState.Opened) host.PopRunspace();
+        host.ExitCode = null; // `exit` ends only the session
+        return code;
+    }
+
+    int Run(PowerShell shell)
+    {
+        using var disposed = shell;
+        var isLocal = shell.Runspace == host.Local;
+        ErrorRecord lastError = null;
+        host.ExitCode = null;
+        Unmodelled.Reset();
+        shell.Streams.Error.DataAdded += (_, _) =>
+        {
+            foreach (var error in shell.Streams.Error.ReadAll()) report.Error(lastError = error);
+        };
+        if (!report.AsJson) _ = isLocal ? shell.AddCommand(new CmdletInfo("Out-Screen", typeof(OutScreenCommand))) : shell.AddCommand("Out-Default");
+        else if (isLocal) shell.AddCommand(new CmdletInfo("Out-Json", typeof(OutJsonCommand))).AddParameter("Output", report.Output);
+        try
+        {
+            running = shell;
+            foreach (var value in shell.Invoke()) report.Output.Add(JsonOutput.Convert(value));
+        }
+        catch (RuntimeException error)
+        {
+            report.Error(lastError = (error as RemoteException)?.ErrorRecord ?? error.ErrorRecord);
+            return host.ExitCode ?? ExitCodeOf(error) ?? ExitCodeOf(lastError.Exception) ?? HvlabException.ExitFailed;
+        }
+        catch (InvalidRunspaceStateException error)
+        {
+            report.Error(new ErrorRecord(error, "session-broken", ErrorCategory.ConnectionError, null));
+            return HvlabException.ExitFailed;
+        }
+        finally
+        {
+            running = null;
+            report.ClearProgress();
+        }
+        if (host.ExitCode is { } code) return code;
+        var succeeded = isLocal ? (bool)host.Local.SessionStateProxy.GetVariable("?") : lastError == null;
+        return succeeded ? 0 : ExitCodeOf(lastError?.Exception) ?? HvlabException.ExitFailed;
+    }
+
+    static int? ExitCodeOf(Exception error) => HvlabException.Find(error)?.ExitCode;
+
+    /// <summary>Close the runspace, which ends its jobs and remote sessions.</summary>
+    public void Dispose() => host.Local.Dispose();
+}

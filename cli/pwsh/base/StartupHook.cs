@@ -1,0 +1,31 @@
+using System.Reflection;
+using System.Runtime.CompilerServices;
+
+/// <summary>Runs before the Main of every .NET program that inherits DOTNET_STARTUP_HOOKS. The runtime fixes these names.</summary>
+static class StartupHook
+{
+    public static void Initialize()
+    {
+        if (Assembly.GetEntryAssembly()?.GetName().Name == "pwsh") StartPowerShell();
+    }
+
+    // Not inlined, so that other programs do not load PowerShell's assemblies.
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    static void StartPowerShell()
+    {
+        var request = Hvlab.Shell.Request.Take();
+        if (request != null) Hvlab.Shell.Program.CompileAhead();
+        try
+        {
+            Hvlab.Windows.Surround.Install();
+        }
+        catch (Exception error)
+        {
+            // Without the surround, Restart-Computer would restart the real machine.
+            Console.Error.WriteLine($"hvlab: cannot emulate a node in this version of PowerShell ({error.GetBaseException().Message}): "
+                + "set HVLAB_PWSH to PowerShell 7.4, 7.5 or 7.6");
+            Environment.Exit(HvlabException.ExitFailed);
+        }
+        if (request != null) Environment.Exit(Hvlab.Shell.Program.Run(request));
+    }
+}

@@ -1,0 +1,64 @@
+using System.Management.Automation.Runspaces;
+using System.Runtime.CompilerServices;
+
+namespace Hvlab;
+
+/// <summary>Warnings for properties and parameters that Windows has and hvlab does not model.</summary>
+/// <remarks>An exception would not do: Select-Object, Where-Object and formatting discard those of getters.</remarks>
+public static class Unmodelled
+{
+    /// <summary>Identical warnings this close together are one, so that a long pipeline warns once.</summary>
+    const long RepeatAfterMs = 1000;
+
+    static readonly Dictionary<string, long> lastWarnedMs = [];
+
+    public static object Read(object owner, string why = null, [CallerMemberName] string property = null)
+    {
+        Warn($"{TypeName(owner)}.{property} is not modelled by hvlab and reads as $null{Because(why)}");
+        return null;
+    }
+
+    public static void Write(object owner, string why = null, [CallerMemberName] string property = null) =>
+        Warn($"Setting {TypeName(owner)}.{property} has no effect in hvlab{Because(why)}");
+
+    public static void Parameters(PSCmdlet cmdlet, params string[] names)
+    {
+        foreach (var name in names.Where(cmdlet.MyInvocation.BoundParameters.ContainsKey))
+            cmdlet.WriteWarning($"-{name} of {cmdlet.MyInvocation.MyCommand.Name} has no effect in hvlab.");
+    }
+
+    /// <summary>Run a getter that makes requests, and warn if it fails, in case the caller discards the error.</summary>
+    public static T Guard<T>(Func<T> read)
+    {
+        try { return read(); }
+        catch (HvlabException error)
+        {
+            Warn($"A property could not be read: {error.Message}");
+            throw;
+        }
+    }
+
+    /// <summary>Write a warning from code that has no cmdlet. It honours $WarningPreference and redirection.</summary>
+    public static void Warn(string message)
+    {
+        lock (lastWarnedMs)
+        {
+            var now = Environment.TickCount64;
+            var repeated = lastWarnedMs.TryGetValue(message, out var last) && now - last < RepeatAfterMs;
+            lastWarnedMs[message] = now;
+            if (repeated) return;
+        }
+        if (Runspace.DefaultRunspace == null) Console.Error.WriteLine($"WARNING: {message}");
+        else ScriptBlock.Create("Microsoft.PowerShell.Utility\\Write-Warning $args[0]").Invoke(message);
+    }
+
+    /// <summary>Let the next script have its own warnings.</summary>
+    internal static void Reset()
+    {
+        lock (lastWarnedMs) lastWarnedMs.Clear();
+    }
+
+    static string TypeName(object owner) => owner as string ?? owner.GetType().Name;
+
+    static string Because(string why) => why == null ? "." : $": {why.TrimEnd('.')}.";
+}

@@ -1,0 +1,86 @@
+using System.Threading.Tasks;
+
+namespace Hvlab.Windows;
+
+/// <summary>What Restart-Computer and Stop-Computer share. `hvlab power` does the work, on the lab's machine.</summary>
+public abstract class PowerCommand : HvlabCmdlet
+{
+    /// <summary>How long the session's own node stays up, so that a remote caller gets its reply.</summary>
+    const int OwnNodeDelayS = 2;
+
+    [Parameter(Position = 0, ValueFromPipeline = true, ValueFromPipelineByPropertyName = true)]
+    [Alias("CN", "__SERVER", "Server", "IPAddress")]
+    [ValidateNotNullOrEmpty]
+    public string[] ComputerName { get; set; } = ["localhost"];
+
+    [Parameter(Position = 1)]
+    [Credential]
+    public PSCredential Credential { get; set; }
+
+    [Parameter]
+    [Alias("f")]
+    public SwitchParameter Force { get; set; }
+
+    [Parameter]
+    public string WsmanAuthentication { get; set; }
+
+    [Parameter]
+    [ValidateSet("DCOM", "WSMan")]
+    public string Protocol { get; set; }
+
+    /// <summary>Begin the operation. The task ends when it has finished. Returns null if the user declined.</summary>
+    protected Task Begin(string operation, string node, string description)
+    {
+        Node.RequireReachable(node);
+        if (!ShouldProcess(node, description)) return null;
+        var isOwn = Environment.GetEnvironmentVariable("HVLAB_SESSION") == "remote" && Names.Same(node, Node.Current);
+        var program = HvlabProgram.Start("power", operation, "--detach", "--json", $"--delay={(isOwn ? OwnNodeDelayS : 0)}", $"--api={Api.Url}", "--", node);
+        HvlabProgram.ReadReply(program);
+        return Task.Run(() =>
+        {
+            using (program) HvlabProgram.ReadReply(program);
+        });
+    }
+}
+
+[Cmdlet(VerbsLifecycle.Restart, "Computer", SupportsShouldProcess = true)]
+public sealed class RestartComputerCommand : PowerCommand
+{
+    readonly List<(string Node, Task Restart)> restarts = [];
+
+    [Parameter]
+    public SwitchParameter Wait { get; set; }
+
+    [Parameter]
+    [Alias("TimeoutSec")]
+    [ValidateRange(-1, int.MaxValue)]
+    public int Timeout { get; set; } = -1;
+
+    [Parameter]
+    [ValidateSet("Wmi", "WinRM", "PowerShell")]
+    public string For { get; set; }
+
+    [Parameter]
+    public short Delay { get; set; }
+
+    protected override void Process() => ForEach(ComputerName, name =>
+    {
+        var node = Node.Resolve(name);
+        if (Begin("restart", node, "Restart the emulated node") is { } restart && Wait) restarts.Add((node, restart));
+    });
+
+    protected override void EndProcessing() => ForEach(restarts, one =>
+    {
+        Progress($"Restarting computer {one.Node}", "Waiting for it to start");
+        if (!WaitUntil(() => one.Restart.IsCompleted, Timeout < 0 ? null : Timeout))
+            throw new HvlabException("RestartComputerTimeout", $"{one.Node} did not restart within {Timeout} s; the restart goes on",
+                ErrorCategory.OperationTimeout, one.Node);
+        one.Restart.GetAwaiter().GetResult();
+    });
+}
+
+[Cmdlet(VerbsLifecycle.Stop, "Computer", SupportsShouldProcess = true)]
+public sealed class StopComputerCommand : PowerCommand
+{
+    protected override void Process() => ForEach(ComputerName, name => Begin("off", Node.Resolve(name), "Shut down the emulated node"));
+}

@@ -1,0 +1,168 @@
+using System.Management.Automation.Runspaces;
+using Builtin = Microsoft.PowerShell.Commands;
+
+namespace Hvlab.Windows;
+
+// PowerShell on Linux has no WS-Management client. These subclasses serve -ComputerName with a
+// NodeSession, and leave all other parameter sets to the built-in cmdlets.
+
+[Cmdlet(VerbsLifecycle.Invoke, "Command", DefaultParameterSetName = "InProcess", RemotingCapability = RemotingCapability.OwnedByCommand)]
+public sealed class InvokeCommandCommand : Builtin.InvokeCommandCommand, IDisposable
+{
+    PSSession[] temporary;
+    string sessionParameterSet;
+
+    protected override void BeginProcessing()
+    {
+        if (ParameterSetName is "ComputerName" or "FilePathComputerName")
+        {
+            sessionParameterSet = ParameterSetName == "ComputerName" ? "Session" : "FilePathRunspace";
+            Session = temporary = NodeSession.Open(this, ComputerName ?? ["localhost"]);
+        }
+        if (Prepare()) base.BeginProcessing();
+    }
+
+    protected override void ProcessRecord()
+    {
+        if (Prepare()) base.ProcessRecord();
+    }
+
+    protected override void EndProcessing()
+    {
+        if (!Prepare()) return;
+        base.EndProcessing();
+        if (temporary == null || !AsJob) return;
+        var (job, sessions) = (JobRepository.Jobs.MaxBy(one => one.Id), temporary);
+        temporary = null;
+        System.Threading.ThreadPool.RegisterWaitForSingleObject(job.Finished, (_, _) => NodeSession.Close(sessions), null, -1, executeOnlyOnce: true);
+    }
+
+    /// <summary>Choose the parameter set, which binding resets for each input object. Returns false if no node was reached.</summary>
+    bool Prepare()
+    {
+        if (sessionParameterSet != null) Internals.SetParameterSet(this, sessionParameterSet);
+        return temporary is not [];
+    }
+
+    void IDisposable.Dispose()
+    {
+        Dispose();
+        NodeSession.Close(temporary ?? []);
+    }
+}
+
+[Cmdlet(VerbsCommon.New, "PSSession", DefaultParameterSetName = "ComputerName", RemotingCapability = RemotingCapability.OwnedByCommand)]
+[OutputType(typeof(PSSession))]
+public sealed class NewPSSessionCommand : Builtin.NewPSSessionCommand
+{
+    protected override void BeginProcessing()
+    {
+        if (ParameterSetName != "ComputerName") base.BeginProcessing();
+    }
+
+    protected override void ProcessRecord()
+    {
+        if (ParameterSetName != "ComputerName")
+        {
+            base.ProcessRecord();
+            return;
+        }
+        var sessions = NodeSession.Open(this, ComputerName ?? ["localhost"]);
+        foreach (var (session, name) in sessions.Zip(Name ?? [])) session.Name = name;
+        foreach (var session in sessions)
+        {
+            Internals.Register(this, session);
+            WriteObject(session);
+        }
+    }
+
+    protected override void EndProcessing()
+    {
+        if (ParameterSetName != "ComputerName") base.EndProcessing();
+    }
+}
+
+[Cmdlet(VerbsCommon.Enter, "PSSession", DefaultParameterSetName = "ComputerName", RemotingCapability = RemotingCapability.OwnedByCommand)]
+public sealed class EnterPSSessionCommand : Builtin.EnterPSSessionCommand
+{
+    static readonly string[] Variables = [.. Node.NameVariables, "HVLAB_SESSION", "HVLAB_CLUSTER"];
+    static string[] valuesOutside;
+
+    /// <summary>Whether a script is running. PowerShell cannot send its later statements to a session, so it changes nodes instead.</summary>
+    internal static bool SwitchesInProcess { get; set; }
+
+    protected override void BeginProcessing()
+    {
+        if (ParameterSetName != "ComputerName") base.BeginProcessing();
+    }
+
+    protected override void ProcessRecord()
+    {
+        var isNodeSession = ParameterSetName == "Session" && Session?.Runspace.ConnectionInfo is NodeConnectionInfo;
+        if (ParameterSetName != "ComputerName" && !isNodeSession) base.ProcessRecord();
+        else if (SwitchesInProcess) SwitchTo(isNodeSession ? Session.ComputerName : ComputerName);
+        else if (isNodeSession) Enter();
+        else if (NodeSession.Open(this, [ComputerName]) is [var session])
+        {
+            Session = session;
+            Internals.CloseOnExit(session);
+            Internals.SetParameterSet(this, "Session");
+            Enter();
+        }
+    }
+
+    void Enter()
+    {
+        if (Session.Availability == RunspaceAvailability.Available)
+        {
+            using var setup = PowerShell.Create(Session.Runspace);
+            setup.AddScript("[Hvlab.Windows.Prompt]::Install($ExecutionContext)").Invoke();
+        }
+        base.ProcessRecord();
+    }
+
+    void SwitchTo(string computerName)
+    {
+        try
+        {
+            var node = NodeSession.Reach(computerName);
+            valuesOutside ??= Array.ConvertAll(Variables, Environment.GetEnvironmentVariable);
+            Become([node, node, "node", null], SessionState);
+        }
+        catch (HvlabException error)
+        {
+            // End the script: its next statements are meant for that node, and must not run on this one.
+            Internals.StopOnError(this);
+            WriteError(error.ToErrorRecord());
+        }
+    }
+
+    /// <summary>Undo SwitchTo. Returns false if there is nothing to undo.</summary>
+    internal static bool SwitchBack(SessionState session)
+    {
+        if (valuesOutside == null) return false;
+        Become(valuesOutside, session);
+        valuesOutside = null;
+        return true;
+    }
+
+    static void Become(string[] values, SessionState session)
+    {
+        foreach (var (name, value) in Variables.Zip(values)) Environment.SetEnvironmentVariable(name, value);
+        if (session.Drive.GetAllForProvider("FileSystem").Any(drive => drive.Name == "C")) session.Drive.Remove("C", force: true, "global");
+        SystemDrive.Mount(session);
+    }
+}
+
+[Cmdlet(VerbsCommon.Exit, "PSSession")]
+public sealed class ExitPSSessionCommand : Builtin.ExitPSSessionCommand
+{
+    protected override void BeginProcessing()
+    {
+    }
+
+    protected override void ProcessRecord()
+    {
+        if (!EnterPSSessionCommand.SwitchBack(SessionState)) base.ProcessRecord();
+    }
+}

@@ -1,0 +1,121 @@
+using System.IO;
+using System.Management.Automation.Provider;
+using System.Management.Automation.Runspaces;
+using System.Reflection;
+
+namespace Hvlab.Windows;
+
+/// <summary>Makes every runspace of this process look like a session on a Windows node.</summary>
+/// <remarks>
+/// A profile or a module would shadow Restart-Computer in one runspace only, and not when it is called
+/// by its module's name. So the cmdlets are replaced in the list from which all runspaces take them.
+/// </remarks>
+public static class Surround
+{
+    const string Management = "Microsoft.PowerShell.Management";
+
+    /// <summary>The aliases that PowerShell has on Windows only, as pairs of name and command.</summary>
+    static readonly string[] Aliases =
+    [
+        "ac", "Add-Content", "cat", "Get-Content", "compare", "Compare-Object", "cp", "Copy-Item", "cpp", "Copy-ItemProperty",
+        "diff", "Compare-Object", "gcim", "Get-CimInstance", "gsv", "Get-Service", "gwmi", "Get-WmiObject", "kill", "Stop-Process",
+        "ls", "Get-ChildItem", "man", "help", "mkdir", "New-Directory", "mount", "New-PSDrive", "mv", "Move-Item", "ps", "Get-Process",
+        "rm", "Remove-Item", "rmdir", "Remove-Item", "sasv", "Start-Service", "sleep", "Start-Sleep", "sort", "Sort-Object",
+        "spsv", "Stop-Service", "start", "Start-Process", "tee", "Tee-Object", "write", "Write-Output",
+        "sconfig", "Invoke-SConfig", "sconfig.cmd", "Invoke-SConfig", @"C:\Windows\System32\shutdown.exe", "shutdown.exe",
+    ];
+
+    /// <summary>Install the surround for all runspaces that are created from now on.</summary>
+    internal static void Install()
+    {
+        ReplacePowerCmdlets();
+        var core = typeof(PSObject).Assembly;
+        Replace(core, "Invoke-Command", typeof(InvokeCommandCommand));
+        Replace(core, "New-PSSession", typeof(NewPSSessionCommand));
+        Replace(core, "Enter-PSSession", typeof(EnterPSSessionCommand));
+        Replace(core, "Exit-PSSession", typeof(ExitPSSessionCommand));
+        Internals.CachedCmdlets(core)["Invoke-SConfig"] = new(new("Invoke-SConfig", typeof(InvokeSConfigCommand), null), null);
+        var aliases = new List<SessionStateAliasEntry>();
+        for (var at = 0; at < Aliases.Length; at += 2) aliases.Add(new(Aliases[at], Aliases[at + 1]));
+        Internals.CachedCmdlets(core)["New-Directory"] = new(new("New-Directory", typeof(NewDirectoryCommand), null), aliases);
+        Internals.CachedProviders(core)[RunspaceSetup.Name] = new(RunspaceSetup.Name, typeof(RunspaceSetup), null);
+    }
+
+    /// <summary>Install the surround in a pwsh that is already running, and in its children. LoadBase.ps1 calls this.</summary>
+    public static void InstallInRunningSession(string sources, EngineIntrinsics engine)
+    {
+        Install();
+        Environment.SetEnvironmentVariable("DOTNET_STARTUP_HOOKS", typeof(Surround).Assembly.Location);
+        Prepend("PSModulePath", Path.GetFullPath("../modules", sources));
+        var import = ScriptBlock.Create($"Import-Module {Management} -Force -Global; Import-Module -Assembly $args[0] -Global -Cmdlet *-PSSession, Invoke-Command, Invoke-SConfig, New-Directory");
+        import.Invoke(typeof(Surround).Assembly);
+        for (var at = 0; at < Aliases.Length; at += 2)
+            ScriptBlock.Create("Set-Alias $args[0] $args[1] -Scope Global -Force -WhatIf:$false").Invoke(Aliases[at], Aliases[at + 1]);
+        try
+        {
+            _ = Node.Current; // sets COMPUTERNAME
+            RunspaceSetup.Apply(engine.SessionState);
+        }
+        catch (HvlabException)
+        {
+            // Modules can be imported without a lab. The first cmdlet reports it.
+        }
+    }
+
+    static void ReplacePowerCmdlets()
+    {
+        var management = Assembly.Load("Microsoft.PowerShell.Commands.Management");
+        Replace(management, "Restart-Computer", typeof(RestartComputerCommand));
+        Replace(management, "Stop-Computer", typeof(StopComputerCommand));
+        Replace(management, "Test-Connection", typeof(TestConnectionCommand));
+    }
+
+    static void Replace(Assembly assembly, string name, Type cmdlet)
+    {
+        var cmdlets = Internals.CachedCmdlets(assembly);
+        var (original, aliases) = cmdlets[name];
+        cmdlets[name] = new(new(name, cmdlet, original.HelpFileName), aliases);
+    }
+
+    static void Prepend(string variable, string folder) =>
+        Environment.SetEnvironmentVariable(variable, $"{folder}:{Environment.GetEnvironmentVariable(variable)}");
+}
+
+/// <summary>A provider without drives, because starting providers is the only hook that runs in every new runspace.</summary>
+[CmdletProvider(Name, ProviderCapabilities.None)]
+public sealed class RunspaceSetup : CmdletProvider
+{
+    public const string Name = "Hvlab";
+
+    protected override ProviderInfo Start(ProviderInfo providerInfo)
+    {
+        Apply(SessionState);
+        return providerInfo;
+    }
+
+    internal static void Apply(SessionState session)
+    {
+        SystemDrive.Mount(session);
+        session.InvokeCommand.PostCommandLookupAction += OnCommandFound;
+    }
+
+    static void OnCommandFound(object sender, CommandLookupEventArgs lookup)
+    {
+        if (lookup.Command is ExternalScriptInfo script) Decode(script);
+        else if (SystemDrive.MayBeUsedBy(lookup.Command)) SystemDrive.ShowVolumes();
+    }
+
+    /// <summary>Read scripts that Windows PowerShell accepts and PowerShell 7 would garble.</summary>
+    static void Decode(ExternalScriptInfo script)
+    {
+        try
+        {
+            var bytes = File.ReadAllBytes(script.Path);
+            if (TextFile.Utf16(bytes) != null || !System.Text.Unicode.Utf8.IsValid(bytes)) Internals.SetText(script, TextFile.Decode(bytes));
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // PowerShell reports it when it reads the file itself.
+        }
+    }
+}

@@ -1,0 +1,68 @@
+"""Carries out `hvlab shell`: reads the script, chooses the node and runs pwsh."""
+
+import asyncio
+import os
+import sys
+from pathlib import Path
+
+from cli.errors import CliError, UsageError
+from cli.io.client import Client
+from cli.io.runner import run
+from cli.io.session import FILE_BYTES_MAX
+from cli.pwsh.io.launch import prepare
+from cli.pwsh.io.shell import Request, run_prompt, run_request
+from cli.pwsh.options import ShellOptions, default_node, named_node
+from cli.session import Data
+from protocol.io.text_file import read_text_file
+
+DEFAULT_NODE_TIMEOUT_S = 5.0
+
+
+def run_shell(
+    url: str, cluster: str, lab_folder: Path | None, options: ShellOptions, as_json: bool
+) -> int:
+    """Return the exit code. `lab_folder` is that of the lab at `url`, if it is on this machine."""
+    request = _request(options, as_json)
+    is_prompt = request.mode == "stdin" and not as_json and _is_terminal()
+    node = default = ""
+    if options.node is not None:
+        node = named_node(options.node, *run(_nodes(Client(url))))
+    elif request.mode == "stdin":  # report a missing API before anything is typed
+        default = default_node(*run(_nodes(Client(url))), cluster)
+    else:
+        default = run(_default_node_if_known(url, cluster))
+    drives = lab_folder and lab_folder / "drives"
+    launch = prepare(url, node=node, cluster=cluster, default_node=default, drives=drives)
+    return run_prompt(launch) if is_prompt else run_request(launch, request)
+
+
+def _request(options: ShellOptions, as_json: bool) -> Request:
+    if options.file is not None:
+        try:
+            text = read_text_file(Path(options.file), FILE_BYTES_MAX)
+        except OSError as exc:
+            raise UsageError(f"cannot read {options.file}: {exc.strerror}") from exc
+        path = os.path.abspath(options.file)  # noqa: PTH100 - as pwsh, keep symbolic links
+        return Request("script", as_json, text, path, options.arguments)
+    if options.command in (None, "-"):
+        return Request("stdin", as_json)
+    return Request("script", as_json, options.command or "")
+
+
+def _is_terminal() -> bool:
+    return all(stream and stream.isatty() for stream in (sys.stdin, sys.stdout))
+
+
+async def _nodes(api: Client) -> tuple[list[Data], list[str]]:
+    """Return the lab's clusters, and the names of its running nodes."""
+    clusters = await api.get("/clusters")
+    return clusters, [row["node"] for row in await api.get("/installations")]
+
+
+async def _default_node_if_known(url: str, cluster: str) -> str:
+    """A script that asks the cluster nothing runs even if the API does not answer."""
+    try:
+        async with asyncio.timeout(DEFAULT_NODE_TIMEOUT_S):
+            return default_node(*await _nodes(Client(url, timeout_s=0)), cluster)
+    except (CliError, TimeoutError):
+        return ""

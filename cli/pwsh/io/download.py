@@ -1,0 +1,32 @@
+"""Installs a conda package with py-rattler: `python download.py CHANNEL SPEC PREFIX`."""
+
+import asyncio
+import os
+import sys
+import tempfile
+from pathlib import Path
+
+
+async def download(channel: str, spec: str, prefix: Path, scratch: Path) -> None:
+    from rattler import Gateway, VirtualPackage, install, solve
+
+    gateway = Gateway(cache_dir=scratch / "repodata")
+    records = await solve(
+        [channel], [spec], gateway=gateway, virtual_packages=VirtualPackage.detect()
+    )
+    await install(records, prefix, cache_dir=scratch / "packages", show_progress=False)
+
+
+def main(channel: str, spec: str, prefix: str) -> int:
+    # Beside the prefix, so that files are linked and not copied.
+    with tempfile.TemporaryDirectory(dir=Path(prefix).parent) as scratch:
+        try:
+            asyncio.run(download(channel, spec, Path(prefix), Path(scratch)))
+        except Exception as error:  # rattler's exceptions have no common base class
+            print(error, file=sys.stderr, flush=True)
+            return 1
+    return 0
+
+
+if __name__ == "__main__":
+    os._exit(main(*sys.argv[1:]))  # rattler's threads may crash the interpreter's shutdown

@@ -1,0 +1,89 @@
+"""Finds pwsh, or installs conda-forge's. `python -m cli.pwsh.io.install [PREFIX]` prints it."""
+
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+from cli.errors import CliError
+from cli.pwsh.io.cache import cache_folder, locked
+
+VARIABLE = "HVLAB_PWSH"
+VERSION = "7.6"
+CHANNEL = "conda-forge"
+PROGRAM = "bin/pwsh"
+COMPLETE = ".complete"
+"""Marks a prefix whose installation was not interrupted."""
+
+INSTALL_TIMEOUT_S = 1800
+REMEDY = f"install PowerShell 7.4 or later, and put pwsh on the PATH or name it in {VARIABLE}"
+
+
+class NoPowerShell(CliError):
+    """PowerShell is missing or does not run."""
+
+    code = "no-powershell"
+
+
+def cached_prefix(environ: Mapping[str, str]) -> Path:
+    return cache_folder(environ) / f"powershell-{VERSION}"
+
+
+def find_pwsh(environ: Mapping[str, str] = os.environ) -> Path | None:
+    """Return the pwsh of $HVLAB_PWSH, of the PATH or of the cache. Installs nothing."""
+    named = environ.get(VARIABLE)
+    if found := shutil.which(named or "pwsh", path=environ.get("PATH", os.defpath)):
+        return Path(found).absolute()
+    if named:
+        raise NoPowerShell(f"{VARIABLE} is {named!r}, which is not a program: correct or unset it")
+    prefix = cached_prefix(environ)
+    return prefix / PROGRAM if (prefix / COMPLETE).exists() else None
+
+
+def require_pwsh(environ: Mapping[str, str] = os.environ) -> Path:
+    """Return pwsh, after installing it into the cache if there is none."""
+    return find_pwsh(environ) or install(cached_prefix(environ), environ)
+
+
+def install(prefix: Path, environ: Mapping[str, str] = os.environ) -> Path:
+    """Install PowerShell into `prefix` unless it is there, and return the program."""
+    with locked(prefix):
+        if not (prefix / COMPLETE).exists():
+            print(
+                f"hvlab: installing PowerShell {VERSION} from {CHANNEL} into {prefix} "
+                "(once; about 90 MB to download)",
+                file=sys.stderr,
+                flush=True,
+            )
+            _download(prefix, environ)
+            (prefix / COMPLETE).touch()
+    return prefix / PROGRAM
+
+
+def _download(prefix: Path, environ: Mapping[str, str]) -> None:
+    # In a process of its own: rattler starts threads, and the caller may be in an event loop.
+    script = Path(__file__).with_name("download.py")
+    argv = [sys.executable, "-P", str(script), CHANNEL, f"powershell {VERSION}.*", str(prefix)]
+    try:
+        done = subprocess.run(
+            argv, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+            timeout=INSTALL_TIMEOUT_S, check=False,
+        )  # fmt: skip
+    except subprocess.TimeoutExpired:
+        reason = "timed out"
+    else:
+        if done.returncode == 0:
+            return
+        reason = " ".join(done.stderr.split()) or f"exit code {done.returncode}"
+    raise NoPowerShell(
+        f"cannot install PowerShell from {CHANNEL} ({reason}): connect to the network, or {REMEDY}"
+    )
+
+
+if __name__ == "__main__":
+    try:
+        print(install(Path(sys.argv[1]).absolute()) if sys.argv[1:] else require_pwsh())
+    except (CliError, OSError) as error:
+        sys.exit(f"hvlab: {error}")

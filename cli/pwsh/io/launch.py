@@ -1,0 +1,157 @@
+"""The command line and environment of a pwsh that runs as if on a node of a lab."""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import zlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from cli.pwsh.io.cache import cache_folder, locked
+from cli.pwsh.io.install import REMEDY, NoPowerShell, require_pwsh
+
+PACKAGE = Path(__file__).resolve().parent.parent
+BASE, MODULES, PROGRAMS = PACKAGE / "base", PACKAGE / "modules", PACKAGE / "bin"
+
+ASSEMBLY = "Hvlab.dll"
+PWSH_NAMES = ("pwsh", "pwsh.exe", "powershell", "PowerShell", "powershell.exe", "PowerShell.exe")
+SHADOWED_PROGRAMS = {
+    "shutdown.sh": ("shutdown", "shutdown.exe", "reboot", "poweroff", "halt"),
+    "hostname.sh": ("hostname", "hostname.exe"),
+}
+DOMAIN = "hvlab.test"
+OFFLINE = {"POWERSHELL_TELEMETRY_OPTOUT": "1", "POWERSHELL_UPDATECHECK": "Off"}
+SESSION_VARIABLES = {
+    *("DOTNET_STARTUP_HOOKS", "COMPUTERNAME"),
+    *("HVLAB_NODE", "HVLAB_CLUSTER", "HVLAB_SESSION", "HVLAB_DRIVES", "HVLAB_JSON"),
+}
+"""Not inherited when one session starts another."""
+
+COMPILE_TIMEOUT_S = 600
+
+
+@dataclass(frozen=True, slots=True)
+class Launch:
+    """How to start pwsh. Every pwsh that inherits `env` has the Windows surround."""
+
+    program: Path
+    env: dict[str, str]
+
+    def argv(self, *arguments: str) -> list[str]:
+        return [str(self.program), "-NoLogo", "-NoProfile", *arguments]
+
+
+def prepare(
+    api_url: str,
+    *,
+    node: str = "",
+    cluster: str = "",
+    remote: bool = False,
+    default_node: str = "",
+    drives: Path | None = None,
+    environ: Mapping[str, str] = os.environ,
+) -> Launch:
+    """Return how to start pwsh on a node. The first call installs pwsh and compiles the base.
+
+    `node` is the node that the user chose, whose features and cluster then apply; otherwise the
+    session is named after `default_node`. `remote` says that the session ends with its node.
+    `drives` is the folder for the nodes' C: drives, by default one in the cache.
+    """
+    inherited = {name: value for name, value in environ.items() if name not in SESSION_VARIABLES}
+    inherited |= OFFLINE
+    cache = cache_folder(environ)
+    runtime = _runtime(require_pwsh(environ), cache, inherited)
+    drives = drives or cache / "drives" / f"{zlib.crc32(api_url.encode()):08x}"
+    temp = environ.get("TMPDIR") or "/tmp"
+    session = {
+        "DOTNET_STARTUP_HOOKS": str(runtime / ASSEMBLY),
+        "PATH": _prepend(runtime / "bin", environ.get("PATH", os.defpath)),
+        "PSModulePath": _prepend(MODULES, environ.get("PSModulePath", "")),
+        "HVLAB_API": api_url,
+        "HVLAB_CLUSTER": cluster,
+        "HVLAB_NODE": node or default_node,
+        "HVLAB_SESSION": "remote" if remote else "node" if node else "",
+        "HVLAB_DRIVES": str(drives),
+        "HVLAB_PYTHON": sys.executable,
+        "COMPUTERNAME": node or default_node,
+        "USERDNSDOMAIN": DOMAIN,
+        "USERDOMAIN": DOMAIN.partition(".")[0].upper(),
+        "USERNAME": "Administrator",
+        "USERPROFILE": "C:\\Users\\Administrator",
+        "SystemDrive": "C:",
+        "SystemRoot": "C:\\Windows",
+        "windir": "C:\\Windows",
+        "TEMP": temp,
+        "TMP": temp,
+    }
+    session = {name: value for name, value in session.items() if value}
+    return Launch((runtime / "bin/pwsh").readlink(), inherited | session)
+
+
+def _prepend(folder: Path, path: str) -> str:
+    return os.pathsep.join(dict.fromkeys(filter(None, (str(folder), *path.split(os.pathsep)))))
+
+
+def _runtime(pwsh: Path, cache: Path, environ: Mapping[str, str]) -> Path:
+    """Return the folder with the base assembly and the programs for this pwsh, building it once."""
+    sources = sorted([*BASE.rglob("*.cs"), *PROGRAMS.iterdir()])
+    folder = cache / "modules" / f"Hvlab-{_fingerprint(pwsh.resolve(), sources)}"
+    if not _is_current(folder):
+        with locked(folder):
+            if not _is_current(folder):
+                _build(pwsh, folder, environ)
+    return folder
+
+
+def _fingerprint(pwsh: Path, sources: Iterable[Path]) -> str:
+    digest = hashlib.sha256(os.fsencode(pwsh))
+    for source in sources:
+        digest.update(source.read_bytes())
+    return digest.hexdigest()[:16]
+
+
+def _engine_stamp(program: Path) -> str:
+    """Return a text that changes when PowerShell is upgraded in place."""
+    engine = program.with_name("System.Management.Automation.dll").stat()
+    return f"{engine.st_size} {engine.st_mtime_ns}"
+
+
+def _is_current(folder: Path) -> bool:
+    try:
+        return (folder / "stamp").read_text() == _engine_stamp((folder / "bin/pwsh").readlink())
+    except OSError:
+        return False
+
+
+def _build(pwsh: Path, folder: Path, environ: Mapping[str, str]) -> None:
+    shutil.rmtree(folder, ignore_errors=True)
+    argv = [str(pwsh), "-NoProfile", "-NonInteractive", "-File", str(BASE / "Build.ps1")]
+    try:
+        done = subprocess.run(
+            [*argv, str(folder / ASSEMBLY)],
+            env={**environ, "NO_COLOR": "1"},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=COMPILE_TIMEOUT_S,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired) as exc:
+        raise NoPowerShell(f"cannot run {pwsh} ({exc}): {REMEDY}") from exc
+    if done.returncode != 0 or not (folder / ASSEMBLY).exists():
+        reason = done.stderr.strip() or "it is not PowerShell"
+        raise NoPowerShell(f"{pwsh} cannot compile hvlab's modules: {reason}: {REMEDY}")
+    program = Path(done.stdout.splitlines()[-1]) / "pwsh"
+    programs = folder / "bin"
+    programs.mkdir()
+    for name in PWSH_NAMES:  # links, because Ansible starts a second pwsh for a wrapper script
+        (programs / name).symlink_to(program)
+    for source, names in SHADOWED_PROGRAMS.items():
+        for name in names:
+            shutil.copyfile(PROGRAMS / source, programs / name)
+            (programs / name).chmod(0o755)
+    (folder / "stamp").write_text(_engine_stamp(program))

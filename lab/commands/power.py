@@ -1,0 +1,130 @@
+"""`hvlab power`: restart a node, shut it down or start it. Restart-Computer runs this."""
+
+import asyncio
+import contextlib
+import json
+import os
+import sys
+from enum import StrEnum
+from typing import Annotated
+
+import typer
+
+from cli.errors import CliError, error_json
+from cli.io.runner import run
+from cli.session import Json, examples
+from lab.commands.labs import LabName, as_in_lab, enter_lab, lab_at, print_json
+from lab.errors import LabError
+from lab.home import LabRecord, locked
+from lab.process.procfs import is_running
+
+
+class Operation(StrEnum):
+    RESTART = "restart"
+    OFF = "off"
+    ON = "on"
+
+
+RESULTS = {Operation.RESTART: "was restarted", Operation.OFF: "is off", Operation.ON: "is on"}
+
+
+def power(
+    operation: Annotated[Operation, typer.Argument(metavar="restart|off|on", help="What to do.")],
+    node: Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")],
+    delay_s: Annotated[
+        int, typer.Option("--delay", min=0, metavar="SECONDS", help="Wait this long first.")
+    ] = 0,
+    detach: Annotated[
+        bool,
+        typer.Option(
+            "--detach",
+            help="Return at once and go on in the background. With --json, a second line "
+            "follows at the end.",
+        ),
+    ] = False,
+    name: LabName = None,
+    api: Annotated[
+        str | None,
+        typer.Option("--api", metavar="URL", help="Choose the lab by the URL of its API."),
+    ] = None,
+    as_json: Json = False,
+) -> None:
+    """Restart a node, shut it down or start it, as Restart-Computer and Stop-Computer do.
+
+    A shutdown first stops the node's cluster service, which moves its groups away. For a power
+    failure, use hvlab fault kill.
+    """
+    record = enter_lab(name if api is None else _local_lab(api).name)
+    node = record.node(as_in_lab(record, node)).name
+    if is_running(record.node(node).process) == (operation is Operation.ON):
+        raise LabError(f"{node} is already {'on' if operation is Operation.ON else 'off'}")
+    from lab.faults.power import NodePower  # deferred: slow to import
+
+    async def operate() -> None:
+        await asyncio.sleep(delay_s)
+        button = NodePower(record, node)
+        steps = {Operation.RESTART: button.restart, Operation.OFF: button.shut_down}
+        await steps.get(operation, button.start)()
+
+    def report(done: bool) -> None:
+        if as_json:
+            print_json({"power": operation, "node": node, "lab": record.name, "done": done})
+            sys.stdout.flush()
+        elif done:
+            typer.echo(f"{node} {RESULTS[operation]}.")
+
+    with locked(record.state_dir / f"power-{node}.lock", wait=False) as is_mine:
+        if not is_mine:
+            raise LabError(f"{node} is already being shut down or started: wait for that to end")
+        if not detach:
+            run(operate())
+            report(done=True)
+            return
+        report(done=False)
+        if not _detach(record, keeps_stdout=as_json):
+            return
+        try:
+            run(operate())
+        except (CliError, LabError) as exc:
+            print(f"power {operation} {node}: {exc}", file=sys.stderr, flush=True)
+            with contextlib.suppress(OSError):  # nobody may be reading any more
+                print(json.dumps(error_json(exc)), flush=True)
+            os._exit(1)
+    with contextlib.suppress(OSError):
+        report(done=True)
+    os._exit(0)
+
+
+def _local_lab(api: str) -> LabRecord:
+    record = lab_at(api)
+    if record is None:
+        raise LabError(
+            "only a lab of your own on this machine can have its nodes powered off and on, and "
+            "none has this API: run hvlab power where the lab was started"
+        )
+    return record
+
+
+def _detach(record: LabRecord, *, keeps_stdout: bool) -> bool:
+    """Fork a daemon, and return True in it. It outlives the node that asked for the shutdown."""
+    if child := os.fork():
+        os.waitpid(child, 0)
+        return False
+    os.setsid()
+    if os.fork():
+        os._exit(0)
+    os.chdir("/")
+    null = os.open(os.devnull, os.O_RDWR)
+    os.dup2(null, 0)
+    if not keeps_stdout:
+        os.dup2(null, 1)
+    os.dup2(os.open(record.log_path("power"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), 2)
+    return True
+
+
+def add_to(app: typer.Typer) -> None:
+    app.command(
+        epilog=examples(
+            "hvlab power restart node2", "hvlab power off node2", "hvlab power on node2"
+        )
+    )(power)

@@ -1,0 +1,74 @@
+"""Shuts a node down and starts it again, as an operator would with its power button."""
+
+import asyncio
+import contextlib
+
+from cli.errors import CliError
+from cli.io.client import Client
+from cli.paths import path
+from lab.containers.process_ops import operations_for
+from lab.home import LabRecord
+from lab.polling import Poll, until
+
+SERVICE_STOP_TIMEOUT_S = 300.0
+BOOT_TIMEOUT_S = 120.0
+POLL_INTERVAL_S = 0.1
+OFF_S = 2.0
+"""How long a restarting node stays off, so that scripts that poll can see it go."""
+
+
+class NodePower:
+    """The power operations of one node."""
+
+    def __init__(self, record: LabRecord, node: str) -> None:
+        self.record, self.node = record, node
+        self.lab = Client(",".join(one.api for one in record.coordinators) or record.api)
+
+    async def shut_down(self) -> None:
+        """Stop the cluster service, which moves the node's groups away, and end its processes.
+
+        If the cluster refuses, as it does to keep its quorum, the node goes down all the same.
+        """
+        with contextlib.suppress(CliError):
+            if cluster := await self._cluster():
+                await cluster.post(path("nodes", self.node, "stop"))
+                async for _ in Poll(SERVICE_STOP_TIMEOUT_S, POLL_INTERVAL_S):
+                    if (await cluster.get(path("nodes", self.node)))["state"] == "Down":
+                        break
+        await operations_for(self.record)["kill"](self.record, self.node, False)
+        await self._start_service()  # it starts with the node, however that is started
+
+    async def start(self) -> None:
+        """Start the node, and wait until it answers and, given a quorum, has rejoined."""
+        await operations_for(self.record)["restart"](self.record, self.node, False)
+        await until(f"{self.node} did not start", self._is_back, BOOT_TIMEOUT_S, POLL_INTERVAL_S)
+
+    async def restart(self) -> None:
+        await self.shut_down()
+        await asyncio.sleep(OFF_S)
+        await self.start()
+
+    async def _cluster(self) -> Client | None:
+        for row in await self.lab.get("/clusters"):
+            if any(node["name"] == self.node for node in row["nodes"]):
+                return self.lab.for_cluster(row["name"])
+        return None
+
+    async def _start_service(self) -> None:
+        with contextlib.suppress(CliError):
+            if cluster := await self._cluster():
+                row = await cluster.get(path("nodes", self.node))
+                if row["stopped"]:
+                    await cluster.post(path("nodes", self.node, "start"))
+
+    async def _is_back(self) -> bool | None:
+        with contextlib.suppress(CliError):
+            if not any(row["node"] == self.node for row in await self.lab.get("/installations")):
+                return None
+            cluster = await self._cluster()
+            if cluster is None or not (await cluster.get("/cluster"))["has_quorum"]:
+                return True
+            await self._start_service()
+            if (await cluster.get(path("nodes", self.node)))["state"] in ("Up", "Paused"):
+                return True
+        return None
