@@ -122,6 +122,11 @@ def heal(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
     return _update_cuts(record, change)
 
 
+def remove(record: LabRecord, removed: tuple[Cut, ...]) -> tuple[Cut, ...]:
+    """Remove exactly these faults, and none that they merely cover. Return those still active."""
+    return _update_cuts(record, lambda active: tuple(one for one in active if one not in removed))
+
+
 def heal_all(record: LabRecord) -> tuple[Cut, ...]:
     return _update_cuts(record, lambda _now: ())
 

@@ -36,6 +36,9 @@ class PageStates:
     `not_sent` and `dirty` have one byte per cell: the percentage of its pages in that state, and at
     least 1 if there is any. The other pages are up to date on the target. `round` is the round in
     progress, and `cost_s` the time that the node spent on the map.
+
+    A pre-copy round has sent `round_sent_pages` in `round_s` so far, while the guest has written
+    `round_written_pages` distinct pages. All three are 0 unless such a round is being sent.
     """
 
     round: int
@@ -47,6 +50,9 @@ class PageStates:
     not_sent_pages: int
     dirty_pages: int
     cost_s: float = 0.0
+    round_s: float = 0.0
+    round_sent_pages: int = 0
+    round_written_pages: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,8 @@ async def test_a_watched_migration_shows_its_pages_and_arrives_intact(tmp_path, 
     assert first[0]["not_sent_bytes"] > first[-1]["not_sent_bytes"]
     assert first[0]["not_sent"][-1] == 100
     assert (first[-1]["not_sent"][0], any(first[-1]["dirty"])) == (0, True)
+    assert 0 < first[-1]["round_sent_bytes"] < first[-1]["round_s"] * 16e6
+    assert first[-1]["round_written_bytes"] >= first[-1]["dirty_bytes"]
     assert fetching[0]["dirty_bytes"] >= fetching[-1]["dirty_bytes"] > 0
     for one in maps:
         assert len(one["dirty"]) * one["cell_bytes"] == one["memory_bytes"] == MEMORY_BYTES

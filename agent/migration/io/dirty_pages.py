@@ -93,6 +93,11 @@ class DirtyPages:
             self.remaining = union(self.remaining, self._tracker.collect())
         return self.remaining
 
+    @property
+    def clears_on_send(self) -> bool:
+        """Whether a page counts as dirty until it is sent, even if it was not written again."""
+        return self._marking is Marking.SENT
+
     def peek(self, first: int, end: int) -> Runs:
         """Return the pages from `first` to `end` that a later round must send, for display.
 

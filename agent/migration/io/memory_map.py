@@ -28,6 +28,9 @@ class PageCounter(Protocol):
     def count(self, edges: Pages) -> tuple[Pages, Pages]:
         """Return the pages that are not sent and those that are dirty, for consecutive cells."""
 
+    def round_progress(self) -> tuple[float, int, int]:
+        """Return the round's seconds and sent pages, and the written pages among those counted."""
+
 
 class PrecopyCounter:
     """Counts during pre-copy. Only round 0 has pages that were never sent."""
@@ -37,17 +40,28 @@ class PrecopyCounter:
     def __init__(self, dirty: DirtyPages, sender: PageSender | None) -> None:
         self.round = dirty.number
         self._dirty = dirty
-        has_started = sender is not None and sender.round_no == self.round
-        self._queued = sender.unsent() if sender is not None and has_started else dirty.to_send
+        self._sender = sender if sender is not None and sender.round_no == self.round else None
+        self._queued = dirty.to_send if self._sender is None else self._sender.unsent()
+        self._written_pages = 0
 
     def count(self, edges: Pages) -> tuple[Pages, Pages]:
         first, end = int(edges[0]), int(edges[-1])
-        queued = page_cells.clip(self._queued, first, end)
-        outdated = page_cells.count_in_cells(union(queued, self._dirty.peek(first, end)), edges)
+        queued, written = page_cells.clip(self._queued, first, end), self._dirty.peek(first, end)
+        outdated = page_cells.count_in_cells(union(queued, written), edges)
+        self._written_pages += (
+            int(outdated.sum()) - queued.pages if self._dirty.clears_on_send else written.pages
+        )
         if self.round > 0:
             return np.zeros_like(outdated), outdated
         not_sent = page_cells.count_in_cells(queued, edges)
         return not_sent, outdated - not_sent
+
+    def round_progress(self) -> tuple[float, int, int]:
+        sender = self._sender
+        began_s = None if sender is None else sender.round_began_s
+        if sender is None or began_s is None or sender.round_no != self.round:
+            return 0.0, 0, 0
+        return time.monotonic() - began_s, sender.moved_pages, self._written_pages
 
 
 class PostcopyCounter:
@@ -64,6 +78,9 @@ class PostcopyCounter:
         found = runs_from_map(self._missing[first:end].copy())
         dirty = page_cells.count_in_cells(Runs(found.starts + first, found.counts), edges)
         return np.zeros_like(dirty), dirty
+
+    def round_progress(self) -> tuple[float, int, int]:
+        return 0.0, 0, 0
 
 
 async def compute_map(
@@ -95,4 +112,5 @@ async def compute_map(
         int(not_sent.sum()),
         int(dirty.sum()),
         cost_s,
+        *counter.round_progress(),
     )

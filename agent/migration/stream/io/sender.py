@@ -92,6 +92,8 @@ class PageSender:
         self._closing = False
         self.round_no = -1
         """The number of the most recently started round."""
+        self.round_began_s: float | None = None
+        """When that round began on the monotonic clock; None once it is sent."""
         self._pool = concurrent.futures.ThreadPoolExecutor(len(socks), "pages-out")
 
     def send_round(
@@ -129,11 +131,12 @@ class PageSender:
             work = list(zip(self._channels, shares, strict=True))
             for channel, share in work:
                 channel.start_round(share)
-            self.round_no = round_no
+            self.round_no, self.round_began_s = round_no, began
             jobs = [self._pool.submit(self._send_share, job, *part) for part in work[1:]]
             self._send_share(job, *work[0])
             for future in jobs:
                 future.result()
+            self.round_began_s = None
             if self._failed is not None:
                 raise self._failed
             return self._collect_stats(round_no, time.monotonic() - began)

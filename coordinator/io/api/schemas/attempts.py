@@ -71,6 +71,9 @@ class MemoryMap(Answered):
     memory_bytes: int
     not_sent_bytes: int = Field(description="memory that the first round has yet to reach")
     dirty_bytes: int = Field(description="memory that was written since and must be sent again")
+    round_s: float = Field(description="duration of the pre-copy round so far; 0 outside of one")
+    round_sent_bytes: int = Field(description="memory that was sent in that time")
+    round_written_bytes: int = Field(description="distinct memory that the guest wrote meanwhile")
     cell_bytes: int = Field(description="memory per cell; the last cell may have less")
     not_sent: list[int] = Field(description="percentage of each cell; at least 1 if any page is")
     dirty: list[int] = Field(description="percentage of each cell; at least 1 if any page is")
