@@ -4,7 +4,7 @@ See docs/reference/glossary.md for the terms.
 """
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NewType
 
 from protocol.processors import Processor
@@ -227,11 +227,21 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class VmDisk:
-    """A virtual disk of `size_bytes` (as the guest sees it), stored at `path` on `volume`."""
+    """A virtual disk of `size_bytes` (as the guest sees it), stored at `path` on `volume`.
+
+    `serial` is nonzero for a disk that was attached later, and differs for each attachment. It tells
+    a new disk, whose file must be created, from an earlier one at the same path.
+    """
 
     volume: VolumeName
     path: str
     size_bytes: int
+    serial: int = field(default=0, metadata={"optional": True})
+
+    @property
+    def entry(self) -> list[str | int]:
+        """Its stored form, in the store and in the VM's configuration file."""
+        return [self.volume, self.path, self.size_bytes, *([self.serial] if self.serial else [])]
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,6 +266,7 @@ class VmSpec:
     - `compatible`: processor compatibility mode, which exposes only features common to a vendor.
     - `processor`: the processor that the guest was given at its last start; None if never started.
     - `saved`: the saved state to resume from; None to boot.
+    - `folder`: the folder with its files; empty if that has the VM's name. A rename keeps it.
     """
 
     memory_bytes: int
@@ -269,6 +280,11 @@ class VmSpec:
     compatible: bool = False
     processor: Processor | None = None
     saved: SavedState | None = None
+    folder: str = field(default="", metadata={"optional": True})
+
+    def folder_of(self, vm: VmName) -> VmName:
+        """Return the name of the VM's folder. Volumes also record its epochs under this name."""
+        return VmName(self.folder or vm)
 
     @property
     def pages(self) -> int:

@@ -6,6 +6,9 @@ validate equally: a sender refuses what a receiver would reject.
 A dataclass becomes the list of its fields in order. Messages and members of a union of dataclasses
 are prefixed with their tag (see `wire_tag`). A field added in protocol version n is declared as
 `field(default=..., metadata={"since": n})` and is omitted from frames of older versions.
+
+A last field declared with `metadata={"optional": True}` needs no new version. It is omitted while it
+has its default, so an older peer rejects only the messages that it could not carry out.
 """
 
 import dataclasses
@@ -297,4 +300,34 @@ class Schema:
             except ValueError as exc:  # validation in __post_init__
                 raise BadFrame(f"{kind.__name__}: {exc}") from None
 
-        return Serializer(pack, unpack)
+                raise BadFrame(f"{kind.__name__}: {exc}") from None
+
+        optional = [field for field in dataclasses.fields(kind) if field.metadata.get("optional")]
+        if not optional:
+            return Serializer(pack, unpack)
+        tail = packs[-len(optional) :]
+        assert [name for name, _ in tail] == [field.name for field in optional], (
+            f"the optional fields of {kind.__name__} must come last"
+        )
+        defaults = [
+            convert(field.default) for (_, convert), field in zip(tail, optional, strict=True)
+        ]
+        return _without_defaults(Serializer(pack, unpack), length, defaults)
+
+
+def _without_defaults(full: Serializer, length: int, defaults: list[Any]) -> Serializer:
+    """Wrap the serialiser of a list of `length` items, so that trailing `defaults` are not sent."""
+    required = length - len(defaults)
+
+    def pack(value: Any) -> Any:
+        plain = full.pack(value)
+        while len(plain) > required and plain[-1] == defaults[len(plain) - required - 1]:
+            plain.pop()
+        return plain
+
+    def unpack(plain: Any) -> Any:
+        if type(plain) is list and required <= len(plain) < length:
+            plain = [*plain, *defaults[len(plain) - required :]]
+        return full.unpack(plain)
+
+    return Serializer(pack, unpack)

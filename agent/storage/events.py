@@ -230,13 +230,16 @@ class RunVolumeCheck:
 class RemoveFolder:
     """Remove a deleted VM's folder. Results in `FolderRemoved`.
 
-    The folder stays if a VM of the same name has used it at an epoch after `vm_epoch`.
+    The folder stays if a VM of the same name has used it at an epoch after `vm_epoch`. The files
+    in `keep` stay too. With `is_file`, `vm` is the path of a single file to remove.
     """
 
     disk: DiskId
     epoch: Epoch
     vm: VmName
     vm_epoch: Epoch
+    keep: tuple[str, ...] = ()
+    is_file: bool = False
 
 
 @dataclass(frozen=True, slots=True)

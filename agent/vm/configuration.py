@@ -4,7 +4,7 @@ import json
 
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
-from protocol.names import Epoch, VmName, VmSpec
+from protocol.names import Epoch, VmDisk, VmName, VmSpec
 from protocol.workload import format_workload
 
 
@@ -26,9 +26,15 @@ def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -
         "workload": format_workload(spec.workload),
         "fill": spec.fill.value,
         "seed": spec.seed,
-        "disks": [[disk.volume, disk.path, disk.size_bytes] for disk in spec.disks],
+        "disks": [disk.entry for disk in spec.disks],
     }
     return json.dumps(content, indent=1)
+
+
+def disks_to_create(text: str | None, spec: VmSpec) -> list[VmDisk]:
+    """Return the disks of `spec` that the configuration `text` does not list yet."""
+    listed = [entry[1:] for entry in json.loads(text).get("disks", ())] if text else []
+    return [disk for disk in spec.disks if disk.entry[1:] not in listed]
 
 
 def export_disk_path(vm: VmName, number: int) -> str:

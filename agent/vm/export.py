@@ -36,7 +36,9 @@ class Transfers:
         if key in self.running:
             return []
         self.running.add(key)
-        return [CopyFiles(*key, order.epoch, order.spec, order.folder, order.is_import)]
+        return [
+            CopyFiles(*key, order.epoch, order.spec, order.folder, order.is_import, order.target)
+        ]
 
     def on_event(self, event: TransferEvent) -> list[PendingReport]:
         if isinstance(event, FileCopyProgress):

@@ -7,7 +7,10 @@ from protocol.names import Epoch, VmName, VmSpec
 
 @dataclass(frozen=True, slots=True)
 class CopyFiles:
-    """Copy the VM's files to `folder`, or from it if `is_import`. Completes with `FilesCopied`."""
+    """Copy the VM's files to `folder`, from it if `is_import`, or to the location in `target`.
+
+    Completes with `FilesCopied`.
+    """
 
     vm: VmName
     transfer: int
@@ -15,6 +18,7 @@ class CopyFiles:
     spec: VmSpec
     folder: str
     is_import: bool
+    target: VmSpec | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -145,19 +145,20 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
             "set_bytes": spec.workload.set_bytes,
             "block_bytes": spec.workload.block_bytes,
         },
-        "disks": [[disk.volume, disk.path, disk.size_bytes] for disk in spec.disks],
+        "disks": [disk.entry for disk in spec.disks],
         "home": spec.home,
         "switch": spec.switch,
         "address": spec.address,
         "compatible": spec.compatible,
         "processor": processor_data(spec.processor),
         "saved": spec.saved and [spec.saved.epoch, spec.saved.node],
+        **({"folder": spec.folder} if spec.folder else {}),
     }
 
 
 def read_spec(data: Data) -> VmSpec:
     workload = Workload(**data["workload"])
-    disks = tuple(VmDisk(volume, path, size) for volume, path, size in data.get("disks", ()))
+    disks = tuple(VmDisk(*entry) for entry in data.get("disks", ()))
     fill, home = Fill(data["fill"]), VolumeName(data.get("home", ""))
     on_network = str(data.get("switch", "")), str(data.get("address", ""))
     return VmSpec(
@@ -171,6 +172,7 @@ def read_spec(data: Data) -> VmSpec:
         compatible=data.get("compatible", False),
         processor=_read_processor(data.get("processor")),
         saved=SavedState(*data["saved"]) if data.get("saved") else None,
+        folder=data.get("folder", ""),
     )
 
 

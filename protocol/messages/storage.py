@@ -3,7 +3,7 @@
 See "shared volumes" in docs/concepts/protocol.md for when each order may be sent.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar
 
 from protocol.disks import (
@@ -120,9 +120,10 @@ class CheckVolume:
 
 @dataclass(frozen=True, slots=True)
 class RemoveFiles:
-    """To the owner: remove the folder of a deleted VM.
+    """To the owner: remove the folder `vm` of a deleted VM, except for the files in `keep`.
 
     `vm_epoch` is the VM's last epoch. Files opened by a newer VM of the same name are not affected.
+    With `is_file`, `vm` is the path of a single file to remove.
     """
 
     cluster: ClusterId
@@ -132,6 +133,8 @@ class RemoveFiles:
     epoch: Epoch
     vm: VmName
     vm_epoch: Epoch
+    keep: tuple[str, ...] = field(default=(), metadata={"optional": True})
+    is_file: bool = field(default=False, metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,6 @@
 """Control link messages for exporting and importing VMs that are off."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName, VmSpec
 
@@ -10,7 +10,7 @@ class TransferFiles:
     """Export the VM's files to a new subfolder of `folder`.
 
     If `is_import` is set, import them instead, from the VM's exported folder to the location in
-    `spec`.
+    `spec`. If `target` is set, copy them to the location in `target` instead of a folder.
     """
 
     cluster: ClusterId
@@ -22,6 +22,7 @@ class TransferFiles:
     spec: VmSpec
     folder: str
     is_import: bool
+    target: VmSpec | None = field(default=None, metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,7 +56,7 @@ def sample_lines():
 
 def _field_names(value, plain, place):
     if dataclasses.is_dataclass(value):
-        fields = dataclasses.fields(value)
+        fields = [one for one in dataclasses.fields(value) if not one.metadata.get("optional")]
         names = [field.name for field in fields if field.metadata.get("since", 0) <= VERSION]
         if len(plain) > len(names):
             place, *plain = plain

@@ -1,4 +1,7 @@
-"""Recursive removal of a deleted VM's folder."""
+"""Removal of a deleted VM's folder, and of single virtual disks."""
+
+import contextlib
+from collections.abc import Sequence
 
 from agent.storage.csvfs.filesystem import Filesystem
 from agent.storage.errors import NoSuchFile, WrongKind
@@ -6,12 +9,16 @@ from protocol.names import Epoch, VmName
 from protocol.naming import spellings
 
 
-def remove_folder(filesystem: Filesystem, path: str, vm: VmName, vm_epoch: Epoch) -> None:
+def remove_folder(
+    filesystem: Filesystem, path: str, vm: VmName, vm_epoch: Epoch, keep: Sequence[str] = ()
+) -> None:
     """Remove a folder recursively, including open files. A missing folder is not an error.
 
     A folder is kept if a VM of the same name, in any spelling, has opened one of its files at an
     epoch after `vm_epoch`, because it then belongs to the newer VM. `BatchFull` means that removal
     is partly done: commit, then call again.
+
+    The files in `keep`, whose paths have no leading slash, stay with the folders that hold them.
     """
     try:
         entries = filesystem.list(path)
@@ -23,7 +30,14 @@ def remove_folder(filesystem: Filesystem, path: str, vm: VmName, vm_epoch: Epoch
     for entry in entries:
         inner = f"{path}/{entry.name}"
         if entry.is_folder:
-            remove_folder(filesystem, inner, vm, vm_epoch)
-        else:
+            remove_folder(filesystem, inner, vm, vm_epoch, keep)
+        elif not spellings(inner.removeprefix("/"), keep):
             filesystem.delete(inner, allow_open=True)
-    filesystem.delete(path)
+    if not (keep and filesystem.list(path)):
+        filesystem.delete(path)
+
+
+def remove_file(filesystem: Filesystem, path: str) -> None:
+    """Remove a file, even if it is open. A missing file is not an error."""
+    with contextlib.suppress(NoSuchFile, WrongKind):
+        filesystem.delete(path, allow_open=True)

@@ -342,7 +342,11 @@ class StorageDriver:
             reason = "The volume is not mounted on this node."
         else:
             try:
-                await service.remove_folder(f"/{action.vm}", action.vm, action.vm_epoch)
+                if action.is_file:
+                    await service.remove_file(f"/{action.vm}")
+                else:
+                    path = f"/{action.vm}"
+                    await service.remove_folder(path, action.vm, action.vm_epoch, action.keep)
             except (DiskError, VolumeError) as error:
                 reason = error.message
         fields = action.disk, action.epoch, action.vm, action.vm_epoch

@@ -54,6 +54,11 @@ class DiskAttachment:
         self._opening = asyncio.create_task(work)
         self._opened = await asyncio.shield(self._opening)
 
+    def open_without_files(self, epoch: Epoch) -> None:
+        """Like `open`, for a local VM whose first files a storage move is about to create."""
+        assert not self._spec.volumes, "the VM has files to open"
+        self._opened = OpenDisks(epoch)
+
     async def _open_disks(self, epoch: Epoch, *, boot: bool) -> OpenDisks:
         """Open the disks, wrapped so that they can be mirrored to another volume while in use."""
         opened = await self._storage.open(self._vm, epoch, self._spec, boot=boot)
@@ -130,7 +135,9 @@ class DiskAttachment:
 
     def mirror(self, order: MirrorStorage) -> None:
         """Start copying the files to the location in `order.spec`, mirroring all writes."""
-        ready = self._opened is not None and self._opened.epoch == order.epoch
+        ready = self._opened is not None and (
+            self._opened.epoch == order.epoch or not self._opened.disks
+        )
         if self._opened is None or not ready or self._mover is not None or self._is_closing:
             reason = "its disks are being opened or moved"
             self._feed(MirrorFailed(self._vm, order.move, reason))

@@ -1,7 +1,9 @@
-"""Copies the files of VMs that are off, for export and import."""
+"""Copies the files of VMs that are off, for export, import and storage migration."""
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +22,7 @@ from agent.vm.io.files import VmStorage
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.saved_state import memory_path, metadata_path, parse_metadata, state_folder
 from protocol.errors import ClusterError, Refused
-from protocol.names import NO_VOLUME, Epoch
+from protocol.names import NO_VOLUME, Epoch, VmName, VmSpec, VolumeName
 
 CHUNK_BYTES = 4 << 20
 PROGRESS_INTERVAL_S = 0.25
@@ -57,15 +59,24 @@ class TransferRunner:
         vm, transfer = copy.order.vm, copy.order.transfer
         reason = ""
         try:
-            await (copy.run_import() if copy.order.is_import else copy.run_export())
+            await copy.run()
         except (ClusterError, OSError, ValueError) as error:  # ValueError: invalid path
             reason = str(error)
         del self._copies[vm, transfer]
         self._feed(FilesCopied(vm, transfer, reason))
 
 
+@dataclass(frozen=True, slots=True)
+class Location:
+    """A VM's folder `name`, on `volume` or in a local folder."""
+
+    files: VhdFolder
+    volume: VolumeName
+    name: VmName
+
+
 class CopyJob:
-    """One export or import. Raises ClusterError or OSError on failure or cancellation."""
+    """One export, import or move. Raises ClusterError or OSError on failure or cancellation."""
 
     def __init__(self, order: CopyFiles, storage: VmStorage, feed: Callable[[Event], None]) -> None:
         self.order = order
@@ -78,6 +89,34 @@ class CopyJob:
         self._copied_bytes = 0
         self._reported_at = 0.0
 
+    async def run(self) -> None:
+        if self.order.target is not None:
+            await self.run_move(self.order.target)
+        else:
+            await (self.run_import() if self.order.is_import else self.run_export())
+
+    # ---- storage migration
+
+    async def run_move(self, target: VmSpec) -> None:
+        """Copy the files to another volume. The coordinator has the side that loses removed."""
+        order, storage = self.order, self._storage
+        async with contextlib.AsyncExitStack() as stack:
+            old = await storage.open(order.vm, order.epoch, order.spec, boot=True)
+            stack.push_async_callback(storage.close, old)
+            new = await storage.create_and_open(order.vm, order.epoch, target)
+            stack.push_async_callback(storage.close, new)
+            await storage.run(self._move_files(old.disks, new.disks, target))
+        await storage.write_configuration(order.vm, target)
+
+    async def _move_files(
+        self, old: Sequence[VirtualDisk], new: Sequence[VirtualDisk], target: VmSpec
+    ) -> None:
+        for disk, destination in zip(old, new, strict=True):
+            # An interrupted move may have left data in the destination.
+            await self._copy(disk, destination, skip_zeros=False)
+        if self.order.spec.saved is not None:
+            await self._copy_state(self._location(self.order.spec), self._location(target))
+
     # ---- export
 
     async def run_export(self) -> None:
@@ -88,26 +127,22 @@ class CopyJob:
             raise Refused(f"{export_folder.root / order.vm} already exists: choose another folder.")
         opened = await self._storage.open(order.vm, order.epoch, order.spec, boot=True)
         try:
-            cluster_folder = self._storage.folder_for(order.vm, order.spec)
-            await self._storage.run_for(
-                order.spec, self._export_files(cluster_folder, export_folder, opened.disks)
-            )
+            await self._storage.run_for(order.spec, self._export_files(export_folder, opened.disks))
         except BaseException:
             await export_folder.remove_folder(NO_VOLUME, path)
             raise
         finally:
             await self._storage.close(opened)
 
-    async def _export_files(
-        self, cluster_folder: VhdFolder, export_folder: LocalFolder, disks: Sequence[VirtualDisk]
-    ) -> None:
+    async def _export_files(self, export_folder: LocalFolder, disks: Sequence[VirtualDisk]) -> None:
         vm, spec = self.order.vm, self.order.spec
+        exported = Location(export_folder, NO_VOLUME, vm)
         for number, disk in enumerate(disks, start=1):
             path = export_disk_path(vm, number)
             await export_folder.make_vhd(NO_VOLUME, path, disk.size_bytes)
-            await self._copy_to(disk, export_folder, path)
+            await self._copy_to(disk, exported, path)
         if spec.saved is not None:
-            await self._copy_state(cluster_folder, export_folder)
+            await self._copy_state(self._location(spec), exported)
         await export_folder.write_text(
             NO_VOLUME, configuration_path(vm), format_export_configuration(vm, spec)
         )
@@ -123,11 +158,8 @@ class CopyJob:
         if spec.volumes:
             opened = await self._storage.create_and_open(order.vm, order.epoch, spec)
         try:
-            cluster_folder = self._storage.folder_for(order.vm, spec)
             disks = () if opened is None else opened.disks
-            await self._storage.run_for(
-                spec, self._import_files(cluster_folder, export_folder, disks)
-            )
+            await self._storage.run_for(spec, self._import_files(export_folder, disks))
         finally:
             if opened is not None:
                 await self._storage.close(opened)
@@ -142,9 +174,7 @@ class CopyJob:
         if self.order.spec.saved is not None:
             parse_metadata(await export_folder.read_text(NO_VOLUME, metadata_path(vm)), vm)
 
-    async def _import_files(
-        self, cluster_folder: VhdFolder, export_folder: LocalFolder, disks: Sequence[VirtualDisk]
-    ) -> None:
+    async def _import_files(self, export_folder: LocalFolder, disks: Sequence[VirtualDisk]) -> None:
         for number, disk in enumerate(disks, start=1):
             path = export_disk_path(self.order.vm, number)
             exported_vhd = await export_folder.open_vhd(NO_VOLUME, path, self.order.vm, Epoch(0))
@@ -153,36 +183,44 @@ class CopyJob:
             finally:
                 await exported_vhd.close()
         if self.order.spec.saved is not None:
-            await self._copy_state(export_folder, cluster_folder)
+            exported = Location(export_folder, NO_VOLUME, self.order.vm)
+            await self._copy_state(exported, self._location(self.order.spec))
 
-    # ---- both directions
+    # ---- all directions
 
-    async def _copy_state(self, source: VhdFolder, target: VhdFolder) -> None:
+    def _location(self, spec: VmSpec) -> Location:
+        vm = self.order.vm
+        return Location(self._storage.folder_for(vm, spec), spec.home, spec.folder_of(vm))
+
+    async def _copy_state(self, source: Location, target: Location) -> None:
         """Copy the saved memory, then the metadata that marks it complete."""
-        vm, epoch, home = self.order.vm, self.order.epoch, self.order.spec.home
-        metadata = await source.read_text(home, metadata_path(vm))
+        metadata = await source.files.read_text(source.volume, metadata_path(source.name))
         if metadata is None:
-            raise Refused(f"The saved state of {vm} is missing or incomplete.")
-        await target.remove_folder(home, state_folder(vm))
-        memory = await source.open_vhd(home, memory_path(vm), vm, epoch)
+            raise Refused(f"The saved state of {self.order.vm} is missing or incomplete.")
+        await target.files.remove_folder(target.volume, state_folder(target.name))
+        memory = await source.files.open_vhd(
+            source.volume, memory_path(source.name), source.name, self.order.epoch
+        )
         try:
-            await target.make_vhd(home, memory_path(vm), memory.size_bytes)
-            await self._copy_to(memory, target, memory_path(vm))
+            await target.files.make_vhd(target.volume, memory_path(target.name), memory.size_bytes)
+            await self._copy_to(memory, target, memory_path(target.name))
         finally:
             await memory.close()
-        await target.write_text(home, metadata_path(vm), metadata)
+        await target.files.write_text(target.volume, metadata_path(target.name), metadata)
 
-    async def _copy_to(self, disk: VirtualDisk, target: VhdFolder, path: str) -> None:
-        destination = await target.open_vhd(
-            self.order.spec.home, path, self.order.vm, self.order.epoch
+    async def _copy_to(self, disk: VirtualDisk, target: Location, path: str) -> None:
+        destination = await target.files.open_vhd(
+            target.volume, path, target.name, self.order.epoch
         )
         try:
             await self._copy(disk, destination)
         finally:
             await destination.close()
 
-    async def _copy(self, disk: VirtualDisk, destination: VirtualDisk) -> None:
-        """Copy a disk to a new file, skipping chunks that are all zero."""
+    async def _copy(
+        self, disk: VirtualDisk, destination: VirtualDisk, skip_zeros: bool = True
+    ) -> None:
+        """Copy a disk. `skip_zeros` is for a new file, which reads as zeros already."""
         if disk.size_bytes != destination.size_bytes:
             raise Refused(
                 f"Disk size mismatch: found {disk.size_bytes} bytes, expected "
@@ -194,7 +232,7 @@ class CopyJob:
                 raise Refused("The copy was cancelled.")
             part = content[: min(CHUNK_BYTES, disk.size_bytes - start)]
             await disk.read_into(start, part)
-            if np.frombuffer(part, np.uint8).any():
+            if not skip_zeros or np.frombuffer(part, np.uint8).any():
                 await destination.write(start, [part])
             self._on_copied(len(part))
         await destination.flush()

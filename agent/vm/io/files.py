@@ -4,25 +4,30 @@ A migration opens the disks on the target during the storage handover (S10). If 
 stays on the source.
 
 On a shared volume a VM has the folder `/NAME` with `NAME.json` and its disks. The configuration is
-written last, so a folder without one is an incompletely created VM. Each node also keeps the
-configurations of its open VMs in its state folder; these back the group's "Virtual Machine
-Configuration" resource.
+written last, so a folder without one is an incompletely created VM. A renamed VM keeps its
+folder (`VmSpec.folder`). Each node also keeps the configurations of its open VMs in its state
+folder; these back the group's "Virtual Machine Configuration" resource.
 """
 
 import contextlib
 import os
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from agent.storage.vdisk.io.interface import DiskThread, VhdFolder, VirtualDisk
-from agent.vm.configuration import configuration_path, format_configuration, is_provisioned
+from agent.vm.configuration import (
+    configuration_path,
+    disks_to_create,
+    format_configuration,
+    is_provisioned,
+)
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
 from agent.vm.saved_state import state_folder
 from protocol.errors import Refused
-from protocol.names import Epoch, VmName, VmSpec
+from protocol.names import Epoch, VmDisk, VmName, VmSpec
 from protocol.workload import check_workload_disks
 
 
@@ -56,7 +61,7 @@ class VmStorage:
     async def open(self, vm: VmName, epoch: Epoch, spec: VmSpec, *, boot: bool) -> OpenDisks:
         """Open all disks at `epoch`, or none. Raises ClusterError or OSError.
 
-        With `boot`, the files of a new VM are created first.
+        With `boot`, the files of a new VM and of newly added disks are created first.
         """
         if problem := check_workload_disks(
             spec.workload, tuple(disk.size_bytes for disk in spec.disks)
@@ -77,9 +82,10 @@ class VmStorage:
         if boot:
             await self._provision(volumes, vm, spec)
         opened: list[VirtualDisk] = []
+        folder = spec.folder_of(vm)
         try:
             for disk in spec.disks:
-                opened.append(await volumes.open_vhd(disk.volume, disk.path, vm, epoch))
+                opened.append(await volumes.open_vhd(disk.volume, disk.path, folder, epoch))
                 if opened[-1].size_bytes != disk.size_bytes:
                     raise Refused(
                         f"{disk.path} on {disk.volume} has {opened[-1].size_bytes} bytes, but "
@@ -91,11 +97,13 @@ class VmStorage:
         return OpenDisks(epoch, tuple(opened))
 
     async def _provision(self, volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
-        """Create the files on first boot only. A disk that disappears later is not recreated."""
-        if await _is_provisioned(volumes, vm, spec):
-            return
-        await _create_disks(volumes, spec)
-        if spec.home:
+        """Create the disks that the configuration does not list, then bring it up to date.
+
+        A listed disk that has disappeared is not recreated.
+        """
+        text = await _read_configuration(volumes, vm, spec)
+        await _create_disks(volumes, disks_to_create(text, spec))
+        if spec.home and text != format_configuration(spec.folder_of(vm), spec):
             await _write_configuration(volumes, vm, spec)
 
     async def create_and_open(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> OpenDisks:
@@ -107,8 +115,8 @@ class VmStorage:
     async def _create_and_open(
         self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec
     ) -> OpenDisks:
-        await _is_provisioned(volumes, vm, spec)
-        await _create_disks(volumes, spec)
+        await _read_configuration(volumes, vm, spec)
+        await _create_disks(volumes, spec.disks)
         return await self._open(volumes, vm, epoch, spec, boot=False)
 
     async def write_configuration(self, vm: VmName, spec: VmSpec) -> None:
@@ -120,7 +128,7 @@ class VmStorage:
         """Remove the files of a deleted VM."""
         if self.thread is not None and self._volumes is not None:
             for volume in spec.volumes:
-                await self.thread.run(self._volumes.remove_folder(volume, f"/{vm}"))
+                await self.thread.run(self._volumes.remove_folder(volume, f"/{spec.folder_of(vm)}"))
 
     async def close(self, opened: OpenDisks) -> None:
         if opened.disks:
@@ -148,7 +156,7 @@ class VmStorage:
     async def delete_saved_state(self, vm: VmName, spec: VmSpec) -> None:
         """Delete a saved state that has been restored or discarded."""
         folder = self.folder_for(vm, spec)
-        await self.run_for(spec, folder.remove_folder(spec.home, state_folder(vm)))
+        await self.run_for(spec, folder.remove_folder(spec.home, state_folder(spec.folder_of(vm))))
 
     def folder_for(self, vm: VmName, spec: VmSpec) -> VhdFolder:
         """Return the VM's storage: the shared volumes, or a local folder if it has no home
@@ -188,16 +196,19 @@ class VmStorage:
         return self._folder / f"{vm}.json"
 
 
-async def _is_provisioned(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> bool:
-    """Return whether the VM's files exist. Raises `Refused` if its folder is another VM's."""
-    text = await volumes.read_text(spec.home, configuration_path(vm)) if spec.home else None
-    return is_provisioned(text, vm, spec)
+async def _read_configuration(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> str | None:
+    """Return the VM's configuration, if it has one. Raises `Refused` if it is another VM's."""
+    folder = spec.folder_of(vm)
+    text = await volumes.read_text(spec.home, configuration_path(folder)) if spec.home else None
+    return text if is_provisioned(text, folder, spec) else None
 
 
-async def _create_disks(volumes: VhdFolder, spec: VmSpec) -> None:
-    for disk in spec.disks:
+async def _create_disks(volumes: VhdFolder, disks: Iterable[VmDisk]) -> None:
+    for disk in disks:
         await volumes.make_vhd(disk.volume, disk.path, disk.size_bytes)
 
 
 async def _write_configuration(volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
-    await volumes.write_text(spec.home, configuration_path(vm), format_configuration(vm, spec))
+    folder = spec.folder_of(vm)
+    text = format_configuration(folder, spec)
+    await volumes.write_text(spec.home, configuration_path(folder), text)

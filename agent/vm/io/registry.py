@@ -270,6 +270,9 @@ class VmManager:
     def mirror(self, order: MirrorStorage) -> None:
         """Start a storage move, which reports its progress, completion or failure as events."""
         vm = self._vms.get(order.vm)
+        if vm is not None and vm.disk is None and not (vm.spec.volumes or vm.is_ending):
+            vm.disk = DiskAttachment(order.vm, vm.spec, self._storage, self._feed)
+            vm.disk.open_without_files(order.epoch)
         if vm is None or vm.disk is None or vm.is_ending:
             self._feed(MirrorFailed(order.vm, order.move, "its disks are not open on this node"))
         else:

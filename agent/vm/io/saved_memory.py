@@ -39,7 +39,8 @@ async def write_memory(folder: VhdFolder, paused: PausedVm) -> None:
 
     Raises ClusterError or OSError on failure or cancellation.
     """
-    vm, epoch, spec, memory = paused.vm, paused.epoch, paused.spec, paused.memory
+    epoch, spec, memory = paused.epoch, paused.spec, paused.memory
+    vm = spec.folder_of(paused.vm)
     await folder.remove_folder(spec.home, state_folder(vm))
     await folder.make_vhd(spec.home, memory_path(vm), memory.memory_bytes)
     disk = await folder.open_vhd(spec.home, memory_path(vm), vm, epoch)
@@ -62,9 +63,10 @@ async def read_memory(folder: VhdFolder, paused: PausedVm) -> None:
     Raises like `write_memory`, and `Refused` if the saved state is damaged.
     """
     vm, epoch, spec, memory = paused.vm, paused.epoch, paused.spec, paused.memory
-    metadata = await folder.read_text(spec.home, metadata_path(vm))
+    stored_as = spec.folder_of(vm)
+    metadata = await folder.read_text(spec.home, metadata_path(stored_as))
     digest = expected_digest(metadata, vm, spec)
-    disk = await folder.open_vhd(spec.home, memory_path(vm), vm, epoch)
+    disk = await folder.open_vhd(spec.home, memory_path(stored_as), stored_as, epoch)
     try:
         if disk.size_bytes != memory.memory_bytes:
             raise Refused(f"The saved state of {vm} has the wrong size: {disk.size_bytes} bytes.")

@@ -1,15 +1,15 @@
 """Execution of client requests on a volume's owner, for both local and remote clients."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from agent.storage.csv.io.framing import allocate_buffer
 from agent.storage.csv.io.mount import Mount
 from agent.storage.csv.owner import NOT_OWNER, VolumeOwner
 from agent.storage.csvfs.extents import Extent
-from agent.storage.csvfs.filesystem import FileInfo
-from agent.storage.csvfs.removal import remove_folder
+from agent.storage.csvfs.filesystem import FileInfo, Filesystem
+from agent.storage.csvfs.removal import remove_file, remove_folder
 from agent.storage.errors import BadRange, BatchFull, DiskError, MediumError, VolumeError
 from protocol import messages
 from protocol.messages import VolumeAnswer, VolumeRequest
@@ -107,24 +107,33 @@ class VolumeService:
             self.writes.discard(write)
             write[1].set()
 
-    async def remove_folder(self, path: str, vm: VmName, vm_epoch: Epoch) -> None:
-        """Remove a deleted VM's folder, including files that are still open.
+    async def remove_folder(
+        self, path: str, vm: VmName, vm_epoch: Epoch, keep: Sequence[str] = ()
+    ) -> None:
+        """Remove a deleted VM's folder, including files that are still open, except those in `keep`.
 
         Their blocks stay in quarantine until the grant is returned or its holder is fenced.
         """
+        await self._remove(lambda fs: remove_folder(fs, path, vm, vm_epoch, keep))
+
+    async def remove_file(self, path: str) -> None:
+        """Remove a virtual disk that no VM has, like `remove_folder`."""
+        await self._remove(lambda fs: remove_file(fs, path))
+
+    async def _remove(self, removal: Callable[[Filesystem], None]) -> None:
         self.in_flight += 1
         try:
-            while not await self._remove_batch(path, vm, vm_epoch):
+            while not await self._remove_batch(removal):
                 pass
         finally:
             self.in_flight -= 1
             if not self.in_flight:
                 self.idle.set()
 
-    async def _remove_batch(self, path: str, vm: VmName, vm_epoch: Epoch) -> bool:
+    async def _remove_batch(self, removal: Callable[[Filesystem], None]) -> bool:
         """Remove as much as fits in one journal record. Return whether removal is complete."""
         try:
-            await self.mount.change(lambda fs: remove_folder(fs, path, vm, vm_epoch))
+            await self.mount.change(removal)
         except BatchFull:
             await self.mount.change(lambda fs: None)
             return False
