@@ -44,7 +44,9 @@ def check_vm_idle(vm: VmRow) -> Declined | None:
 
 
 def check_no_transfer(vm: VmRow) -> Declined | None:
-    """Decline to change a VM during an export or import."""
+    """Decline to change a VM while it is off and its files are being copied."""
+    if vm.move is not None and vm.move.copier and vm.is_moving_storage:
+        return check_no_storage_move(vm)
     if vm.transfer is None or not vm.transfer.is_open:
         return None
     direction = "imported from" if vm.transfer.inwards else "exported to"
@@ -93,3 +95,33 @@ def check_rate(rate_bytes_per_s: int) -> Declined | None:
     except Refused as exc:
         return Declined(422, "bad-rate", str(exc))
     return None
+
+
+def vm_to_change(
+    state: CoreState, name: VmName, subject: str, may_be_saved: bool = False
+) -> VmRow | Declined:
+    """Return the VM if it is off and idle, so that `subject`, such as "its memory", can change."""
+    vm = state.cache.vms.get(name)
+    if vm is None:
+        return unknown_vm(state, name)
+    if not vm.is_off:
+        message = f"VM {vm.name} is not off: stop it before changing {subject}."
+        return Declined(409, "vm-on", message)
+    if vm.spec.saved is not None and not may_be_saved:
+        message = (
+            f"VM {vm.name} is saved and must resume on the same virtual hardware. To change "
+            f"{subject}, start and stop it, or discard its saved state."
+        )
+        return Declined(409, "vm-saved", message)
+    return check_vm_idle(vm) or vm
+
+
+def check_no_migration(state: CoreState, vm: VmRow) -> Declined | None:
+    """Decline while a migration of the VM is queued, running or being cleaned up."""
+    cache = state.cache
+    numbers = [number for number, row in cache.unclosed.items() if row.vm == vm.name]
+    numbers += [number for number, row in cache.queued.items() if row.vm == vm.name]
+    if not numbers:
+        return None
+    message = f"VM {vm.name} is in migration attempt {numbers[0]}: cancel it or wait for it to end."
+    return Declined(409, "vm-busy", message)

@@ -229,8 +229,8 @@ class Workload:
 class VmDisk:
     """A virtual disk of `size_bytes` (as the guest sees it), stored at `path` on `volume`.
 
-    `serial` is nonzero for a disk that was attached later, and differs for each attachment. It tells
-    a new disk, whose file must be created, from an earlier one at the same path.
+    `serial` is nonzero for a disk that was attached later, and differs for each attachment. It
+    tells a new disk, whose file must be created, from an earlier one at the same path.
     """
 
     volume: VolumeName

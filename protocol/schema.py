@@ -7,8 +7,8 @@ A dataclass becomes the list of its fields in order. Messages and members of a u
 are prefixed with their tag (see `wire_tag`). A field added in protocol version n is declared as
 `field(default=..., metadata={"since": n})` and is omitted from frames of older versions.
 
-A last field declared with `metadata={"optional": True}` needs no new version. It is omitted while it
-has its default, so an older peer rejects only the messages that it could not carry out.
+A last field declared with `metadata={"optional": True}` needs no new version. It is omitted while
+it has its default, so an older peer rejects only the messages that it could not carry out.
 """
 
 import dataclasses
@@ -298,8 +298,6 @@ class Schema:
             try:
                 return kind(**values)
             except ValueError as exc:  # validation in __post_init__
-                raise BadFrame(f"{kind.__name__}: {exc}") from None
-
                 raise BadFrame(f"{kind.__name__}: {exc}") from None
 
         optional = [field for field in dataclasses.fields(kind) if field.metadata.get("optional")]

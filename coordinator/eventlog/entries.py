@@ -285,6 +285,27 @@ def group_deleted(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(9031, "info", f"Group {vm} was deleted.", node, vm)
 
 
+def vm_created(vm: VmName, node: NodeName) -> LogEntry:
+    return LogEntry(9110, "info", f"VM {vm} was created on node {node}, without a role.", node, vm)
+
+
+def vm_deleted(vm: VmName, node: NodeName) -> LogEntry:
+    return LogEntry(9111, "info", f"VM {vm}, which had no role, was deleted.", node, vm)
+
+
+def role_removed(vm: VmName, node: NodeName) -> LogEntry:
+    text = f"Group {vm} was deleted. Its VM stays on node {node} and is no longer highly available."
+    return LogEntry(9031, "info", text, node, vm)
+
+
+def vm_renamed(old: VmName, vm: VmName, node: NodeName) -> LogEntry:
+    return LogEntry(9112, "info", f"VM {old} was renamed to {vm}.", node, vm)
+
+
+def vhd_changed(path: str, change: str, vm: VmName | None = None) -> LogEntry:
+    return LogEntry(9113, "info", f"Virtual disk {path} was {change}.", vm=vm)
+
+
 def group_coming_online(vm: VmName, node: NodeName, epoch: Epoch, detail: str = "") -> LogEntry:
     """`detail` holds further sentences, such as why this node was chosen."""
     text = f"Group {vm} is coming online on node {node}. {detail}".rstrip()
@@ -706,17 +727,21 @@ def _reason(given: str, default: str) -> str:
     return given.rstrip(".") or default
 
 
+def _place(volumes: tuple[VolumeName, ...], node: NodeName) -> str:
+    return ", ".join(volumes) or f"node {node}"
+
+
 def storage_moving(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
 ) -> LogEntry:
-    text = f"The files of VM {vm} are being moved from {', '.join(before)} to {volume}."
+    text = f"The files of VM {vm} are being moved from {_place(before, node)} to {volume}."
     return LogEntry(9080, "info", text, node, vm)
 
 
 def storage_moved(
     vm: VmName, node: NodeName, before: tuple[VolumeName, ...], volume: VolumeName
 ) -> LogEntry:
-    text = f"The files of VM {vm} were moved from {', '.join(before)} to {volume}."
+    text = f"The files of VM {vm} were moved from {_place(before, node)} to {volume}."
     return LogEntry(9081, "info", text, node, vm)
 
 

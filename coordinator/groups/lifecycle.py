@@ -18,15 +18,17 @@ from coordinator.groups.placement import free_bytes
 from coordinator.groups.restarting import reset_failures
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import CreateVm, Declined
-from coordinator.storage.vm import delete_cleanup, files, namesakes, requirements
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import delete_cleanup, files, namesakes, requirements, vhds
+from coordinator.storage.vm.moves import moved_spec
 from coordinator.storage.volumes.placement import assign_volume
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
-from coordinator.store.tombstones import DeletedRow, deleted_key
+from coordinator.store.tombstones import deleted_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.names import VmName
+from protocol.names import NodeName, VmDisk, VmName, VmSpec
 
 
 def no_cluster() -> Declined:
@@ -40,7 +42,11 @@ def clear_persistent_state(group: GroupRow) -> GroupRow:
     return replace(group, settings=kept)
 
 
-def _group_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
+def _tombstone_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
+    return (deleted_key(vm),) if vm in state.cache.deleted else ()
+
+
+def group_keys(state: CoreState, vm: VmName) -> tuple[str, ...]:
     return (group_key(vm),) if vm in state.cache.groups else ()
 
 
@@ -51,9 +57,37 @@ def _check_tombstones(state: CoreState, vm: VmName) -> Declined | None:
     return None
 
 
+def _in_own_folder(state: CoreState, vm: VmName, spec: VmSpec) -> VmSpec:
+    """Return `spec` with a free folder, and a free path for each disk that has none."""
+    folder = namesakes.choose_folder(state, vm)
+    paths = files.default_paths(state, folder)
+    disks = tuple(disk if disk.path else replace(disk, path=next(paths)) for disk in spec.disks)
+    return replace(spec, disks=disks, folder="" if folder == vm else folder)
+
+
+def _attachments(state: CoreState, body: CreateVm) -> dict[str, VmDisk] | Declined:
+    """Return the detached disks that the new VM takes, by the keys of their rows."""
+    disks = {}
+    for path in body.attach:
+        found = vhds.find_detached(state, path)
+        if isinstance(found, Declined):
+            return found
+        row, vhd = found
+        if not queries.is_csv(row):
+            return queries.unknown_volume(state, row.volume)
+        disks[vhd.key] = vhds.as_attached(state, row, vhd.path, vhd.size_bytes)
+    return disks
+
+
+def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> VmRow:
+    # Nodes and volumes reject epochs they have seen, including those of an earlier VM.
+    epoch = max(namesakes.highest_epoch(state, name) for name in {body.vm, spec.folder_of(body.vm)})
+    return VmRow(body.vm, spec, node, epoch=epoch, clustered=body.clustered, notes=body.notes)
+
+
 @dataclass(frozen=True, slots=True)
 class Create(RequestPlan):
-    """Create a VM with its group and two resources, and optionally start it."""
+    """Create a VM, by default with a group and two resources, and optionally start it."""
 
     request: RequestId
     body: CreateVm
@@ -62,39 +96,55 @@ class Create(RequestPlan):
         body = self.body
         if core_state.cache.cluster is None:
             return no_cluster()
-        if refusal := vm_checks.check_vm_name(body.vm):
+        refusal = vm_checks.check_vm_name(body.vm) or vm_checks.check_name_free(core_state, body.vm)
+        if refusal is not None:
             return refusal
-        if refusal := vm_checks.check_name_free(core_state, body.vm):
+        attached = _attachments(core_state, body)
+        if isinstance(attached, Declined):
+            return attached
+        whole = replace(body.spec, disks=(*attached.values(), *body.spec.disks))
+        if refusal := vm_checks.check_spec(core_state, whole) or files.check_location(body):
             return refusal
-        if refusal := vm_checks.check_spec(core_state, body.spec) or files.check_location(body):
-            return refusal
-        spec = with_address(core_state, body.spec)
+        spec = with_address(core_state, _in_own_folder(core_state, body.vm, body.spec))
         if isinstance(spec, Declined):
             return spec
         body = replace(body, spec=spec)
-        if body.disk:
-            return self._on_disk(core_state, body)
-        spec = body.spec if body.local else assign_volume(core_state, body.spec)
-        if isinstance(spec, Declined):
-            return spec
-        body = replace(body, spec=spec)
-        node = vm_checks.node_for_new_vm(core_state, body)
-        if isinstance(node, Declined):
-            return node
-        previous = core_state.cache.deleted.get(body.vm)
         if refusal := _check_tombstones(core_state, body.vm):
             return refusal
-        # Nodes reject epochs they have seen, including those of a deleted VM with the same name.
-        epoch = namesakes.highest_epoch(core_state, body.vm)
-        row = VmRow(body.vm, body.spec, owner=node, epoch=epoch)
-        log_entries = [entries.group_created(body.vm, node)]
+        if body.disk:
+            return self._on_disk(core_state, body)
+        return self._on_volumes(core_state, body, attached)
+
+    def _on_volumes(
+        self, state: CoreState, body: CreateVm, attached: dict[str, VmDisk]
+    ) -> WriteSet | Declined:
+        """Create the VM on shared volumes, or locally. Attached disks come before new ones."""
+        spec: VmSpec | Declined
+        if attached and not body.spec.home:
+            spec = moved_spec(body.spec, next(iter(attached.values())).volume)
+        else:
+            spec = body.spec if body.local else assign_volume(state, body.spec)
+        if isinstance(spec, Declined):
+            return spec
+        if refusal := files.check_volumes(state, body.vm, spec, body.start):
+            return refusal
+        spec = replace(spec, disks=(*attached.values(), *spec.disks))
+        if body.start and attached and (refusal := files.check_start(state, spec)):
+            return refusal
+        node = vm_checks.node_for_new_vm(state, replace(body, spec=spec))
+        if isinstance(node, Declined):
+            return node
+        row = _new_row(state, body, spec, node)
+        log_entries = [
+            (entries.group_created if row.clustered else entries.vm_created)(body.vm, node)
+        ]
         if body.start:
-            row = assign_owner(core_state, row, node)
+            row = assign_owner(state, row, node)
             log_entries.append(entries.group_coming_online(body.vm, node, row.epoch))
         return WriteSet(
-            read_set=(VIEW, node_key(node), *requirements.keys_for(core_state, row.spec)),
+            read_set=(VIEW, node_key(node), *requirements.keys_for(state, row.spec)),
             puts=((vm_key(body.vm), row.data()),),
-            deletes=() if previous is None else (deleted_key(body.vm),),
+            deletes=(*_tombstone_keys(state, body.vm), *attached),
             log_entries=tuple(log_entries),
         )
 
@@ -106,12 +156,8 @@ class Create(RequestPlan):
         node = create_on_disk.choose_node(state, body, disk)
         if isinstance(node, Declined):
             return node
-        previous = state.cache.deleted.get(body.vm)
-        if refusal := _check_tombstones(state, body.vm):
-            return refusal
-        epoch = namesakes.highest_epoch(state, body.vm)
         spec = create_on_disk.spec_on_disk(body.spec, disk)
-        row = VmRow(body.vm, spec, owner=node, epoch=epoch, on=body.start)
+        row = replace(_new_row(state, body, spec, node), on=body.start)
         taken = create_on_disk.assign_to_group(state, disk, node)
         group = replace(state.cache.group(body.vm), move_to=node if body.start else None)
         log_entries = (
@@ -125,23 +171,27 @@ class Create(RequestPlan):
                 (disk_key(disk.id), taken.data()),
                 *group_puts(state, group),
             ),
-            deletes=() if previous is None else (deleted_key(body.vm),),
+            deletes=_tombstone_keys(state, body.vm),
             log_entries=log_entries,
         )
 
 
 @dataclass(frozen=True, slots=True)
 class Remove(RequestPlan):
-    """Delete a VM that is off, and its group. Its files are removed afterwards."""
+    """Delete a VM that is off, and its group. Its files are removed afterwards.
+
+    With `keep_disks`, its virtual disks are detached first.
+    """
 
     request: RequestId
     vm: VmName
+    keep_disks: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         vm = core_state.cache.vms.get(self.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.vm)
-        if (vm.on and not vm.failed) or vm.live:
+        if not vm.is_off:
             message = f"VM {vm.name} is not off: stop it and wait until it is Offline."
             return Declined(409, "vm-on", message)
         if refusal := preconditions.check_vm_idle(vm):
@@ -149,13 +199,15 @@ class Remove(RequestPlan):
         if vm.spec.saved is not None and vm.spec.saved.node:
             message = f"Node {vm.owner} has the saved state of VM {vm.name}: discard it first."
             return Declined(409, "vm-saved", message)
-        log_entry = entries.group_deleted(vm.name, vm.owner)
-        epoch = namesakes.highest_epoch(core_state, vm.name)
-        tombstone = DeletedRow(vm.name, epoch, delete_cleanup.disks_of(core_state, vm.spec))
+        puts = []
+        if self.keep_disks:
+            puts = [put for disk in vm.spec.disks for put in vhds.detach_puts(core_state, vm, disk)]
+            vm = replace(vm, spec=replace(vm.spec, disks=()))
+        make_entry = entries.group_deleted if vm.clustered else entries.vm_deleted
         return WriteSet(
-            puts=((deleted_key(vm.name), tombstone.data()),),
-            deletes=(vm_key(vm.name), *_group_keys(core_state, vm.name)),
-            log_entries=(log_entry,),
+            puts=(*puts, *delete_cleanup.removal_puts(core_state, vm)),
+            deletes=(vm_key(vm.name), *group_keys(core_state, vm.name)),
+            log_entries=(make_entry(vm.name, vm.owner),),
         )
 
 
@@ -237,37 +289,3 @@ class TurnOff(RequestPlan):
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
             log_entries=(log_entry,),
         )
-
-
-@dataclass(frozen=True, slots=True)
-class SetProcessorCompatibility(RequestPlan):
-    """Set processor compatibility mode, which takes effect at the next start."""
-
-    request: RequestId
-    vm: VmName
-    compatible: bool
-
-    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.vm)
-        if vm is None:
-            return preconditions.unknown_vm(core_state, self.vm)
-        if (vm.on and not vm.failed) or vm.live:
-            message = (
-                f"VM {vm.name} is not off: stop it before changing its processor compatibility."
-            )
-            return Declined(409, "vm-on", message)
-        if vm.spec.saved is not None:
-            message = (
-                f"VM {vm.name} is saved and must resume with the same processor features: start "
-                "and stop it, or discard its saved state."
-            )
-            return Declined(409, "vm-saved", message)
-        if refusal := preconditions.check_no_transfer(vm):
-            return refusal
-        row = replace(vm, spec=replace(vm.spec, compatible=self.compatible))
-        change = f"compatible = {'on' if self.compatible else 'off'}"
-        log_entry = entries.group_configured(vm.name, f"VM {vm.name}", change)
-        return WriteSet(puts=((vm_key(vm.name), row.data()),), log_entries=(log_entry,))
-
-    def answer(self, state: CoreState) -> dict[str, object]:
-        return {"vm": self.vm}

@@ -3,6 +3,7 @@
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.transfers import EndTransfer
 from coordinator.storage.disks.node_sync import ResendLimiter
+from coordinator.storage.vm.move_reconciler import on_copy_report
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
 from protocol.messages import CancelTransfer, TransferFiles, TransferProgress, TransferReport
@@ -34,6 +35,8 @@ class TransferReconciler:
             self._context.send(agent, command)
 
     def on_report(self, agent: Agent, report: TransferReport) -> None:
+        if on_copy_report(self._context, agent, report):
+            return
         vm = self._context.state.cache.vms.get(report.vm)
         transfer = None if vm is None else vm.transfer
         is_known = transfer is not None and transfer.is_open and transfer.number == report.transfer

@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from coordinator import preconditions
-from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create
@@ -16,30 +15,11 @@ from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import delete_cleanup, requirements
 from coordinator.store.group_rows import group_key
 from coordinator.store.rows import VmRow, vm_key
-from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.store.transfer_rows import Transfer
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
-
-
-def _choose_copier(state: CoreState, vm: VmRow) -> Agent | Declined:
-    """Choose the node that copies: the owner if possible, else any that can reach the files."""
-    only = requirements.pinned_node(state, vm)
-    for node in (vm.owner, *sorted(state.cache.nodes)):
-        agent = state.agents.by_node(node)
-        if agent is None or not agent.welcomed or only not in (None, node):
-            continue
-        if not vm.spec.volumes or requirements.has_access(state, node, vm.spec):
-            return agent
-    message = f"No connected node can reach the files of VM {vm.name}: wait until one can."
-    return Declined(409, "volume-not-reached", message)
-
-
-def _next_transfer_number(state: CoreState) -> int:
-    """Return a transfer number that is unique across all VMs: the id of the next event."""
-    return state.cache.counter.events + 1
 
 
 def _answer(state: CoreState, vm: VmName) -> dict[str, Any]:
@@ -59,16 +39,16 @@ class Export(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.vm)
-        if vm.live or (vm.on and not vm.failed):
+        if not vm.is_off:
             message = f"VM {vm.name} is not off: save it or stop it, then export it."
             return Declined(409, "vm-on", message)
         if refusal := preconditions.check_vm_idle(vm):
             return refusal
-        agent = _choose_copier(core_state, vm)
+        agent = requirements.choose_copier(core_state, vm)
         if isinstance(agent, Declined):
             return agent
         fields = (
-            _next_transfer_number(core_state),
+            requirements.next_transfer_number(core_state),
             self.folder,
             False,
             agent.node,
@@ -94,17 +74,20 @@ class Import(RequestPlan):
     saved: Epoch | None = None
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if self.body.attach:
+            message = "An import brings its own virtual disks: attach others afterwards."
+            return Declined(422, "bad-path", message)
         write_set = Create(self.request, replace(self.body, start=False)).prepare(core_state)
         if isinstance(write_set, Declined):
             return write_set
         key = vm_key(self.body.vm)
         created = VmRow.read(dict(write_set.puts)[key])
         row = self._with_saved_state(created)
-        agent = _choose_copier(core_state, row)
+        agent = requirements.choose_copier(core_state, row)
         if isinstance(agent, Declined):
             return agent
         fields = (
-            _next_transfer_number(core_state),
+            requirements.next_transfer_number(core_state),
             self.folder,
             True,
             agent.node,
@@ -157,8 +140,7 @@ class EndTransfer(RequestPlan):
             vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
         )
         if transfer.inwards and self.reason:
-            tombstone = DeletedRow(vm.name, vm.epoch, delete_cleanup.disks_of(core_state, vm.spec))
-            puts = ((deleted_key(vm.name), tombstone.data()),)
+            puts = tuple(delete_cleanup.removal_puts(core_state, vm))
             group = (group_key(vm.name),) if vm.name in core_state.cache.groups else ()
             return WriteSet(puts=puts, deletes=(vm_key(vm.name), *group), log_entries=(log_entry,))
         puts = ((vm_key(vm.name), replace(vm, transfer=ended).data()),)

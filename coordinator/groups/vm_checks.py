@@ -26,16 +26,17 @@ def check_vm_name(vm: VmName) -> Declined | None:
     return None
 
 
-def check_name_free(state: CoreState, vm: VmName) -> Declined | None:
+def check_name_free(state: CoreState, vm: VmName, other_than: str = "") -> Declined | None:
     """Decline a name that a VM has in any spelling, or that would give two resources one name."""
-    if taken := spellings(vm, state.cache.vms):
+    names = [name for name in state.cache.vms if name != other_than]
+    if taken := spellings(vm, names):
         name, note = (vm, "") if vm in taken else (taken[0], " (names ignore case)")
         message = f"VM {name!r} already exists{note}: choose another name."
         return Declined(409, "vm-exists", message)
     # "Virtual Machine Configuration x" is a resource of both "x" and "Configuration x".
     first, _, rest = vm.partition(" ")
     rivals = [f"Configuration {vm}", *([rest] if same_name(first, "Configuration") else [])]
-    if taken := [name for rival in rivals for name in spellings(rival, state.cache.vms)]:
+    if taken := [name for rival in rivals for name in spellings(rival, names)]:
         message = (
             f"A resource of VM {vm!r} would have the same name as one of VM {taken[0]!r}: choose "
             "another name."
@@ -81,8 +82,6 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
 def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
-    if refusal := files.check_volumes(state, body.vm, body.spec, body.start):
-        return refusal
     if body.node is None:
         excluded = files.nodes_without_access(state, body.spec) | switches.nodes_without_switch(
             state, body.spec

@@ -29,6 +29,7 @@ from coordinator.store.rows import (
 from coordinator.store.serialization import Data
 from coordinator.store.tombstones import ClusterTombstone, DeletedRow, EvictedRow
 from coordinator.store.validation_row import VALIDATIONS, ValidationRow
+from coordinator.store.vhd_rows import DetachedVhdRow
 from protocol.disks import DiskId
 from protocol.names import AttemptId, ClusterId, NetworkName, NodeName, Timing, VmName
 
@@ -39,7 +40,7 @@ PREFIXES = (
     *(CLUSTER, VIEW, COUNTER, "node/", "vm/", "deleted/", "attempt/"),
     *("evicted/", "gone-cluster/"),
     *("network/", MIGRATION_NETWORKS, "group/"),
-    *("disk/", "gone-disk/", "left/"),
+    *("disk/", "gone-disk/", "left/", "vhd/"),
     "queued/",
     VALIDATIONS,
 )
@@ -68,6 +69,7 @@ class StoreCache:
         self.disks: dict[DiskId, DiskRow] = {}
         self.gone_disks: dict[DiskId, DiskTombstone] = {}
         self.orphaned_files: dict[str, OrphanedFilesRow] = {}
+        self.detached_vhds: dict[str, DetachedVhdRow] = {}
         self.importing: ImportRow | None = None
         """Set during a database restore, when the rows are a mix of old and restored ones."""
 
@@ -142,6 +144,8 @@ class StoreCache:
                 _set_row(self.gone_disks, DiskId(name), value, DiskTombstone.read)
             case "left":
                 _set_row(self.orphaned_files, name, value, OrphanedFilesRow.read)
+            case "vhd":
+                _set_row(self.detached_vhds, name, value, DetachedVhdRow.read)
             case "migration-networks":
                 self.migration = None if value is None else MigrationNetworksRow.read(value)
             case "cluster-import":

@@ -75,6 +75,7 @@ def export_rows(cache: StoreCache) -> Rows:
         disk_tombstone_key(tombstone.id): tombstone.data()
         for tombstone in cache.gone_disks.values()
     }
+    rows |= {vhd.key: vhd.data() for vhd in cache.detached_vhds.values()}
     rows |= {queued_key(queued.id): queued.data() for queued in cache.queued.values()}
     closed = sorted(cache.attempts.keys() - cache.unclosed.keys(), reverse=True)[:CLOSED_MAX]
     rows |= {attempt_key(number): cache.record(number) for number in closed}

@@ -1,11 +1,20 @@
-"""Rows for storage migrations and for the files that they leave behind."""
+"""Rows for storage migrations and for files that are waiting to be deleted."""
 
 from dataclasses import dataclass
 from typing import Any
 
 from coordinator.store.serialization import Data, read_spec, spec_data
 from protocol.disks import DiskId
-from protocol.names import Decision, Epoch, Incarnation, Outcome, VmName, VmSpec, VolumeName
+from protocol.names import (
+    Decision,
+    Epoch,
+    Incarnation,
+    NodeName,
+    Outcome,
+    VmName,
+    VmSpec,
+    VolumeName,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,6 +24,8 @@ class StorageMove:
     Exactly one compare-and-swap moves `decision` from open; the same transaction gives the VM its
     new `spec` or keeps the old one. `ended_at` is set once the node has applied the decision or no
     longer has the VM.
+
+    The files of a VM that is off are copied by the node `copier`, as its transfer `transfer`.
     """
 
     number: int
@@ -28,6 +39,8 @@ class StorageMove:
     reason: str = ""
     decided_at: float | None = None
     ended_at: float | None = None
+    copier: NodeName | None = None
+    transfer: int = 0
 
     @property
     def is_open(self) -> bool:
@@ -50,6 +63,7 @@ class StorageMove:
             "reason": self.reason,
             "decided_at": self.decided_at,
             "ended_at": self.ended_at,
+            **({"copier": self.copier, "transfer": self.transfer} if self.copier else {}),
         }
 
     @staticmethod
@@ -67,12 +81,14 @@ class StorageMove:
             reason=data["reason"],
             decided_at=data["decided_at"],
             ended_at=data["ended_at"],
+            copier=data.get("copier"),
+            transfer=data.get("transfer", 0),
         )
 
 
 @dataclass(frozen=True, slots=True)
 class OrphanedFilesRow:
-    """Orphaned files of a storage migration. Those of epochs up to `epoch` must be deleted.
+    """Files to delete: the folder `vm`, as of epochs up to `epoch`, or else the one file `path`.
 
     `gone_at` is when they were deleted. The row is kept for a while afterwards, so that a delayed
     delete command cannot remove new files in the same place.
@@ -82,13 +98,27 @@ class OrphanedFilesRow:
     vm: VmName
     epoch: Epoch
     gone_at: float | None = None
+    path: str = ""
+
+    @property
+    def subject(self) -> VmName:
+        """The folder or file to delete."""
+        return VmName(self.path or self.vm)
 
     def data(self) -> dict[str, Any]:
-        return {"disk": self.disk, "vm": self.vm, "epoch": self.epoch, "gone_at": self.gone_at}
+        return {
+            "disk": self.disk,
+            "vm": self.vm,
+            "epoch": self.epoch,
+            "gone_at": self.gone_at,
+            **({"path": self.path} if self.path else {}),
+        }
 
     @staticmethod
     def read(data: Data) -> "OrphanedFilesRow":
-        return OrphanedFilesRow(data["disk"], data["vm"], data["epoch"], data["gone_at"])
+        return OrphanedFilesRow(
+            data["disk"], data["vm"], data["epoch"], data["gone_at"], data.get("path", "")
+        )
 
 
 def orphaned_files_key(disk: DiskId, vm: VmName) -> str:

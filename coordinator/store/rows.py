@@ -270,12 +270,28 @@ class VmRow:
     transfer: Transfer | None = None
     """The latest export or import."""
 
+    clustered: bool = True
+    """Whether it is a cluster group. If not, it runs only on `owner`."""
+
+    notes: str = ""
+    processor_count: int = 1
+
     identity: str = ""
     """What its GUIDs are derived from, so that they survive a rename. If empty, its name."""
 
     @property
     def identity_key(self) -> str:
         return self.identity or self.name
+
+    @property
+    def folder(self) -> VmName:
+        """The name of its folder, which it keeps for life and shares with no other VM."""
+        return self.spec.folder_of(self.name)
+
+    @property
+    def is_off(self) -> bool:
+        """Whether it neither runs nor is about to. It may have a saved state."""
+        return not self.live and (not self.on or bool(self.failed))
 
     @property
     def is_moving_storage(self) -> bool:
@@ -296,6 +312,9 @@ class VmRow:
             "move": None if self.move is None else self.move.data(),
             "saves": self.saves,
             "transfer": None if self.transfer is None else self.transfer.data(),
+            **({} if self.clustered else {"clustered": False}),
+            **({"notes": self.notes} if self.notes else {}),
+            **({"processor_count": self.processor_count} if self.processor_count != 1 else {}),
             **({"identity": self.identity} if self.identity else {}),
         }
 
@@ -316,6 +335,9 @@ class VmRow:
             move=None if move is None else StorageMove.read(move),
             saves=data.get("saves"),
             transfer=None if transfer is None else Transfer.read(transfer),
+            clustered=data.get("clustered", True),
+            notes=data.get("notes", ""),
+            processor_count=data.get("processor_count", 1),
             identity=data.get("identity", ""),
         )
 

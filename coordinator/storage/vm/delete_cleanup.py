@@ -1,11 +1,12 @@
 """Remove the files of deleted VMs, resending the request until the volume's owner confirms.
 
-Pending removals are stored under the VM's name, so they survive a change of leader or owner.
+Pending removals are stored under the name of the VM's folder, so they survive a change of leader or owner.
 Requests and replies carry the VM's last epoch, so a delayed one cannot affect a newer VM of the
 same name.
 """
 
 from dataclasses import dataclass, replace
+from typing import Any
 
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
@@ -14,8 +15,9 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.disks.states import is_owned_at
-from coordinator.storage.vm import namesakes
+from coordinator.storage.vm import move_cleanup, namesakes, usage
 from coordinator.store.disk_rows import DiskRow, DiskState
+from coordinator.store.rows import VmRow
 from coordinator.store.tombstones import DeletedRow, deleted_key
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
@@ -35,6 +37,17 @@ def disks_of(state: CoreState, spec: VmSpec) -> tuple[DiskId, ...]:
     """
     rows = [queries.volume_row(state, volume) for volume in spec.volumes]
     return tuple(row.id for row in rows if row is not None and queries.has_files(row))
+
+
+def removal_puts(state: CoreState, vm: VmRow) -> list[tuple[str, dict[str, Any]]]:
+    """Return the writes that have all files of a deleted VM removed, and keep its last epoch."""
+    tombstones = [namesakes.tombstone(state, vm.folder, disks_of(state, vm.spec))]
+    if vm.name != vm.folder:
+        tombstones.append(namesakes.tombstone(state, vm.name))
+    return [
+        *((deleted_key(row.name), row.data()) for row in tombstones),
+        *move_cleanup.outside_file_puts(state, vm.folder, vm.epoch, vm.spec),
+    ]
 
 
 def deleted_vms_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
@@ -136,7 +149,8 @@ class DeleteCleanup:
             if namesakes.sharing_folder(state, deleted.name, row.id):
                 self._context.writer.put(KeepSharedFolder(row.id, deleted.name))
                 continue
-            request = RemoveFiles(*header, row.id, row.epoch, deleted.name, deleted.epoch)
+            keep = usage.files_to_keep(state, row, deleted.name)
+            request = RemoveFiles(*header, row.id, row.epoch, deleted.name, deleted.epoch, keep)
             if self._resend.should_send((owner.link, row.id, deleted.name), request, state.now):
                 self._context.send(owner, request)
 

@@ -2,21 +2,24 @@
 them.
 """
 
+import itertools
 import re
+from collections.abc import Iterable, Iterator
 
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import move_cleanup, namesakes, requirements
+from coordinator.storage.vm import move_cleanup, namesakes, requirements, usage
+from coordinator.store.disk_rows import DiskRow
 from coordinator.txn.state import CoreState
 from protocol.names import NodeName, VmName, VmSpec
-from protocol.naming import is_vm_name, same_name
+from protocol.naming import is_vm_name, name_key
 
 SECTOR_BYTES = 512
 DISK_BYTES_MAX = 2040 * 1024**3
 """Size limit of the VHD format."""
 
 PATH_PART = re.compile(r"[A-Za-z0-9_.-]{1,64}")
-"""A file or folder name. The name of the VM is also valid as one."""
+"""A file or folder name. Whatever is valid as the name of a VM is also valid as one."""
 
 PATH_DEPTH_MAX = 8
 PATH_CHARS_MAX = 255
@@ -25,7 +28,7 @@ PATH_CHARS_MAX = 255
 def check_location(body: CreateVm) -> Declined | None:
     """Return a refusal if the request combines storage locations that exclude each other."""
     on_volume = bool(body.spec.home)
-    if body.local and (body.spec.disks or on_volume):
+    if body.local and (body.spec.disks or body.attach or on_volume):
         message = (
             "A VM with a volume or a virtual disk is on shared storage: omit either those or "
             "--local."
@@ -34,6 +37,15 @@ def check_location(body: CreateVm) -> Declined | None:
     if body.disk and (body.local or on_volume):
         message = "A VM's files go either on a dedicated disk or on a volume: name only one."
         return Declined(422, "disk-and-volume", message)
+    if body.disk and body.attach:
+        message = "A VM on a dedicated disk cannot use virtual disks of shared volumes: omit one."
+        return Declined(422, "disk-and-volume", message)
+    if body.disk and not body.clustered:
+        message = (
+            "A dedicated disk belongs to the VM's cluster group, so the VM must be highly "
+            "available: omit --no-ha, or use a shared volume."
+        )
+        return Declined(422, "dedicated-disk", message)
     return None
 
 
@@ -46,42 +58,77 @@ def check_volumes(state: CoreState, vm: VmName, spec: VmSpec, start: bool) -> De
             remedy = f"name one of {', '.join(known)}" if known else "add one first (`csv add`)"
             message = f"There is no shared volume {volume!r} (5945): {remedy}."
             return Declined(404, "unknown-volume", message)
-    if refusal := check_files(state, vm, spec):
-        return refusal
     if refusal := namesakes.check_folder_free(state, vm, spec):
         return refusal
-    if refusal := move_cleanup.check_no_orphans(state, vm, spec):
+    if refusal := move_cleanup.check_no_orphans(state, vm, spec) or check_files(state, vm, spec):
         return refusal
-    return _check_capacity(state, spec) or (_check_start(state, spec) if start else None)
+    return _check_capacity(state, spec) or (check_start(state, spec) if start else None)
 
 
 def check_files(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
-    """Return a refusal if a virtual disk has an invalid path or size, or another VM uses the
-    path.
-    """
+    """Return a refusal if a virtual disk has an invalid path or size, or its path is taken."""
     for disk in spec.disks:
-        parts = disk.path.split("/")
-        is_valid = (
-            len(parts) <= PATH_DEPTH_MAX
-            and len(disk.path) <= PATH_CHARS_MAX
-            and all(PATH_PART.fullmatch(part) or (part == vm and is_vm_name(vm)) for part in parts)
-        )
-        if not is_valid or any(part in (".", "..") for part in parts):
-            message = (
-                f"Invalid path {disk.path[:80]!r} (5950): use a relative path such as "
-                "sql01/disk1.vhd, made of letters, digits, hyphens, underscores and dots."
-            )
-            return Declined(422, "bad-path", message)
-        if disk.size_bytes % SECTOR_BYTES or not 0 < disk.size_bytes <= DISK_BYTES_MAX:
-            message = (
-                f"Invalid virtual disk size {disk.size_bytes} bytes: expected a positive multiple "
-                f"of {SECTOR_BYTES}, up to {DISK_BYTES_MAX}."
-            )
-            return Declined(422, "bad-disk-size", message)
-        if owner := _vm_using_path(state, vm, disk.volume, disk.path):
-            message = f"{disk.volume}/{disk.path} belongs to VM {owner}: choose another path."
-            return Declined(409, "file-exists", message)
+        if refusal := check_path(disk.path) or check_size(disk.size_bytes):
+            return refusal
+        row = queries.volume_row(state, disk.volume)
+        if row is not None and (refusal := check_path_free(state, row, disk.path, vm)):
+            return refusal
     return None
+
+
+def check_path(path: str) -> Declined | None:
+    parts = path.split("/")
+    is_valid = (
+        len(parts) <= PATH_DEPTH_MAX
+        and len(path) <= PATH_CHARS_MAX
+        and all(PATH_PART.fullmatch(part) or is_vm_name(part) for part in parts)
+    )
+    if is_valid and not any(part in (".", "..") for part in parts):
+        return None
+    message = (
+        f"Invalid path {path[:80]!r} (5950): use a relative path such as sql01/disk1.vhd, made of "
+        "letters, digits, spaces, hyphens, underscores and dots."
+    )
+    return Declined(422, "bad-path", message)
+
+
+def check_size(size_bytes: int) -> Declined | None:
+    if size_bytes % SECTOR_BYTES == 0 and 0 < size_bytes <= DISK_BYTES_MAX:
+        return None
+    message = (
+        f"Invalid virtual disk size {size_bytes} bytes: expected a positive multiple of "
+        f"{SECTOR_BYTES}, up to {DISK_BYTES_MAX}."
+    )
+    return Declined(422, "bad-disk-size", message)
+
+
+def check_path_free(
+    state: CoreState, row: DiskRow, path: str, other_than: str = ""
+) -> Declined | None:
+    """Decline a path that a virtual disk has, unless it is of the VM `other_than`."""
+    if vhd := usage.find_vhd(state, row, path, other_than):
+        holder = f"belongs to VM {vhd.vm}" if vhd.vm else "is a detached virtual disk"
+        return Declined(409, "file-exists", f"{row.volume}/{path} {holder}: choose another path.")
+    if move_cleanup.is_being_removed(state, row.id, path):
+        message = (
+            f"Earlier files at {row.volume}/{path} are still being removed: wait until they are "
+            "gone, or choose another path."
+        )
+        return Declined(409, "files-remain", message)
+    return None
+
+
+def default_paths(state: CoreState, folder: VmName, taken: Iterable[str] = ()) -> Iterator[str]:
+    """Yield `FOLDER/diskN.vhd` for each N that is free on all volumes, and not in `taken`."""
+    paths = [
+        *taken,
+        *(disk.path for vm in state.cache.vms.values() for disk in vm.spec.disks),
+        *(vhd.path for vhd in state.cache.detached_vhds.values()),
+        *(orphans.path for orphans in state.cache.orphaned_files.values()),
+    ]
+    used = set(map(name_key, paths))
+    candidates = (f"{folder}/disk{number}.vhd" for number in itertools.count(1))
+    return (path for path in candidates if name_key(path) not in used)
 
 
 def _check_capacity(state: CoreState, spec: VmSpec) -> Declined | None:
@@ -105,16 +152,7 @@ def _check_capacity(state: CoreState, spec: VmSpec) -> Declined | None:
     return None
 
 
-def _vm_using_path(state: CoreState, vm: VmName, volume: str, path: str) -> str:
-    for row in state.cache.vms.values():
-        if row.name != vm and any(
-            d.volume == volume and same_name(d.path, path) for d in row.spec.disks
-        ):
-            return row.name
-    return ""
-
-
-def _check_start(state: CoreState, spec: VmSpec) -> Declined | None:
+def check_start(state: CoreState, spec: VmSpec) -> Declined | None:
     if reason := requirements.start_blocker(state, spec):
         message = f"The VM cannot be started now: {reason}. Wait, or create it with --off."
         return Declined(409, "volume-offline", message)

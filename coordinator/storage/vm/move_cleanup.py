@@ -1,5 +1,6 @@
-"""Remove files orphaned by storage migrations, resending the request until the volume's owner
-confirms.
+"""Remove the files that a storage migration left behind, and single virtual disks.
+
+The request is resent until the volume's owner confirms.
 """
 
 from dataclasses import dataclass, replace
@@ -12,14 +13,16 @@ from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.disks.states import is_owned_at
-from coordinator.storage.vm import namesakes
+from coordinator.storage.vm import namesakes, usage
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.move_rows import OrphanedFilesRow, orphaned_files_key
+from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.disks import DiskId, DiskRole
 from protocol.messages import FilesRemoved, RemoveFiles
-from protocol.names import Epoch, Incarnation, VmName, VmSpec, VolumeName
+from protocol.names import Epoch, Incarnation, VmName, VmSpec
 from protocol.naming import spellings
 
 REUSE_GRACE_S = 10.0
@@ -28,22 +31,51 @@ still be in flight.
 """
 
 
-def orphan_puts(
-    state: CoreState, vm: VmName, epoch: Epoch, volumes: tuple[VolumeName, ...]
-) -> list[tuple[str, dict[str, Any]]]:
-    """Return the writes that mark the VM's files on `volumes`, up to `epoch`, as orphaned."""
-    rows = [queries.volume_row(state, volume) for volume in volumes]
-    orphans = [OrphanedFilesRow(row.id, vm, epoch) for row in rows if row is not None]
-    return [(orphaned_files_key(row.disk, row.vm), row.data()) for row in orphans]
+Puts = list[tuple[str, dict[str, Any]]]
+
+
+def _put(row: OrphanedFilesRow) -> tuple[str, dict[str, Any]]:
+    return orphaned_files_key(row.disk, row.subject), row.data()
+
+
+def orphan_puts(state: CoreState, folder: VmName, epoch: Epoch, spec: VmSpec) -> Puts:
+    """Return the writes that mark a VM's files at the location in `spec` as orphaned."""
+    rows = [queries.volume_row(state, volume) for volume in spec.volumes]
+    folders = [_put(OrphanedFilesRow(row.id, folder, epoch)) for row in rows if row is not None]
+    return [*folders, *outside_file_puts(state, folder, epoch, spec)]
+
+
+def outside_file_puts(state: CoreState, folder: VmName, epoch: Epoch, spec: VmSpec) -> Puts:
+    """Return the writes that have the VM's virtual disks outside its folder removed."""
+    return [
+        file_put(row.id, disk.path, folder, epoch)
+        for disk in spec.disks
+        if not usage.is_inside(disk.path, folder)
+        and (row := queries.volume_row(state, disk.volume)) is not None
+    ]
+
+
+def file_put(
+    disk: DiskId, path: str, folder: VmName = VmName(""), epoch: Epoch = Epoch(0)
+) -> tuple[str, dict[str, Any]]:
+    """Return the write that has one virtual disk removed. `folder` is that of its last VM."""
+    return _put(OrphanedFilesRow(disk, folder, epoch, path=path))
+
+
+def is_being_removed(state: CoreState, disk: DiskId, path: str) -> bool:
+    """Return whether a request to remove the file or its folder may be in flight."""
+    top = VmName(path.partition("/")[0])
+    orphans = state.cache.orphaned_files
+    return any(spellings(f"{disk}/{name}", orphans) for name in (path, top)) or any(
+        disk in earlier.files for earlier in namesakes.tombstones(state, top)
+    )
 
 
 def check_no_orphans(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
-    """Return a refusal if orphaned files of a VM with this name are pending on one of its
-    volumes.
-    """
+    """Return a refusal if the VM's folder is still being removed from one of its volumes."""
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
-        if row is not None and spellings(f"{row.id}/{vm}", state.cache.orphaned_files):
+        if row and spellings(f"{row.id}/{spec.folder_of(vm)}", state.cache.orphaned_files):
             message = (
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
@@ -63,16 +95,20 @@ class RecordOrphansRemoved(InternalPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         orphans, row = self.orphans, core_state.cache.disks.get(self.orphans.disk)
         if (
-            core_state.cache.orphaned_files.get(f"{orphans.disk}/{orphans.vm}") != orphans
+            core_state.cache.orphaned_files.get(f"{orphans.disk}/{orphans.subject}") != orphans
             or orphans.gone_at is not None
         ):
             return None
         if row is None or not is_owned_at(row, self.owner, self.epoch):
             return None
         removed = replace(orphans, gone_at=core_state.wall)
-        log_entry = entries.moved_files_removed(orphans.vm, row.volume)
+        if orphans.path:
+            path = usage.full_path(core_state, row, orphans.path)
+            log_entry = entries.vhd_changed(path, "removed from its volume")
+        else:
+            log_entry = entries.moved_files_removed(orphans.vm, row.volume)
         return WriteSet(
-            puts=((orphaned_files_key(orphans.disk, orphans.vm), removed.data()),),
+            puts=((orphaned_files_key(orphans.disk, orphans.subject), removed.data()),),
             log_entries=(log_entry,),
         )
 
@@ -87,11 +123,35 @@ class ForgetOrphans(InternalPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         if (
-            core_state.cache.orphaned_files.get(f"{self.orphans.disk}/{self.orphans.vm}")
+            core_state.cache.orphaned_files.get(f"{self.orphans.disk}/{self.orphans.subject}")
             != self.orphans
         ):
             return None
-        return WriteSet(deletes=(orphaned_files_key(self.orphans.disk, self.orphans.vm),))
+        return WriteSet(deletes=(orphaned_files_key(self.orphans.disk, self.orphans.subject),))
+
+
+def _is_shared(state: CoreState, orphans: OrphanedFilesRow) -> bool:
+    if orphans.path:
+        return usage.find_vhd(state, state.cache.disks[orphans.disk], orphans.path) is not None
+    return namesakes.sharing_folder(state, orphans.vm, orphans.disk) is not None
+
+
+@dataclass(frozen=True, slots=True)
+class ForgetDetachedVhd(InternalPlan):
+    """Forget a detached virtual disk whose clustered disk has left or has become the witness."""
+
+    vhd: DetachedVhdRow
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        is_stored = self.vhd in core_state.cache.detached_vhds.values()
+        if not is_stored or not _has_left(core_state, self.vhd.disk):
+            return None
+        return WriteSet(deletes=(self.vhd.key,))
+
+
+def _has_left(state: CoreState, disk: DiskId) -> bool:
+    row = state.cache.disks.get(disk)
+    return row is None or row.role is DiskRole.WITNESS
 
 
 class OrphanCleanup:
@@ -106,15 +166,16 @@ class OrphanCleanup:
 
     def tick(self) -> None:
         state = self._context.state
+        for vhd in list(state.cache.detached_vhds.values()):
+            if _has_left(state, vhd.disk):
+                self._context.writer.put(ForgetDetachedVhd(vhd))
         for orphans in list(state.cache.orphaned_files.values()):
             is_expired = (
                 orphans.gone_at is not None and state.wall - orphans.gone_at >= REUSE_GRACE_S
             )
             if is_expired or orphans.disk not in state.cache.disks:
                 self._context.writer.put(ForgetOrphans(orphans))
-            elif orphans.gone_at is None and namesakes.sharing_folder(
-                state, orphans.vm, orphans.disk
-            ):
+            elif orphans.gone_at is None and _is_shared(state, orphans):
                 self._context.writer.put(ForgetOrphans(orphans))  # removed with the other VM
             elif orphans.gone_at is None:
                 self._request_removal(orphans)
@@ -124,15 +185,18 @@ class OrphanCleanup:
         closed.
         """
         state, row = self._context.state, self._context.state.cache.disks[orphans.disk]
-        vm = state.cache.vms.get(orphans.vm)
-        if (vm is not None and vm.is_moving_storage) or row.maintenance or not queries.is_csv(row):
+        vms = state.cache.vms.values()
+        is_moving = any(vm.is_moving_storage and vm.folder == orphans.vm for vm in vms)
+        if is_moving or row.maintenance or not queries.has_files(row):
             return
         owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if row.state is not DiskState.ONLINE or owner is None:
             return
         header = self._context.cluster, state.term, owner.incarnation
-        request = RemoveFiles(*header, row.id, row.epoch, orphans.vm, orphans.epoch)
-        if self._resend.should_send((owner.link, row.id, orphans.vm), request, state.now):
+        keep = () if orphans.path else usage.files_to_keep(state, row, orphans.vm)
+        fields = orphans.subject, orphans.epoch, keep, bool(orphans.path)
+        request = RemoveFiles(*header, row.id, row.epoch, *fields)
+        if self._resend.should_send((owner.link, row.id, orphans.subject), request, state.now):
             self._context.send(owner, request)
 
     def on_files_removed(self, agent: Agent, report: FilesRemoved) -> None:

@@ -2,18 +2,29 @@
 reports.
 """
 
+from dataclasses import replace
+
 from coordinator.connectivity.agents import Agent
 from coordinator.events import LinkId
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
 from coordinator.storage.vm.move_cleanup import OrphanCleanup
-from coordinator.storage.vm.moves import AbortMove, CloseMove, CommitMove, OpenMove, has_same_owner
+from coordinator.storage.vm.moves import (
+    AbortMove,
+    CloseMove,
+    CommitMove,
+    OpenMove,
+    has_same_owner,
+    open_move,
+)
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan
 from protocol.messages import (
+    CancelTransfer,
+    DropState,
     FilesRemoved,
     MoveReport,
     MoveStorage,
@@ -22,8 +33,11 @@ from protocol.messages import (
     StorageMoveEnded,
     StorageMoveFailed,
     StorageProgress,
+    TransferFiles,
+    TransferProgress,
+    TransferReport,
 )
-from protocol.names import Decision
+from protocol.names import NO_VOLUME, Decision
 
 
 class StorageMoveReconciler:
@@ -51,6 +65,21 @@ class StorageMoveReconciler:
             vm = self._context.state.cache.vms.get(plan.vm)
             if vm is not None and vm.is_moving_storage:
                 self._reconcile(vm)
+            elif vm is not None and vm.move is not None and vm.move.copier:
+                self._release_copier(vm, vm.move)
+
+    def _release_copier(self, vm: VmRow, move: StorageMove) -> None:
+        """Stop an aborted copy, or drop the local saved state that a committed one replaces."""
+        state = self._context.state
+        agent = move.copier and state.agents.by_incarnation(move.copier, move.incarnation)
+        if not agent:
+            return
+        header = self._context.cluster, state.term, agent.incarnation, vm.name
+        if move.decision is Decision.ABORTED:
+            self._context.send(agent, CancelTransfer(*header, move.transfer))
+        elif vm.spec.saved is not None:
+            local = replace(vm.spec, home=NO_VOLUME, disks=())
+            self._context.send(agent, DropState(*header, local))
 
     def _reconcile(self, vm: VmRow) -> None:
         move, state = vm.move, self._context.state
@@ -58,7 +87,7 @@ class StorageMoveReconciler:
         if move.is_open and (reason := _abort_reason(state, vm, move)):
             self._context.writer.put(AbortMove(vm.name, move.number, reason))
             return
-        agent = state.agents.by_incarnation(vm.owner, move.incarnation)
+        agent = state.agents.by_incarnation(move.copier or vm.owner, move.incarnation)
         if agent is None:
             return
         header = (
@@ -69,8 +98,10 @@ class StorageMoveReconciler:
             move.epoch,
             move.number,
         )
-        message: MoveStorage | StorageDecided
-        if move.is_open:
+        message: MoveStorage | StorageDecided | TransferFiles
+        if move.copier:
+            message = TransferFiles(*header[:5], move.transfer, vm.spec, "", False, move.spec)
+        elif move.is_open:
             message = MoveStorage(*header, move.spec)
         else:
             message = StorageDecided(*header, move.decision is Decision.COMMITTED, move.spec)
@@ -86,7 +117,7 @@ class StorageMoveReconciler:
         if move is None or move.number < report.move:
             self._abort_unknown_move(agent, vm, report)
             return
-        if move.number > report.move or move.is_closed:
+        if move.number > report.move or move.is_closed or move.copier:
             return
         match report:
             case StorageProgress(copied_bytes=copied, total_bytes=total):
@@ -114,9 +145,35 @@ class StorageMoveReconciler:
         self._orphan_cleanup.on_files_removed(agent, report)
 
 
+def on_copy_report(context: CoreContext, agent: Agent, report: TransferReport) -> bool:
+    """Record a report on the move of a VM that is off. Return False if it is about none."""
+    vm = context.state.cache.vms.get(report.vm)
+    move = open_move(vm, None)
+    if move is None or (move.transfer, move.incarnation) != (report.transfer, agent.incarnation):
+        return False
+    if isinstance(report, TransferProgress):
+        context.state.move_progress[report.vm] = (
+            move.number,
+            report.copied_bytes,
+            report.total_bytes,
+        )
+    elif report.reason:
+        context.writer.put(AbortMove(report.vm, move.number, report.reason))
+    else:
+        size_bytes = sum(disk.size_bytes for disk in move.spec.disks)
+        size_bytes += move.spec.memory_bytes if move.spec.saved else 0
+        context.state.move_progress[report.vm] = move.number, size_bytes, size_bytes
+        context.writer.put(CommitMove(report.vm, move.number, agent.incarnation))
+    return True
+
+
 def _abort_reason(state: CoreState, vm: VmRow, move: StorageMove) -> str:
     """Return why the move must be aborted, or an empty string if it can continue."""
+    if move.copier and not state.in_committed_view(move.copier, move.incarnation):
+        return f"node {move.copier}, which was copying its files, was removed from the cluster"
     if not has_same_owner(vm, move):
+        if move.copier:
+            return "the VM was started"
         return f"the VM no longer runs on node {vm.owner} at epoch {move.epoch}"
     row = queries.volume_row(state, move.volume)
     if row is None or not queries.is_csv(row):

@@ -1,6 +1,8 @@
 """Storage migration: the transactions that open, decide and close a move of a VM's files.
 
 The move is stored in the VM's row, so its decision is serialised with every other change to the VM.
+A running VM's node mirrors its disks. The files of a VM that is off are copied, and it stays off
+until the decision.
 """
 
 from dataclasses import dataclass, replace
@@ -12,17 +14,23 @@ from coordinator.eventlog.entries import LogEntry
 from coordinator.events import RequestId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import files, move_cleanup, requirements
+from coordinator.storage.vm import files, move_cleanup, requirements, vhds
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.move_rows import StorageMove
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
-from protocol.names import Decision, Incarnation, Outcome, VmName, VmSpec, VolumeName
-from protocol.units import exact_size
-
-FILE_OVERHEAD_BYTES = 64 * 1024
-"""Space allowed per file for its footer and table entries."""
+from protocol.names import (
+    Decision,
+    Epoch,
+    Incarnation,
+    NodeName,
+    Outcome,
+    VmName,
+    VmSpec,
+    VolumeName,
+)
+from protocol.naming import name_key
 
 Puts = list[tuple[str, dict[str, Any]]]
 
@@ -30,7 +38,8 @@ Puts = list[tuple[str, dict[str, Any]]]
 def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
     """Return `spec` with all files on `volume`, under the same paths."""
     disks = tuple(replace(disk, volume=volume) for disk in spec.disks)
-    return replace(spec, disks=disks, home=volume if spec.home else spec.home)
+    saved = spec.saved and replace(spec.saved, node=NodeName(""))
+    return replace(spec, disks=disks, home=volume, saved=saved)
 
 
 def vms_moving_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
@@ -51,14 +60,18 @@ class OpenMove(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None:
             return preconditions.unknown_vm(core_state, self.vm)
-        if refusal := requirements.check_source(core_state, vm):
+        if vm.is_off:
+            refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm)
+        else:
+            refusal = requirements.check_source(core_state, vm)
+        if refusal is not None:
             return refusal
         row = queries.by_name(core_state, self.volume)
         if row is None or not queries.is_csv(row):
             return queries.unknown_volume(core_state, self.volume)
         sources = requirements.rows_for(core_state, vm.spec)
-        if not sources or not all(source and queries.is_csv(source) for source in sources):
-            message = f"VM {vm.name} has no files on shared volumes to move."
+        if not all(source and queries.is_csv(source) for source in sources):
+            message = f"VM {vm.name} has no files on shared volumes to move: they are on its dedicated disk."
             return Declined(409, "no-files", message)
         if row.volume in vm.spec.volumes:
             message = f"VM {vm.name} already has its files on {row.volume}: name another volume."
@@ -66,15 +79,13 @@ class OpenMove(RequestPlan):
         spec = moved_spec(vm.spec, row.volume)
         if refusal := _check_target(core_state, vm, row, spec):
             return refusal
-        assert vm.owner_incarnation is not None, vm.name
-        number = 1 if vm.move is None else vm.move.number + 1
-        move = StorageMove(
-            number, row.volume, spec, vm.epoch, vm.owner_incarnation, asked_at=core_state.wall
-        )
+        moving = _with_move(core_state, vm, row.volume, spec)
+        if isinstance(moving, Declined):
+            return moving
         log_entry = entries.storage_moving(vm.name, vm.owner, vm.spec.volumes, row.volume)
         return WriteSet(
             read_set=(VIEW, disk_key(row.id)),
-            puts=((vm_key(vm.name), replace(vm, move=move).data()),),
+            puts=((vm_key(vm.name), moving.data()),),
             log_entries=(log_entry,),
         )
 
@@ -83,29 +94,41 @@ class OpenMove(RequestPlan):
         return {"vm": self.vm, "move": 0 if vm is None or vm.move is None else vm.move.number}
 
 
+def _with_move(state: CoreState, vm: VmRow, volume: VolumeName, spec: VmSpec) -> VmRow | Declined:
+    """Return the VM's row with the move opened, on a node that can reach both locations."""
+    number = 1 if vm.move is None else vm.move.number + 1
+    if vm.live:
+        assert vm.owner_incarnation is not None, vm.name
+        move = StorageMove(number, volume, spec, vm.epoch, vm.owner_incarnation, state.wall)
+        return files.check_node_access(state, vm.owner, spec) or replace(vm, move=move)
+    if reason := requirements.start_blocker(state, vm.spec):
+        message = f"The files of VM {vm.name} cannot be read now: {reason}."
+        return Declined(409, "volume-offline", message)
+    agent = requirements.choose_copier(state, vm, spec)
+    if isinstance(agent, Declined):
+        return agent
+    # The new epoch keeps the copier of an earlier, aborted move out of the files.
+    epoch = Epoch(vm.epoch + 1)
+    move = StorageMove(number, volume, spec, epoch, agent.incarnation, state.wall)
+    move = replace(move, copier=agent.node, transfer=requirements.next_transfer_number(state))
+    return replace(vm, on=False, epoch=epoch, move=move)
+
+
 def _check_target(state: CoreState, vm: VmRow, row: DiskRow, spec: VmSpec) -> Declined | None:
     if reason := requirements.start_blocker(state, spec):
         message = f"The files of VM {vm.name} cannot be moved to {row.volume} now: {reason}."
         return Declined(409, "volume-offline", message)
-    refusal = (
-        files.check_node_access(state, vm.owner, spec)
-        or files.check_volumes(state, vm.name, spec, start=False)
-        or move_cleanup.check_no_orphans(state, vm.name, spec)
-    )
-    if refusal is not None:
-        return refusal
-    needed = sum(disk.size_bytes for disk in spec.disks) + FILE_OVERHEAD_BYTES * (
-        1 + len(spec.disks)
-    )
-    owner = None if row.owner is None else state.agents.by_node(row.owner)
-    access = queries.volume_status_of(owner, row.id)
-    if access is not None and access.size_bytes and access.free_bytes < needed:
+    if len({name_key(disk.path) for disk in spec.disks}) < len(spec.disks):
         message = (
-            f"{row.volume} has {exact_size(access.free_bytes)} free, but VM {vm.name} needs "
-            f"{exact_size(needed)}: choose another volume or free up space."
+            f"Two virtual disks of VM {vm.name} would have the same path on {row.volume}: detach "
+            "one of them first."
         )
-        return Declined(409, "no-space", message)
-    return None
+        return Declined(409, "file-exists", message)
+    saved_bytes = vm.spec.memory_bytes if vm.spec.saved else 0
+    sizes = [saved_bytes, *(disk.size_bytes for disk in spec.disks)]
+    return files.check_volumes(state, vm.name, spec, start=False) or vhds.check_space(
+        state, row, sizes, f"VM {vm.name}"
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,13 +150,15 @@ class CommitMove(InternalPlan):
         decided = replace(
             move, decision=Decision.COMMITTED, outcome=Outcome.COMPLETED, decided_at=core_state.wall
         )
+        if move.copier:
+            decided = replace(decided, ended_at=core_state.wall)
         switched = replace(vm, spec=move.spec, move=decided)
         log_entry = entries.storage_moved(vm.name, vm.owner, vm.spec.volumes, move.volume)
         return WriteSet(
             read_set=(VIEW, disk_key(row.id)),
             puts=(
                 (vm_key(vm.name), switched.data()),
-                *move_cleanup.orphan_puts(core_state, vm.name, move.epoch, vm.spec.volumes),
+                *move_cleanup.orphan_puts(core_state, vm.folder, move.epoch, vm.spec),
             ),
             log_entries=(log_entry,),
         )
@@ -158,7 +183,7 @@ class AbortMove(RequestPlan):
         if vm is None or move is None:
             return None if self.request is None else self._nothing_to_cancel(core_state, vm)
         row, puts, log_entries = _abort(core_state, vm, move, self.reason, self.cancelled)
-        if not has_same_owner(vm, move):
+        if move.copier or not has_same_owner(vm, move):
             row = replace(row, move=row.move and replace(row.move, ended_at=core_state.wall))
         return WriteSet(puts=((vm_key(vm.name), row.data()), *puts), log_entries=tuple(log_entries))
 
@@ -200,7 +225,12 @@ def open_move(vm: VmRow | None, number: int | None) -> StorageMove | None:
 
 
 def has_same_owner(vm: VmRow, move: StorageMove) -> bool:
-    """Return whether the VM still runs under the incarnation and epoch that started the move."""
+    """Return whether the VM still runs under the incarnation and epoch that started the move.
+
+    If it was off then, return whether it has been off since.
+    """
+    if move.copier:
+        return not vm.live and vm.epoch == move.epoch
     return vm.live and (vm.owner_incarnation, vm.epoch) == (move.incarnation, move.epoch)
 
 
@@ -229,5 +259,5 @@ def _abort(
     )
     make_entry = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
     log_entry = make_entry(vm.name, vm.owner, move.volume, reason)
-    puts = move_cleanup.orphan_puts(state, vm.name, move.epoch, move.spec.volumes)
+    puts = move_cleanup.orphan_puts(state, vm.folder, move.epoch, move.spec)
     return replace(vm, move=decided), puts, [log_entry]

@@ -1,8 +1,14 @@
-"""VMs whose names differ only in case or Unicode form, and so have the same folder on a volume.
+"""The folders and epochs of VMs that have, or have had, the same name.
 
-No such pair can be created, but a store of 0.1.0 may hold one, and a new VM may take the name of a
-deleted one in another spelling.
+A renamed VM keeps its folder, so a later VM of the old name gets another. Names that differ only in
+case or Unicode form have the same folder. No such pair can be created, but a store of 0.1.0 may
+hold one, and a new VM may take the name of a deleted one in another spelling.
+
+A tombstone stands for a name and for a folder of that name: it has the last epoch of either, and
+the disks from which the folder must be removed.
 """
+
+import itertools
 
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
@@ -10,35 +16,51 @@ from coordinator.store.tombstones import DeletedRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
 from protocol.names import Epoch, VmName, VmSpec
-from protocol.naming import spellings
+from protocol.naming import VM_NAME_CHARS_MAX, name_key, spellings
 
 
-def sharing_folder(state: CoreState, vm: VmName, disk: DiskId) -> VmName | None:
-    """Return another VM that has the folder of `vm` on the disk, or is moving its files there."""
-    volume = state.cache.disks[disk].volume
-    for name in spellings(vm, state.cache.vms):
-        other = state.cache.vms[name]
-        is_moving_in = (
-            other.is_moving_storage and other.move is not None and other.move.volume == volume
-        )
-        if name != vm and (volume in other.spec.volumes or is_moving_in):
-            return name
+def sharing_folder(
+    state: CoreState, folder: VmName, disk: DiskId, other_than: str = ""
+) -> VmName | None:
+    """Return a VM that has `folder` on the disk, or is moving its files there."""
+    volume, key = state.cache.disks[disk].volume, name_key(folder)
+    for other in state.cache.vms.values():
+        if other.name == other_than or name_key(other.folder) != key:
+            continue
+        is_moving_in = other.move is not None and other.move.is_open and other.move.volume == volume
+        if volume == other.spec.home or is_moving_in:
+            return other.name
     return None
+
+
+def choose_folder(state: CoreState, vm: VmName) -> VmName:
+    """Return the folder for a new VM: its name, with a number if that folder is taken."""
+    taken = {name_key(other.folder) for other in state.cache.vms.values()}
+    # A virtual disk at the top of a volume has no folder, and its name cannot be that of one.
+    taken |= {name_key(vhd.path) for vhd in state.cache.detached_vhds.values()}
+    taken |= {name_key(d.path) for other in state.cache.vms.values() for d in other.spec.disks}
+    if name_key(vm) not in taken:
+        return vm
+    taken |= {name_key(row.name) for row in state.cache.deleted.values() if row.files}
+    stem = vm[: VM_NAME_CHARS_MAX - 8] if vm.isascii() else vm[:40]
+    numbered = (VmName(f"{stem}-{number}") for number in itertools.count(2))
+    return next(folder for folder in numbered if name_key(folder) not in taken)
 
 
 def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
     """Decline to put the VM's files into a folder that another VM has, or that is being removed."""
+    folder = spec.folder_of(vm)
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
         if row is None:
             continue
-        if other := sharing_folder(state, vm, row.id):
+        if other := sharing_folder(state, folder, row.id, other_than=vm):
             message = (
-                f"The folder {vm} on {volume} belongs to VM {other}, because file names ignore "
+                f"The folder {folder} on {volume} belongs to VM {other}, because file names ignore "
                 "case: choose another volume."
             )
             return Declined(409, "file-exists", message)
-        for earlier in tombstones(state, vm):
+        for earlier in tombstones(state, folder):
             if earlier.name != vm and row.id in earlier.files:
                 message = (
                     f"Files of an earlier VM {earlier.name!r} are still being removed from "
@@ -54,11 +76,23 @@ def tombstones(state: CoreState, vm: VmName) -> list[DeletedRow]:
 
 
 def highest_epoch(state: CoreState, vm: VmName) -> Epoch:
-    """Return the highest epoch of any VM, deleted or not, with this name in any spelling.
+    """Return the highest epoch of any VM, deleted or not, with this name or folder.
 
     A volume keeps a folder that was opened at a higher epoch than the removal request carries. So
     a new VM starts from this epoch, which protects it from a delayed request, and a deleted VM's
     tombstone records it, so that its own request succeeds.
     """
-    living = [state.cache.vms[name].epoch for name in spellings(vm, state.cache.vms)]
+    key = name_key(vm)
+    living = [
+        row.epoch
+        for row in state.cache.vms.values()
+        if name_key(row.name) == key or (row.spec.folder and name_key(row.spec.folder) == key)
+    ]
     return max([*living, *(row.epoch for row in tombstones(state, vm))], default=Epoch(0))
+
+
+def tombstone(state: CoreState, name: VmName, files: tuple[DiskId, ...] = ()) -> DeletedRow:
+    """Return the tombstone for a name or folder that a VM gives up. Pending removals are kept."""
+    earlier = state.cache.deleted.get(name)
+    pending = () if earlier is None else earlier.files
+    return DeletedRow(name, highest_epoch(state, name), tuple(dict.fromkeys((*pending, *files))))

@@ -1,7 +1,9 @@
 """Storage preconditions for starting, placing and migrating a VM."""
 
 import math
+from dataclasses import replace
 
+from coordinator.connectivity.agents import Agent
 from coordinator.networks import switches
 from coordinator.preconditions import check_no_storage_move, check_vm_idle, source_unreachable
 from coordinator.requests import Declined
@@ -11,7 +13,7 @@ from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.disks import VolumeAccess
-from protocol.names import NodeName, VmSpec
+from protocol.names import NodeName, Personality, VmSpec
 
 USABLE = (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
 
@@ -24,27 +26,68 @@ def pinned_node(state: CoreState, vm: VmRow) -> NodeName | None:
 
     In a cluster with shared volumes, a VM that is not on shared storage is pinned to its node. In a
     cluster without them VMs have no files and can run anywhere. A VM with saved memory is pinned to
-    the node that holds it.
+    the node that holds it, and one that is not clustered to its owner.
     """
     if vm.spec.saved is not None and vm.spec.saved.node in state.cache.nodes:
         return vm.spec.saved.node
-    if vm.spec.volumes or vm.owner not in state.cache.nodes:
-        return None
-    return vm.owner if any(queries.is_csv(row) for row in state.cache.disks.values()) else None
+    is_pinned = not vm.clustered or is_local(state, vm.spec)
+    return vm.owner if is_pinned and vm.owner in state.cache.nodes else None
+
+
+def is_local(state: CoreState, spec: VmSpec) -> bool:
+    """Return whether the VM's files are on one node, in a cluster that has shared volumes."""
+    return not spec.volumes and any(queries.is_csv(row) for row in state.cache.disks.values())
 
 
 def check_may_leave(state: CoreState, vm: VmRow) -> Declined | None:
     """Return a refusal if the VM is pinned to its node."""
     if pinned_node(state, vm) is None:
         return None
-    if vm.spec.saved is not None:
+    if vm.spec.saved is not None and vm.spec.saved.node:
         message = f"The memory of VM {vm.name} is saved on node {vm.owner}: start it there first."
         return Declined(409, "not-highly-available", message)
-    message = (
-        f"VM {vm.name} is not on shared storage, so it is not highly available and stays on node "
-        f"{vm.owner}: create it on a shared volume to make it movable."
-    )
+    if is_local(state, vm.spec):
+        message = (
+            f"VM {vm.name} is not on shared storage, so it is not highly available and stays on "
+            f"node {vm.owner}: move its files to a shared volume (`vm move-storage`)."
+        )
+    else:
+        message = (
+            f"VM {vm.name} is not a cluster group, so it stays on node {vm.owner}: make it highly "
+            "available first (`vm make-ha`)."
+        )
     return Declined(409, "not-highly-available", message)
+
+
+def check_may_migrate(state: CoreState, vm: VmRow, target: NodeName | None) -> Declined | None:
+    """Like `check_may_leave`, for a live migration.
+
+    From Windows Server 2012 on, a VM that is not clustered can migrate to a named node too.
+    """
+    cluster = state.cache.cluster
+    is_2012 = cluster is not None and cluster.personality is not Personality.R2008
+    return check_may_leave(state, replace(vm, clustered=True) if is_2012 and target else vm)
+
+
+def choose_copier(state: CoreState, vm: VmRow, *specs: VmSpec) -> Agent | Declined:
+    """Choose the node that copies the files of a VM that is off. It must reach `specs` too.
+
+    That is its owner if possible, else any node that can reach the files.
+    """
+    only = pinned_node(state, vm)
+    for node in (vm.owner, *sorted(state.cache.nodes)):
+        agent = state.agents.by_node(node)
+        if agent is None or not agent.welcomed or only not in (None, node):
+            continue
+        if all(has_access(state, node, spec) for spec in (vm.spec, *specs)):
+            return agent
+    message = f"No connected node can reach the files of VM {vm.name}: wait until one can."
+    return Declined(409, "volume-not-reached", message)
+
+
+def next_transfer_number(state: CoreState) -> int:
+    """Return a transfer number that is unique across all VMs: the id of the next event."""
+    return state.cache.counter.events + 1
 
 
 def rows_for(state: CoreState, spec: VmSpec) -> list[DiskRow | None]:

@@ -110,7 +110,7 @@ class VolumeService:
     async def remove_folder(
         self, path: str, vm: VmName, vm_epoch: Epoch, keep: Sequence[str] = ()
     ) -> None:
-        """Remove a deleted VM's folder, including files that are still open, except those in `keep`.
+        """Remove a deleted VM's folder, including open files, except for those in `keep`.
 
         Their blocks stay in quarantine until the grant is returned or its holder is fenced.
         """

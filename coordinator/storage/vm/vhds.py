@@ -1,0 +1,283 @@
+"""Plans for virtual disks: create, attach, detach and delete.
+
+Each is one transaction. A disk's file is allocated when a VM first starts with it, and removed by
+`move_cleanup`, so a crash leaves nothing half done.
+"""
+
+from dataclasses import dataclass, replace
+from typing import Any
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.requests import AddVmDisk, Declined
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import files, group_disks, move_cleanup, usage
+from coordinator.storage.volumes.settings import volumes_root
+from coordinator.store.disk_rows import DiskRow, disk_key
+from coordinator.store.rows import VmRow, vm_key
+from coordinator.store.vhd_rows import DetachedVhdRow
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
+from protocol.names import VmDisk, VmName
+from protocol.naming import resolve, same_name
+from protocol.suggestions import unknown_name_message
+from protocol.units import exact_size
+from protocol.workload import check_workload_disks
+
+DISKS_MAX = 16
+SUFFIXES = (".vhd", ".vhdx")
+
+FILE_OVERHEAD_BYTES = 64 * 1024
+"""Space allowed per file for its footer and table entries."""
+
+
+def parse_path(state: CoreState, text: str) -> tuple[DiskRow, str] | Declined:
+    r"""Split `Volume1/a.vhd` or `C:\ClusterStorage\Volume1\a.vhd` into a volume and a path."""
+    parts = [part for part in text.replace("\\", "/").split("/") if part]
+    root = volumes_root(state.cache.cluster)
+    if parts and parts[0].endswith(":"):
+        if not same_name("/".join(parts[:2]), f"C:/{root}"):
+            message = (
+                f"{text[:80]} is not on a shared volume: virtual disks are stored under "
+                f"C:\\{root}\\VOLUME."
+            )
+            return Declined(422, "bad-path", message)
+        parts = parts[2:]
+    if len(parts) < 2:
+        message = f"Invalid path {text[:80]!r}: name a volume and a file, as in Volume1/data.vhd."
+        return Declined(422, "bad-path", message)
+    rows = {row.volume: row for row in state.cache.disks.values() if queries.has_files(row)}
+    row = next((row for name, row in rows.items() if name == resolve(parts[0], rows)), None)
+    if row is None:
+        return queries.unknown_volume(state, parts[0])
+    path = "/".join(parts[1:])
+    return files.check_path(path) or (row, path)
+
+
+def find_detached(state: CoreState, text: str) -> tuple[DiskRow, DetachedVhdRow] | Declined:
+    """Return the detached virtual disk at a path that a user gave, with its volume."""
+    parsed = parse_path(state, text)
+    if isinstance(parsed, Declined):
+        return parsed
+    row, path = parsed
+    vhd = usage.find_vhd(state, row, path)
+    if vhd is None:
+        known = [f"{row.volume}/{one.path}" for one in usage.vhds_on(state, row)]
+        message = unknown_name_message(
+            "virtual disk", f"{row.volume}/{path}", known, "name one that `vhd list` shows"
+        )
+        return Declined(404, "unknown-vhd", message)
+    if vhd.vm is not None:
+        message = f"{row.volume}/{vhd.path} is attached to VM {vhd.vm}: remove it from there first."
+        return Declined(409, "vhd-attached", message)
+    return row, DetachedVhdRow(row.id, vhd.path, vhd.size_bytes)
+
+
+def as_attached(state: CoreState, row: DiskRow, path: str, size_bytes: int) -> VmDisk:
+    """Return a disk for a VM's spec. Attaching logs an event, so the serial is never reused."""
+    return VmDisk(row.volume, path, size_bytes, serial=state.cache.counter.events + 1)
+
+
+def detach_puts(state: CoreState, vm: VmRow, disk: VmDisk) -> list[tuple[str, dict[str, Any]]]:
+    """Return the write that keeps a disk's file, unless a namesake from 0.1.0 still has it."""
+    row = queries.volume_row(state, disk.volume)
+    if row is None or usage.find_vhd(state, row, disk.path, other_than=vm.name):
+        return []
+    detached = DetachedVhdRow(row.id, disk.path, disk.size_bytes)
+    return [(detached.key, detached.data())]
+
+
+def check_space(state: CoreState, row: DiskRow, sizes: list[int], subject: str) -> Declined | None:
+    """Decline new files of these sizes if the volume's owner reports too little free space."""
+    needed = sum(sizes) + FILE_OVERHEAD_BYTES * len(sizes)
+    owner = None if row.owner is None else state.agents.by_node(row.owner)
+    access = queries.volume_status_of(owner, row.id)
+    if access is None or not access.size_bytes or access.free_bytes >= needed:
+        return None
+    message = (
+        f"{row.volume} has {exact_size(access.free_bytes)} free, but {subject} needs "
+        f"{exact_size(needed)}: choose another volume or free up space."
+    )
+    return Declined(409, "no-space", message)
+
+
+def _check_new_file(state: CoreState, row: DiskRow, path: str, size_bytes: int) -> Declined | None:
+    return (
+        files.check_size(size_bytes)
+        or files.check_path_free(state, row, path)
+        or check_space(state, row, [size_bytes], "the virtual disk")
+    )
+
+
+def _check_file_name(state: CoreState, path: str) -> Declined | None:
+    """Decline a path that could collide with a folder, a configuration or a saved state."""
+    *folders, name = path.lower().split("/")
+    is_vm_folder = any(same_name(vm.folder, path) for vm in state.cache.vms.values())
+    if not name.endswith(SUFFIXES):
+        problem = "its name must end in .vhd or .vhdx"
+    elif is_vm_folder or any(folder.endswith((*SUFFIXES, ".json")) for folder in folders):
+        problem = "a file and a folder would have the same name"
+    elif folders[1:2] == ["saved"]:
+        problem = "the folder `saved` is reserved for saved states"
+    else:
+        return None
+    return Declined(422, "bad-path", f"Invalid virtual disk path {path!r}: {problem}.")
+
+
+@dataclass(frozen=True, slots=True)
+class CreateDetached(RequestPlan):
+    """New-VHD: create a virtual disk on a shared volume, for a VM to attach later."""
+
+    request: RequestId
+    path: str
+    size_bytes: int
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        parsed = parse_path(core_state, self.path)
+        if isinstance(parsed, Declined):
+            return parsed
+        row, path = parsed
+        if not queries.is_csv(row):
+            return queries.unknown_volume(core_state, row.volume)
+        refusal = _check_file_name(core_state, path)
+        if refusal := refusal or _check_new_file(core_state, row, path, self.size_bytes):
+            return refusal
+        vhd = DetachedVhdRow(row.id, path, self.size_bytes)
+        log_entry = entries.vhd_changed(usage.full_path(core_state, row, path), "created")
+        return WriteSet((disk_key(row.id),), ((vhd.key, vhd.data()),), log_entries=(log_entry,))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        parsed = parse_path(state, self.path)
+        assert not isinstance(parsed, Declined), parsed
+        return vhd_data(state, parsed[0], usage.Vhd(parsed[1], self.size_bytes, None))
+
+
+def vhd_data(state: CoreState, row: DiskRow, vhd: usage.Vhd) -> dict[str, Any]:
+    return {
+        "volume": row.volume,
+        "path": vhd.path,
+        "full_path": usage.full_path(state, row, vhd.path),
+        "size_bytes": vhd.size_bytes,
+        "vm": vhd.vm,
+    }
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteDetached(RequestPlan):
+    """Delete a virtual disk that no VM has."""
+
+    request: RequestId
+    path: str
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        found = find_detached(core_state, self.path)
+        if isinstance(found, Declined):
+            return found
+        row, vhd = found
+        log_entry = entries.vhd_changed(usage.full_path(core_state, row, vhd.path), "deleted")
+        return WriteSet(
+            puts=(move_cleanup.file_put(row.id, vhd.path),),
+            deletes=(vhd.key,),
+            log_entries=(log_entry,),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"path": self.path}
+
+
+@dataclass(frozen=True, slots=True)
+class AttachDisk(RequestPlan):
+    """Add a new or a detached virtual disk to a VM that is off."""
+
+    request: RequestId
+    body: AddVmDisk
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = preconditions.vm_to_change(core_state, self.body.vm, "its disks")
+        if isinstance(vm, Declined):
+            return vm
+        if not vm.spec.home:
+            message = (
+                f"The files of VM {vm.name} are local to node {vm.owner}, and virtual disks need "
+                "shared storage: move it to a shared volume first (`vm move-storage`)."
+            )
+            return Declined(409, "local-storage", message)
+        if len(vm.spec.disks) >= DISKS_MAX:
+            message = f"VM {vm.name} has {DISKS_MAX} virtual disks, which is the limit: remove one."
+            return Declined(409, "too-many-disks", message)
+        found = (
+            find_detached(core_state, self.body.path)
+            if self.body.path
+            else self._new(core_state, vm)
+        )
+        if isinstance(found, Declined):
+            return found
+        row, vhd = found
+        is_dedicated = group_disks.is_dedicated(row) or group_disks.rows_of(core_state, vm.spec)
+        if is_dedicated and row.volume != vm.spec.home:
+            message = (
+                f"VM {vm.name} has its files on {vm.spec.home} and cannot use {row.volume} too, "
+                "because a dedicated disk holds all files of one VM."
+            )
+            return Declined(409, "dedicated-disk", message)
+        disks = (*vm.spec.disks, as_attached(core_state, row, vhd.path, vhd.size_bytes))
+        changed = replace(vm, spec=replace(vm.spec, disks=disks))
+        path = usage.full_path(core_state, row, vhd.path)
+        return WriteSet(
+            read_set=(disk_key(row.id),),
+            puts=((vm_key(vm.name), changed.data()),),
+            deletes=(vhd.key,) if self.body.path else (),
+            log_entries=(entries.vhd_changed(path, f"attached to VM {vm.name}", vm.name),),
+        )
+
+    def _new(self, state: CoreState, vm: VmRow) -> tuple[DiskRow, DetachedVhdRow] | Declined:
+        volume, size_bytes = self.body.volume or vm.spec.home, self.body.size_bytes
+        row = queries.by_name(state, volume)
+        if row is None or not queries.has_files(row):
+            return queries.unknown_volume(state, volume)
+        path = next(files.default_paths(state, vm.folder))
+        refusal = _check_new_file(state, row, path, size_bytes)
+        return refusal or (row, DetachedVhdRow(row.id, path, size_bytes))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"vm": self.body.vm}
+
+
+@dataclass(frozen=True, slots=True)
+class DetachDisk(RequestPlan):
+    """Remove the disk at position `number`, from 1. Its file stays unless `delete_file` is set."""
+
+    request: RequestId
+    vm: VmName
+    number: int
+    delete_file: bool
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = preconditions.vm_to_change(core_state, self.vm, "its disks")
+        if isinstance(vm, Declined):
+            return vm
+        disks = list(vm.spec.disks)
+        if not 1 <= self.number <= len(disks):
+            known = f"name one of 1 to {len(disks)}" if disks else "it has none"
+            message = f"VM {vm.name} has no virtual disk {self.number}: {known}."
+            return Declined(404, "unknown-vhd", message)
+        disk = disks.pop(self.number - 1)
+        if problem := check_workload_disks(vm.spec.workload, tuple(d.size_bytes for d in disks)):
+            message = f"VM {vm.name} could not start without disk {self.number}. {problem}"
+            return Declined(422, "no-disk", message)
+        row = queries.volume_row(core_state, disk.volume)
+        puts = detach_puts(core_state, vm, disk)
+        is_deleted = self.delete_file and bool(puts)
+        if is_deleted and row is not None:
+            puts = [move_cleanup.file_put(row.id, disk.path, vm.folder, vm.epoch)]
+        changed = replace(vm, spec=replace(vm.spec, disks=tuple(disks)))
+        change = f"detached from VM {vm.name}{' and deleted' if is_deleted else ''}"
+        path = usage.full_path(core_state, row, disk.path)
+        return WriteSet(
+            puts=((vm_key(vm.name), changed.data()), *puts),
+            log_entries=(entries.vhd_changed(path, change, vm.name),),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"vm": self.vm}
