@@ -12,7 +12,7 @@ from protocol.version import VERSION
 
 COMMAND_MODULES: Mapping[str, Sequence[str]] = {
     "cli.commands.status": ("status",),
-    "cli.commands.vm": ("vm",),
+    "cli.commands.vm": ("vm", "vhd"),
     "cli.commands.migrate": ("migrate",),
     "cli.commands.migrations": ("migrations",),
     "cli.commands.estimate": ("estimate",),
@@ -35,7 +35,7 @@ COMMAND_MODULES: Mapping[str, Sequence[str]] = {
 
 SUBJECTS: Mapping[str, Sequence[str]] = {
     "Get started": ("demo", "up", "status", "console", "down"),
-    "VMs and live migration": ("vm", "migrate", "migrations", "estimate", "why", "client"),
+    "VMs and live migration": ("vm", "vhd", "migrate", "migrations", "estimate", "why", "client"),
     "Cluster and nodes": (
         *("cluster", "node", "drain", "resume", "quorum", "group", "resource"),
         *("events", "validate", "sconfig"),

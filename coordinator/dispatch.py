@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Create, Remove, SetProcessorCompatibility, TurnOff, TurnOn
+from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
 from coordinator.groups.operations import (
     ConfigureGroup,
     ConfigureResource,
@@ -11,6 +11,8 @@ from coordinator.groups.operations import (
     Relocate,
     hashable,
 )
+from coordinator.groups.reconfigure import Reconfigure, Rename
+from coordinator.groups.roles import AddRole, RemoveRole
 from coordinator.groups.saving import Discard, Save, TakeOffline
 from coordinator.groups.transfers import EndTransfer, Export, Import
 from coordinator.membership.evicting import Evict
@@ -29,12 +31,15 @@ from coordinator.quorum.reconfigure import ChangeQuorum, SetNodeWeight
 from coordinator.requests import (
     AddClusterDisk,
     AddSharedVolume,
+    AddVmDisk,
     CancelAttempt,
     CancelStorageMove,
     CancelTransfer,
     CheckSharedVolume,
+    CreateVhd,
     CreateVm,
     Declined,
+    DeleteVhd,
     DeleteVm,
     DiscardState,
     EstimateDrain,
@@ -58,11 +63,12 @@ from coordinator.requests import (
     RemoveCluster,
     RemoveClusterDisk,
     RemoveSharedVolume,
+    RemoveVmDisk,
     RenameSharedVolume,
+    RenameVm,
     Request,
     ResumeNode,
     SaveVm,
-    SetCompatible,
     SetGroup,
     SetInstallation,
     SetMigrationNetworks,
@@ -71,6 +77,8 @@ from coordinator.requests import (
     SetProperty,
     SetQuorum,
     SetResource,
+    SetVm,
+    SetVmRole,
     SetWeight,
     StartNode,
     StartVm,
@@ -81,6 +89,7 @@ from coordinator.requests import (
 from coordinator.storage.disks.fence_override import OverrideFence
 from coordinator.storage.disks.plans import AddDisk, MoveDisk, RemoveDisk, SetMaintenance
 from coordinator.storage.vm.moves import AbortMove, OpenMove
+from coordinator.storage.vm.vhds import AttachDisk, CreateDetached, DeleteDetached, DetachDisk
 from coordinator.storage.volumes.checks import RequestVolumeCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import CoreState
@@ -155,8 +164,8 @@ def _vm_plan(request: RequestId, body: Request) -> Plan | None:
     match body:
         case CreateVm():
             return Create(request, body)
-        case DeleteVm(vm):
-            return Remove(request, vm)
+        case DeleteVm(vm, keep_disks):
+            return Remove(request, vm, keep_disks)
         case StartVm(vm):
             return TurnOn(request, vm)
         case StopVm(vm):
@@ -167,8 +176,20 @@ def _vm_plan(request: RequestId, body: Request) -> Plan | None:
             return Discard(request, vm)
         case StopGroup(vm):
             return TakeOffline(request, vm)
-        case SetCompatible(vm, compatible):
-            return SetProcessorCompatibility(request, vm, compatible)
+        case SetVm():
+            return Reconfigure(request, body)
+        case RenameVm(vm, name):
+            return Rename(request, vm, name)
+        case SetVmRole(vm, clustered):
+            return AddRole(request, vm) if clustered else RemoveRole(request, vm)
+        case AddVmDisk():
+            return AttachDisk(request, body)
+        case RemoveVmDisk(vm, number, delete_file):
+            return DetachDisk(request, vm, number, delete_file)
+        case CreateVhd(path, size_bytes):
+            return CreateDetached(request, path, size_bytes)
+        case DeleteVhd(path):
+            return DeleteDetached(request, path)
         case _:
             return None
 

@@ -335,6 +335,9 @@ class CreateVm:
     Unless `local` is set, the files go to a shared volume if there is one: the volume named in the
     spec, otherwise the one with the most free space. `disk` instead names a disk in Available
     Storage that joins the group and holds the files.
+
+    A disk without a path gets one in the VM's folder. `attach` lists the paths of detached disks.
+    Unless `clustered` is set, the VM gets no group.
     """
 
     vm: VmName
@@ -343,11 +346,15 @@ class CreateVm:
     start: bool
     local: bool = False
     disk: str = ""
+    clustered: bool = True
+    attach: tuple[str, ...] = ()
+    notes: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteVm:
     vm: VmName
+    keep_disks: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -411,11 +418,57 @@ class CancelTransfer:
 
 
 @dataclass(frozen=True, slots=True)
-class SetCompatible:
-    """Set processor compatibility mode: only features common to a vendor's processors."""
+class SetVm:
+    """Change the settings of a VM that are not None. An empty `switch` disconnects it."""
 
     vm: VmName
-    compatible: bool
+    compatible: bool | None = None
+    memory_bytes: int | None = None
+    switch: str | None = None
+    processor_count: int | None = None
+    notes: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RenameVm:
+    vm: VmName
+    name: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class SetVmRole:
+    """Make a VM a cluster group, or remove its group and keep the VM."""
+
+    vm: VmName
+    clustered: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AddVmDisk:
+    """Attach the detached disk at `path`, or else a new one, by default on the VM's volume."""
+
+    vm: VmName
+    size_bytes: int = 0
+    volume: str = ""
+    path: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RemoveVmDisk:
+    vm: VmName
+    number: int
+    delete_file: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CreateVhd:
+    path: str
+    size_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteVhd:
+    path: str
 
 
 VmRequest = (
@@ -429,7 +482,13 @@ VmRequest = (
     | ExportVm
     | ImportVm
     | CancelTransfer
-    | SetCompatible
+    | SetVm
+    | RenameVm
+    | SetVmRole
+    | AddVmDisk
+    | RemoveVmDisk
+    | CreateVhd
+    | DeleteVhd
 )
 
 

@@ -158,6 +158,18 @@ def vm(row: Row) -> rich.table.Table:
         ["workload", text(row.get("workload"))],
         ["compatible", "yes" if row.get("compatible") else "no"],
         *processor(row),
+        ["highly available", _availability(row)],
+        ["volume", text(row.get("home"))],
+        *([["folder", row["path"]]] if row.get("path") else []),
+        *(
+            [
+                f"disk {number}",
+                f"{disk['volume']}/{disk['path']}, {format_size(disk['size_bytes'])}",
+            ]
+            for number, disk in enumerate(row.get("disks", ()), start=1)
+        ),
+        ["switch", text(row.get("switch"))],
+        *([["notes", escape_controls(row["notes"])]] if row.get("notes") else []),
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([["clients", "proxied"]] if row.get("proxied") else []),
         ["guest steps", format_count(row.get("steps"))],
@@ -165,6 +177,12 @@ def vm(row: Row) -> rich.table.Table:
         ["migration", text(row.get("attempt"))],
     ]
     return table(str(row["name"]), ("field", "value"), rows)
+
+
+def _availability(row: Row) -> str:
+    if not row.get("clustered", True):
+        return "no, it has no cluster role"
+    return "yes" if row.get("highly_available", True) else "no, its files are local"
 
 
 def processor(row: Row) -> list[list[str]]:

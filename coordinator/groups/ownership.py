@@ -91,10 +91,8 @@ def unplaced_reason(state: CoreState, vm: VmRow) -> str:
         return "its last migration is still being cleaned up on the nodes that have room for it"
     if (node := requirements.pinned_node(state, vm)) is not None:
         subject = "it" if vm.spec.saved is None else "its saved state"
-        return (
-            f"{subject} is not on shared storage, so only node {node} can run it, and that node is "
-            "currently unable to"
-        )
+        cause = f"{subject} is not on shared storage" if vm.clustered else "it is not clustered"
+        return f"{cause}, so only node {node} can run it, and that node is currently unable to"
     if refusal := processors.check_saved(state, vm):
         return refusal.message.rstrip(".")
     where = ""

@@ -9,6 +9,7 @@ from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
 from protocol.installation import Management
 from protocol.names import NodeName, NodeState
+from protocol.naming import name_key
 
 Data = dict[str, Any]
 
@@ -110,3 +111,13 @@ def available_data(state: CoreState) -> tuple[Data, ...]:
         for agent in state.agents
         if not agent.welcomed and agent.hello.cluster is None
     )
+
+
+def switches_data(state: CoreState) -> list[Data]:
+    """Return each virtual switch with the connected nodes that have it."""
+    found: dict[str, Data] = {}
+    for node in sorted(state.cache.nodes):
+        agent = state.agents.by_node(node)
+        for name in () if agent is None else agent.hello.switches:
+            found.setdefault(name_key(name), {"name": name, "nodes": []})["nodes"].append(node)
+    return [switch for _, switch in sorted(found.items())]

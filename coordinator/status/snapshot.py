@@ -22,9 +22,17 @@ from coordinator.migration.records import attempt_record
 from coordinator.networks.networks import migration_networks_data, networks_data
 from coordinator.properties import list_properties
 from coordinator.requests import Declined
-from coordinator.status.nodes import available_data, installations_data, nodes_data
+from coordinator.status.nodes import available_data, installations_data, nodes_data, switches_data
 from coordinator.status.quorum import quorum_data, quorum_summary
-from coordinator.status.storage import disks_data, storage_move, transfer, volumes_data
+from coordinator.status.storage import (
+    disks_data,
+    storage_move,
+    transfer,
+    vhds_data,
+    vm_files,
+    volumes_data,
+)
+from coordinator.storage.vm import requirements
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
@@ -95,6 +103,12 @@ class StatusSnapshot:
 
     installations: tuple[Data, ...] = ()
     """The installation settings of each connected node."""
+
+    vhds: Callable[[], list[Data]] = list
+    """Lists all virtual disks. Lazy, like `group_details`."""
+
+    switches: Callable[[], list[Data]] = list
+    """Lists the virtual switches of the connected nodes. Lazy too."""
 
     @property
     def groups(self) -> tuple[Data, ...]:
@@ -168,6 +182,8 @@ def build_snapshot(
         volumes,
         validations_data(state, leads),
         installations_data(state),
+        vhds=partial(vhds_data, state),
+        switches=partial(switches_data, state),
     )
 
 
@@ -208,10 +224,11 @@ def _vm(state: CoreState, row: VmRow) -> Data:
         },
         "steps": 0 if report is None else report.steps,
         "dirty_bytes_per_s": 0.0 if report is None else report.dirty_bytes_per_s,
-        "disks": [
-            {"volume": disk.volume, "path": disk.path, "size_bytes": disk.size_bytes}
-            for disk in row.spec.disks
-        ],
+        **vm_files(state, row),
+        "clustered": row.clustered,
+        "highly_available": row.clustered and not requirements.is_local(state, row.spec),
+        "notes": row.notes,
+        "processor_count": row.processor_count,
         "home": row.spec.home,
         "compatible": row.spec.compatible,
         "processor": processor_data(row.spec.processor) if row.live else None,

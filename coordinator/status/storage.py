@@ -4,7 +4,7 @@ from typing import Any
 
 from coordinator.quorum.arbitration import holders
 from coordinator.storage.disks import fencing, queries
-from coordinator.storage.vm import delete_cleanup
+from coordinator.storage.vm import delete_cleanup, usage, vhds
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
@@ -145,6 +145,35 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
 def _access_before_report(row: DiskRow) -> str:
     access = VolumeAccess.QUEUED if row.is_served else VolumeAccess.OFFLINE
     return str(access.value)
+
+
+def vm_files(state: CoreState, vm: VmRow) -> Data:
+    """Return the VM's folder and virtual disks."""
+    rows = {volume: queries.volume_row(state, volume) for volume in vm.spec.volumes}
+    return {
+        "folder": vm.folder,
+        "path": usage.full_path(state, rows.get(vm.spec.home), vm.folder),
+        "disks": [
+            {
+                "number": number,
+                "volume": disk.volume,
+                "path": disk.path,
+                "full_path": usage.full_path(state, rows.get(disk.volume), disk.path),
+                "size_bytes": disk.size_bytes,
+            }
+            for number, disk in enumerate(vm.spec.disks, start=1)
+        ],
+    }
+
+
+def vhds_data(state: CoreState) -> list[Data]:
+    """Return the virtual disks of all volumes, attached or not, by volume and path."""
+    return [
+        vhds.vhd_data(state, row, vhd)
+        for row in queries.sorted_disks(state)
+        if queries.has_files(row)
+        for vhd in sorted(usage.vhds_on(state, row), key=lambda vhd: vhd.path)
+    ]
 
 
 def transfer(state: CoreState, vm: VmRow) -> Data | None:

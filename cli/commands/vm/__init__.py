@@ -1,14 +1,14 @@
 """`hvlab vm`: the VM lifecycle commands.
 
-The submodules add save, storage migration, export and import.
+The submodules add settings, roles, virtual disks, save, storage migration, export and import.
 """
 
 from typing import Annotated
 
 import typer
 
-from cli.commands.csv import parse_on_off
-from cli.commands.vm import save, storage, transfer
+from cli.commands.vm import disks as disk_commands
+from cli.commands.vm import roles, save, settings, storage, transfer
 from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
 from cli.render import tables
@@ -56,6 +56,7 @@ def request_body(
     disk_resource: str | None = None,
     switch: str | None = None,
     compatible: bool = False,
+    ha: bool = True,
 ) -> Data:
     """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
@@ -81,6 +82,7 @@ def request_body(
         "workload": workload,
         "switch": switch,
         "compatible": compatible or None,
+        "ha": None if ha else False,
         "fill": fill,
         "seed": seed,
         "start": start,
@@ -105,6 +107,7 @@ async def report(session: Session, name: str, state: str | None, done: str) -> i
         "hvlab vm create books --memory 64MiB --volume Volume1 --disk 256MiB",
         "hvlab vm create sql02 --memory 64MiB --disk-resource 'Cluster Disk 2' --disk 64MiB",
         "hvlab vm create scratch --memory 64MiB --local",
+        "hvlab vm create web02 --memory 64MiB --no-ha",
     )
 )
 def create(
@@ -156,6 +159,12 @@ def create(
             "--local", help="Do not use shared storage. The VM then cannot leave its node."
         ),
     ] = False,
+    no_ha: Annotated[
+        bool,
+        typer.Option(
+            "--no-ha", help="Create no cluster group. The VM stays on its node until vm make-ha."
+        ),
+    ] = False,
     off: Annotated[bool, typer.Option("--off", help="Create the VM without starting it.")] = False,
     no_wait: NoWait = False,
     as_json: Json = False,
@@ -181,6 +190,7 @@ def create(
         disk_resource=disk_resource,
         switch=switch,
         compatible=compatible,
+        ha=not no_ha,
     )
 
     async def command(session: Session) -> int:
@@ -213,40 +223,6 @@ def show(
 
     async def command(session: Session) -> int:
         row = await session.api.get(path("vms", name))
-        session.show(row, lambda: [tables.vm(row)])
-        return EXIT_OK
-
-    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
-
-
-@vm.command(
-    "set",
-    epilog=examples("hvlab vm set sql01 --compatible on", "hvlab vm set sql01 --compatible off"),
-)
-def change(
-    ctx: typer.Context,
-    name: Name,
-    compatible: Annotated[
-        str,
-        typer.Option(
-            metavar="on|off",
-            help="Processor compatibility mode: expose only features common to all of the "
-            "vendor's processors.",
-        ),
-    ],
-    as_json: Json = False,
-    lab: Lab = None,
-    api: ApiUrl = None,
-) -> None:
-    """Change the settings of a VM that is off.
-
-    In compatibility mode, a VM can migrate to any processor from the same vendor. Otherwise it gets
-    all features of the node on which it starts, and can migrate only to nodes that have them too.
-    """
-    body = {"compatible": parse_on_off(compatible)}
-
-    async def command(session: Session) -> int:
-        row = await session.api.patch(path("vms", name), body)
         session.show(row, lambda: [tables.vm(row)])
         return EXIT_OK
 
@@ -300,14 +276,22 @@ def stop(
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-@vm.command(epilog=examples("hvlab vm delete sql01"))
+@vm.command(epilog=examples("hvlab vm delete sql01", "hvlab vm delete sql01 --keep-disks"))
 def delete(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    name: Name,
+    keep_disks: Annotated[
+        bool,
+        typer.Option("--keep-disks", help="Detach its virtual disks instead of deleting them."),
+    ] = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
-    """Delete a VM that is off."""
+    """Delete a VM that is off, with its files."""
 
     async def command(session: Session) -> int:
-        await session.api.delete(path("vms", name))
+        await session.api.delete(path("vms", name) + ("?keep_disks=true" if keep_disks else ""))
         session.show({"name": name, "deleted": True}, lambda: [f"{name} was deleted."])
         return EXIT_OK
 
@@ -315,7 +299,11 @@ def delete(
 
 
 def add_to(app: typer.Typer) -> None:
+    settings.add_to(vm)
+    roles.add_to(vm)
+    disk_commands.add_to(vm)
     storage.add_to(vm)
     save.add_to(vm)
     transfer.add_to(vm)
     app.add_typer(vm, name="vm")
+    app.add_typer(disk_commands.vhd, name="vhd")

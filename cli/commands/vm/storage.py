@@ -1,4 +1,4 @@
-"""`hvlab vm move-storage`: storage migration of a running VM."""
+"""`hvlab vm move-storage`: storage migration."""
 
 from typing import Annotated
 
@@ -67,9 +67,9 @@ def move_storage(
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Move a running VM's virtual disks and configuration to another volume.
+    """Move a VM's files to a shared volume, from another or from its node's local storage.
 
-    The VM keeps running. Ctrl-C cancels the move.
+    A running VM keeps running, and one that is off cannot start meanwhile. Ctrl-C cancels the move.
     """
     if (to is None) != cancel:
         raise UsageError("pass either --to VOLUME or --cancel")

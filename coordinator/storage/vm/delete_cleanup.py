@@ -1,8 +1,8 @@
 """Remove the files of deleted VMs, resending the request until the volume's owner confirms.
 
-Pending removals are stored under the name of the VM's folder, so they survive a change of leader or owner.
-Requests and replies carry the VM's last epoch, so a delayed one cannot affect a newer VM of the
-same name.
+Pending removals are stored under the name of the VM's folder, so they survive a change of leader
+or owner. Requests and replies carry the VM's last epoch, so a delayed one cannot affect a newer VM
+of the same name.
 """
 
 from dataclasses import dataclass, replace

@@ -56,10 +56,10 @@ def outside_file_puts(state: CoreState, folder: VmName, epoch: Epoch, spec: VmSp
 
 
 def file_put(
-    disk: DiskId, path: str, folder: VmName = VmName(""), epoch: Epoch = Epoch(0)
+    disk: DiskId, path: str, folder: str = "", epoch: int = 0
 ) -> tuple[str, dict[str, Any]]:
     """Return the write that has one virtual disk removed. `folder` is that of its last VM."""
-    return _put(OrphanedFilesRow(disk, folder, epoch, path=path))
+    return _put(OrphanedFilesRow(disk, VmName(folder), Epoch(epoch), path=path))
 
 
 def is_being_removed(state: CoreState, disk: DiskId, path: str) -> bool:

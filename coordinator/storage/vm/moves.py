@@ -71,7 +71,7 @@ class OpenMove(RequestPlan):
             return queries.unknown_volume(core_state, self.volume)
         sources = requirements.rows_for(core_state, vm.spec)
         if not all(source and queries.is_csv(source) for source in sources):
-            message = f"VM {vm.name} has no files on shared volumes to move: they are on its dedicated disk."
+            message = f"VM {vm.name} is on a dedicated disk: export it and import it instead."
             return Declined(409, "no-files", message)
         if row.volume in vm.spec.volumes:
             message = f"VM {vm.name} already has its files on {row.volume}: name another volume."

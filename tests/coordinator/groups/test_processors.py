@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import SetProcessorCompatibility, TurnOn
+from coordinator.groups.lifecycle import TurnOn
 from coordinator.groups.ownership import FailOver
 from coordinator.groups.processors import (
     Similarity,
@@ -15,10 +15,11 @@ from coordinator.groups.processors import (
     is_compatible,
     with_host_processor,
 )
+from coordinator.groups.reconfigure import Reconfigure
 from coordinator.migration import admission
 from coordinator.migration.drain_forecast import DrainForecast
 from coordinator.migration.estimates import check_target, default_target
-from coordinator.requests import Declined
+from coordinator.requests import Declined, SetVm
 from protocol.names import NodeName, VmName
 from protocol.processors import PROCESSORS, Processor
 from tests.coordinator.ground import spec
@@ -36,7 +37,7 @@ def stage_of(*processors: Processor, compatible: bool = False) -> Stage:
         agent = stage.agent(node)
         agent.hello = replace(agent.hello, processor=processor)
     stage.vm(on=False, live=False)
-    stage.write(SetProcessorCompatibility(ASKER, SQL, compatible))
+    stage.write(Reconfigure(ASKER, SetVm(SQL, compatible=compatible)))
     stage.write(TurnOn(ASKER, SQL))
     assert stage.row().owner == A
     stage.report("a", SQL, int(stage.row().epoch))
@@ -123,11 +124,13 @@ def test_a_failover_to_any_processor_gives_the_guest_its_features_anew() -> None
 def test_what_a_vm_uses_of_a_processor_changes_only_while_it_is_off() -> None:
     stage = stage_of(NEW, OLD)
 
-    refusal = stage.declined(SetProcessorCompatibility(ASKER, SQL, True))
+    refusal = stage.declined(Reconfigure(ASKER, SetVm(SQL, compatible=True)))
     assert (refusal.code, "stop it before" in refusal.message) == ("vm-on", True)
-    assert stage.declined(SetProcessorCompatibility(ASKER, VmName("x"), True)).code == "unknown-vm"
+    assert (
+        stage.declined(Reconfigure(ASKER, SetVm(VmName("x"), compatible=True))).code == "unknown-vm"
+    )
     stage.vm(on=False)
-    assert stage.declined(SetProcessorCompatibility(ASKER, SQL, True)).code == "vm-on", (
+    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, compatible=True))).code == "vm-on", (
         "it still stops"
     )
 

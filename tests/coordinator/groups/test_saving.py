@@ -5,10 +5,11 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Remove, SetProcessorCompatibility, TurnOff, TurnOn
+from coordinator.groups.lifecycle import Remove, TurnOff, TurnOn
 from coordinator.groups.operations import ConfigureResource, Relocate
 from coordinator.groups.ownership import FailOver, PlaceVm
 from coordinator.groups.processors import with_host_processor
+from coordinator.groups.reconfigure import Reconfigure
 from coordinator.groups.saving import (
     ConsumeSavedState,
     Discard,
@@ -18,6 +19,7 @@ from coordinator.groups.saving import (
     saves_on_stop,
 )
 from coordinator.groups.stops import RecordStopped
+from coordinator.requests import SetVm
 from coordinator.store.rows import VmRow, node_key
 from protocol.names import Epoch, SavedState, VolumeName
 from protocol.processors import PROCESSORS
@@ -223,7 +225,7 @@ def test_what_is_saved_on_a_node_stays_there_until_it_has_gone_on() -> None:
 
     assert stage.declined(Relocate(ASKER, SQL, C)).code == "not-highly-available"
     assert stage.declined(Remove(ASKER, SQL)).code == "vm-saved"
-    assert stage.declined(SetProcessorCompatibility(ASKER, SQL, True)).code == "vm-saved"
+    assert stage.declined(Reconfigure(ASKER, SetVm(SQL, compatible=True))).code == "vm-saved"
     stage.die("a")
     stage.view("bc", number=2)
     assert "node a can run it" in stage.declined(TurnOn(ASKER, SQL)).message

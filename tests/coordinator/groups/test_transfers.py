@@ -5,10 +5,11 @@ from dataclasses import replace
 import pytest
 
 from coordinator.events import RequestId
-from coordinator.groups.lifecycle import Remove, SetProcessorCompatibility, TurnOn
+from coordinator.groups.lifecycle import Remove, TurnOn
+from coordinator.groups.reconfigure import Reconfigure
 from coordinator.groups.saving import Discard
 from coordinator.groups.transfers import EndTransfer, Export, Import
-from coordinator.requests import CreateVm
+from coordinator.requests import CreateVm, SetVm
 from coordinator.txn.writer import Plan
 from protocol.names import Epoch, Outcome, SavedState
 from protocol.processors import PROCESSORS
@@ -39,7 +40,7 @@ def test_an_export_keeps_its_vm_as_it_is_until_it_is_over() -> None:
     stage.put("vm/sql01", replace(row, spec=replace(row.spec, saved=SavedState(Epoch(1)))).data())
 
     plans: list[Plan] = [
-        *(TurnOn(ASKER, SQL), Remove(ASKER, SQL), SetProcessorCompatibility(ASKER, SQL, True)),
+        *(TurnOn(ASKER, SQL), Remove(ASKER, SQL), Reconfigure(ASKER, SetVm(SQL, compatible=True))),
         *(Discard(ASKER, SQL), EXPORT),
     ]
     refused = [stage.declined(plan).code for plan in plans]

@@ -1,19 +1,37 @@
-"""Routes and handlers for VMs and their storage moves."""
+"""Routes and handlers for VMs, their virtual disks and their storage moves."""
 
 import secrets
 from dataclasses import replace
 from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import Call, Reply, Route, error
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.requests import CreateBody
+from coordinator.io.api.schemas.vms import (
+    AddVmDiskBody,
+    CreateVhdBody,
+    DeleteVmQuery,
+    HighAvailabilityReport,
+    RemoveVmDiskQuery,
+    RenameVmBody,
+    Vhd,
+    VhdNamed,
+    VhdQuery,
+    VirtualSwitch,
+)
 from coordinator.requests import (
+    AddVmDisk,
     CancelStorageMove,
+    CreateVhd,
     CreateVm,
+    DeleteVhd,
     DeleteVm,
     MoveVmStorage,
-    SetCompatible,
+    RemoveVmDisk,
+    RenameVm,
+    SetVm,
+    SetVmRole,
     StartVm,
     StopVm,
 )
@@ -28,6 +46,7 @@ from protocol.names import (
 
 CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
 NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
+INVALID = HTTPStatus.UNPROCESSABLE_ENTITY
 
 
 class VmHandlers:
@@ -54,9 +73,27 @@ class VmHandlers:
     async def set_vm(self, call: Call) -> Reply:
         body: requests.VmSettingsBody = call.body
         vm = VmName(call.path_params["vm"])
-        return self._with_vm(
-            await self._core.ask(SetCompatible(vm, body.compatible), HTTPStatus.OK), vm
+        request = SetVm(
+            vm, body.compatible, body.memory, body.switch, body.processor_count, body.notes
         )
+        if request == SetVm(vm):
+            fields = ", ".join(requests.VmSettingsBody.model_fields)
+            return error(
+                INVALID, "bad-request", f"There is nothing to change: give one of {fields}."
+            )
+        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
+
+    async def rename(self, call: Call) -> Reply:
+        body: RenameVmBody = call.body
+        request = RenameVm(VmName(call.path_params["vm"]), VmName(body.name))
+        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), body.name)
+
+    async def make_ha(self, call: Call) -> Reply:
+        return await self._core.ask(SetVmRole(VmName(call.path_params["vm"]), True), HTTPStatus.OK)
+
+    async def remove_role(self, call: Call) -> Reply:
+        vm = VmName(call.path_params["vm"])
+        return self._with_vm(await self._core.ask(SetVmRole(vm, False), HTTPStatus.OK), vm)
 
     async def start(self, call: Call) -> Reply:
         vm = VmName(call.path_params["vm"])
@@ -70,7 +107,45 @@ class VmHandlers:
         return self._vm_reply(vm, reply.status) if is_success(reply) else reply
 
     async def delete(self, call: Call) -> Reply:
-        return await self._core.ask(DeleteVm(VmName(call.path_params["vm"])), HTTPStatus.OK)
+        query: DeleteVmQuery = call.query
+        request = DeleteVm(VmName(call.path_params["vm"]), query.keep_disks)
+        return await self._core.ask(request, HTTPStatus.OK)
+
+    async def switches(self, call: Call) -> Reply:
+        return Reply(HTTPStatus.OK, self._core.snapshot.switches())
+
+    # ---- Virtual disks
+
+    async def add_disk(self, call: Call) -> Reply:
+        body: AddVmDiskBody = call.body
+        if (body.size is None) == (body.path is None) or (body.path and body.volume):
+            message = (
+                "Give either the size of a new virtual disk, or only the path of a detached one."
+            )
+            return error(INVALID, "bad-request", message)
+        vm = VmName(call.path_params["vm"])
+        request = AddVmDisk(vm, body.size or 0, body.volume or "", body.path or "")
+        return self._with_vm(await self._core.ask(request, CREATED), vm)
+
+    async def remove_disk(self, call: Call) -> Reply:
+        query: RemoveVmDiskQuery = call.query
+        vm, number = VmName(call.path_params["vm"]), call.path_params["number"]
+        if not (number.isascii() and number.isdigit() and len(number) < 10):
+            message = f"There is no virtual disk {number[:80]!r}: name it by its number, from 1."
+            return error(NOT_FOUND, "unknown-vhd", message)
+        request = RemoveVmDisk(vm, int(number), query.delete_file)
+        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
+
+    async def vhds(self, call: Call) -> Reply:
+        return Reply(HTTPStatus.OK, self._core.snapshot.vhds())
+
+    async def create_vhd(self, call: Call) -> Reply:
+        body: CreateVhdBody = call.body
+        return await self._core.ask(CreateVhd(body.path, body.size), CREATED)
+
+    async def delete_vhd(self, call: Call) -> Reply:
+        query: VhdQuery = call.query
+        return await self._core.ask(DeleteVhd(query.path), HTTPStatus.OK)
 
     # ---- Storage moves
 
@@ -96,24 +171,27 @@ def create_vm_request(body: CreateBody) -> CreateVm:
     )
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""
-    return CreateVm(vm, _with_storage(body, spec), node, body.start, body.local, disk)
+    request = CreateVm(vm, _with_storage(body, spec), node, body.start, body.local, disk)
+    return replace(request, clustered=body.ha, attach=tuple(body.attach), notes=body.notes)
 
 
 def _with_storage(body: CreateBody, spec: VmSpec) -> VmSpec:
     """Place the VM's configuration and disk files on the requested volume.
 
-    Without a volume in the request, the core chooses one.
+    Without a volume in the request, the core chooses one. It also chooses the paths.
     """
     volume = NO_VOLUME if body.volume is None else VolumeName(body.volume)
-    disks = tuple(
-        VmDisk(volume, f"{body.name}/disk{number}.vhd", size)
-        for number, size in enumerate(body.disks, start=1)
-    )
+    disks = tuple(VmDisk(volume, "", size) for size in body.disks)
     return replace(spec, disks=disks, home=volume)
 
 
 def vm_routes(handlers: VmHandlers) -> tuple[Route, ...]:
-    return (*_lifecycle_routes(handlers), *_storage_move_routes(handlers))
+    return (
+        *_lifecycle_routes(handlers),
+        *_change_routes(handlers),
+        *_disk_routes(handlers),
+        *_storage_move_routes(handlers),
+    )
 
 
 def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
@@ -156,6 +234,7 @@ def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
             "Delete a stopped VM",
             responses.VmNamed,
             handlers.delete,
+            query=DeleteVmQuery,
             error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
@@ -176,6 +255,95 @@ def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
             responses.Vm,
             handlers.stop,
             ACCEPTED,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+    )
+
+
+def _change_routes(handlers: VmHandlers) -> tuple[Route, ...]:
+    return (
+        Route(
+            "POST",
+            "/vms/{vm}/rename",
+            "renameVm",
+            "Rename a stopped VM and its group",
+            responses.Vm,
+            handlers.rename,
+            body=RenameVmBody,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "POST",
+            "/vms/{vm}/make-ha",
+            "makeVmHighlyAvailable",
+            "Make a VM a cluster group",
+            HighAvailabilityReport,
+            handlers.make_ha,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "POST",
+            "/vms/{vm}/remove-role",
+            "removeVmRole",
+            "Delete a VM's cluster group and keep the VM",
+            responses.Vm,
+            handlers.remove_role,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "GET",
+            "/switches",
+            "switches",
+            "List virtual switches",
+            list[VirtualSwitch],
+            handlers.switches,
+        ),
+    )
+
+
+def _disk_routes(handlers: VmHandlers) -> tuple[Route, ...]:
+    return (
+        Route(
+            "POST",
+            "/vms/{vm}/disks",
+            "addVmDisk",
+            "Add a new or detached virtual disk to a stopped VM",
+            responses.Vm,
+            handlers.add_disk,
+            CREATED,
+            body=AddVmDiskBody,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "DELETE",
+            "/vms/{vm}/disks/{number}",
+            "removeVmDisk",
+            "Detach a virtual disk from a stopped VM",
+            responses.Vm,
+            handlers.remove_disk,
+            query=RemoveVmDiskQuery,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route("GET", "/vhds", "vhds", "List virtual disks", list[Vhd], handlers.vhds),
+        Route(
+            "POST",
+            "/vhds",
+            "createVhd",
+            "Create a detached virtual disk",
+            Vhd,
+            handlers.create_vhd,
+            CREATED,
+            body=CreateVhdBody,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "DELETE",
+            "/vhds",
+            "deleteVhd",
+            "Delete a detached virtual disk",
+            VhdNamed,
+            handlers.delete_vhd,
+            query=VhdQuery,
             error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )

@@ -44,6 +44,7 @@ DEFAULT_EVENT_LIMIT = 200
 DEFAULT_ATTEMPT_LIMIT = 100
 PAGE_MAX = 1000
 DISKS_MAX = 16
+NOTES_CHARS_MAX = 4096
 
 
 def _parse_size(value: object) -> object:
@@ -217,6 +218,11 @@ class PauseBody(Body):
     drain: bool = Field(False, description="true or false; true also migrates the node's VMs away")
 
 
+Notes = Annotated[str, Field(max_length=NOTES_CHARS_MAX)]
+NOTES_DESCRIPTION = f"any text of at most {NOTES_CHARS_MAX} characters"
+VhdPath = Annotated[str, Field(min_length=1, max_length=PATH_CHARS_MAX)]
+
+
 class CreateBody(Body):
     name: Name = Field(
         description="1 to 64 letters, digits, spaces, hyphens, underscores and dots, such as sql01"
@@ -261,6 +267,11 @@ class CreateBody(Body):
         "processors, so that it can migrate between generations",
     )
     seed: int | None = Field(None, ge=0, lt=2**63, description="0 to 2^63-1 (default: random)")
+    ha: bool = Field(True, description="true or false; false creates the VM without a cluster role")
+    attach: Annotated[list[VhdPath], Field(max_length=DISKS_MAX)] = Field(
+        [], description="a list of detached virtual disks, such as [Volume1/data.vhd]"
+    )
+    notes: Notes = Field("", description=NOTES_DESCRIPTION)
 
 
 class MigrateBody(Body):
@@ -431,10 +442,21 @@ class SettingsBody(Body):
 
 
 class VmSettingsBody(Body):
-    compatible: bool = Field(
+    compatible: bool | None = Field(
+        None,
         description="true or false; true limits the VM to the features common to a vendor's "
-        "processors"
+        "processors",
     )
+    memory: MemorySize | None = Field(
+        None, description="a multiple of 4096 bytes, such as 1GiB, 512MiB or a number of bytes"
+    )
+    switch: Annotated[str, Field(max_length=NAME_CHARS_MAX)] | None = Field(
+        None, description="the name of a virtual switch, or an empty string for none"
+    )
+    processor_count: int | None = Field(
+        None, ge=1, le=64, description="1 to 64; it is recorded, but a guest has one thread"
+    )
+    notes: Notes | None = Field(None, description=NOTES_DESCRIPTION)
 
 
 class AddDiskBody(Body):

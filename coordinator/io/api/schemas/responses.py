@@ -294,6 +294,8 @@ class Checked(Answered):
 
 
 class VmDisk(Answered):
+    number: int = Field(description="its position, from 1; a guest uses only the first disk")
+    full_path: str = Field(description="the path as Windows shows it")
     volume: str
     path: str
     size_bytes: int
@@ -381,6 +383,12 @@ class Vm(Answered):
     workload: str
     disks: list[VmDisk] = Field(description="virtual disks on shared volumes")
     home: str = Field(description="the volume that holds the VM's configuration; empty for none")
+    folder: str = Field(description="the name of the VM's folder, which a rename does not change")
+    path: str = Field(description="the folder as Windows shows it; empty if the VM is local")
+    clustered: bool = Field(description="the VM is a cluster group")
+    highly_available: bool = Field(description="it is clustered, and its files are not local")
+    notes: str
+    processor_count: int = Field(description="recorded only: a guest has one thread")
     compatible: bool = Field(description="limited to the features common to a vendor's processors")
     processor: Processor | None = Field(
         description="the processor presented to the guest; null if the VM is off"

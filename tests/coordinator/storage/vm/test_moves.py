@@ -255,5 +255,5 @@ def test_what_cannot_be_is_refused_with_a_sentence() -> None:
     assert refused.code == "no-move"
     assert isinstance(world.ask(StopVm(SQL)), Accepted)
     world.after(3)
-    assert code("sql01", "Volume2") == "vm-off"
+    assert code("sql01", "Volume2") == "volume-offline"
     assert second in san.luns

@@ -1,0 +1,163 @@
+"""`hvlab vm add-disk`, `hvlab vm remove-disk` and `hvlab vhd`: virtual disks."""
+
+from typing import Annotated
+from urllib.parse import urlencode
+
+import typer
+
+from cli.errors import EXIT_OK, UsageError
+from cli.paths import path
+from cli.render import tables
+from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
+from protocol.units import SECTOR_BYTES, format_size, parse_size
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
+VhdPath = Annotated[
+    str, typer.Argument(metavar="PATH", help="Volume and file, such as Volume1/data.vhd.")
+]
+
+vhd = typer.Typer(no_args_is_help=True, help="List, create and delete virtual disks.")
+
+
+def _parse_disk_size(size: str) -> int:
+    try:
+        return parse_size(size, SECTOR_BYTES)
+    except ValueError as exc:
+        raise UsageError(str(exc)) from exc
+
+
+def _location(disk: Data) -> str:
+    return f"{disk['volume']}/{disk['path']}"
+
+
+def add_disk(
+    ctx: typer.Context,
+    name: Name,
+    size: Annotated[
+        str | None, typer.Argument(metavar="[SIZE]", help="Size of a new disk, such as 64MiB.")
+    ] = None,
+    volume: Annotated[
+        str | None, typer.Option(help="Shared volume for a new disk. Default: the VM's.")
+    ] = None,
+    detached: Annotated[
+        str | None,
+        typer.Option(
+            "--path", metavar="PATH", help="Attach this detached disk instead of a new one."
+        ),
+    ] = None,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Add a virtual disk to a VM that is off."""
+    body: Data
+    if size is not None and detached is None:
+        body = {"size": _parse_disk_size(size), **({} if volume is None else {"volume": volume})}
+    elif detached is not None and size is None and volume is None:
+        body = {"path": detached}
+    else:
+        raise UsageError("pass either the SIZE of a new disk, or only --path for a detached one")
+
+    async def command(session: Session) -> int:
+        row = await session.api.post(path("vms", name, "disks"), body)
+        disk = row["disks"][-1]
+        line = (
+            f"{row['name']} has a disk {disk['number']}: {_location(disk)}, "
+            f"{format_size(disk['size_bytes'])}."
+        )
+        session.show(row, lambda: [line])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+def remove_disk(
+    ctx: typer.Context,
+    name: Name,
+    number: Annotated[
+        int, typer.Argument(metavar="NUMBER", min=1, help="The disk's number in vm show.")
+    ],
+    delete_file: Annotated[
+        bool, typer.Option("--delete-file", help="Also delete the disk's file and its data.")
+    ] = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Detach a virtual disk from a VM that is off.
+
+    Its file stays on the volume, even if the VM is deleted, and can be attached to any VM. Later
+    disks move up by one number.
+    """
+
+    async def command(session: Session) -> int:
+        disks = (await session.api.get(path("vms", name)))["disks"]
+        query = "?delete_file=true" if delete_file else ""
+        row = await session.api.delete(path("vms", name, "disks", str(number)) + query)
+        disk = _location(disks[number - 1]) if number <= len(disks) else f"Disk {number}"
+        outcome = " and deleted." if delete_file else ". Its file was kept."
+        session.show(row, lambda: [f"{disk} was detached from {row['name']}{outcome}"])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+@vhd.command("list", epilog=examples("hvlab vhd list"))
+def list_all(
+    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+) -> None:
+    """List all virtual disks, attached or not."""
+
+    async def command(session: Session) -> int:
+        rows = await session.api.get("/vhds")
+        cells = [[_location(r), format_size(r["size_bytes"]), tables.text(r["vm"])] for r in rows]
+        table = tables.table("Virtual disks", ("path", ">size", "VM"), cells)
+        session.show(rows, lambda: [table] if rows else ["There are no virtual disks."])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+@vhd.command(epilog=examples("hvlab vhd create Volume1/data.vhd 64MiB"))
+def create(
+    ctx: typer.Context,
+    location: VhdPath,
+    size: Annotated[str, typer.Argument(metavar="SIZE", help="Size, such as 64MiB.")],
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Create a detached virtual disk. It takes up space once a VM starts with it."""
+    body = {"path": location, "size": _parse_disk_size(size)}
+
+    async def command(session: Session) -> int:
+        row = await session.api.post("/vhds", body)
+        session.show(row, lambda: [f"{_location(row)} was created."])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+@vhd.command(epilog=examples("hvlab vhd delete Volume1/data.vhd"))
+def delete(
+    ctx: typer.Context,
+    location: VhdPath,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Delete a detached virtual disk and its data."""
+
+    async def command(session: Session) -> int:
+        await session.api.delete(f"/vhds?{urlencode({'path': location})}")
+        session.show({"path": location, "deleted": True}, lambda: [f"{location} was deleted."])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+def add_to(vm: typer.Typer) -> None:
+    lines = "hvlab vm add-disk sql01 64MiB", "hvlab vm add-disk sql01 --path Volume1/data.vhd"
+    vm.command("add-disk", epilog=examples(*lines))(add_disk)
+    lines = "hvlab vm remove-disk sql01 2", "hvlab vm remove-disk sql01 2 --delete-file"
+    vm.command("remove-disk", epilog=examples(*lines))(remove_disk)

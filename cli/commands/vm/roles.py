@@ -1,0 +1,59 @@
+"""`hvlab vm make-ha` and `hvlab vm remove-role`."""
+
+from typing import Annotated
+
+import typer
+
+from cli.errors import EXIT_OK
+from cli.paths import path
+from cli.render import tables
+from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the VM.")]
+
+
+def make_ha(
+    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+) -> None:
+    """Make a VM highly available, and report which nodes could not run it.
+
+    It becomes a cluster group, which fails over and can migrate. Its files must be on a shared
+    volume. It may be running.
+    """
+
+    async def command(session: Session) -> int:
+        report = await session.api.post(path("vms", name, "make-ha"))
+        rows = [[check["name"], check["result"], check["message"]] for check in report["checks"]]
+        warnings = ", with warnings" if report["result"] == "Warning" else ""
+        session.show(
+            report,
+            lambda: [
+                tables.table("High availability", ("check", "result", "finding"), rows),
+                f"{report['vm']} is highly available{warnings}.",
+            ],
+        )
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+def remove_role(
+    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+) -> None:
+    """Delete a VM's cluster group and its settings, and keep the VM.
+
+    A running VM keeps running. It stays on its node and no longer fails over.
+    """
+
+    async def command(session: Session) -> int:
+        row = await session.api.post(path("vms", name, "remove-role"))
+        line = f"{row['name']} is no longer highly available. It stays on {row['node']}."
+        session.show(row, lambda: [line])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+def add_to(vm: typer.Typer) -> None:
+    vm.command("make-ha", epilog=examples("hvlab vm make-ha web01"))(make_ha)
+    vm.command("remove-role", epilog=examples("hvlab vm remove-role web01"))(remove_role)

@@ -1,0 +1,71 @@
+"""Requests and responses for the role, name and virtual disks of a VM."""
+
+from typing import Literal
+
+from pydantic import Field
+
+from coordinator.io.api.schemas.base import Answered
+from coordinator.io.api.schemas.requests import Body, DiskSize, Name, Query, VhdPath
+
+PATH_DESCRIPTION = r"a path such as Volume1/data.vhd or C:\ClusterStorage\Volume1\data.vhd"
+SIZE_DESCRIPTION = "a multiple of 512 bytes, such as 64MiB or a number of bytes"
+
+
+class RenameVmBody(Body):
+    name: Name = Field(
+        description="1 to 64 letters, digits, spaces, hyphens, underscores and dots, such as sql01"
+    )
+
+
+class DeleteVmQuery(Query):
+    keep_disks: bool = Field(False, description="true or false; true detaches its disks first")
+
+
+class AddVmDiskBody(Body):
+    size: DiskSize | None = Field(None, description=SIZE_DESCRIPTION)
+    volume: Name | None = Field(
+        None, description="the name of a shared volume for a new disk (default: the VM's)"
+    )
+    path: VhdPath | None = Field(None, description=PATH_DESCRIPTION)
+
+
+class RemoveVmDiskQuery(Query):
+    delete_file: bool = Field(False, description="true or false; true also deletes the disk's data")
+
+
+class CreateVhdBody(Body):
+    path: VhdPath = Field(description=PATH_DESCRIPTION)
+    size: DiskSize = Field(description=SIZE_DESCRIPTION)
+
+
+class VhdQuery(Query):
+    path: VhdPath = Field(description=PATH_DESCRIPTION)
+
+
+class Vhd(Answered):
+    volume: str
+    path: str = Field(description="relative to the volume")
+    full_path: str = Field(description="the path as Windows shows it")
+    size_bytes: int
+    vm: str | None = Field(description="the VM that has it; null if it is detached")
+
+
+class VhdNamed(Answered):
+    path: str
+
+
+class VirtualSwitch(Answered):
+    name: str
+    nodes: list[str] = Field(description="the connected nodes that have it")
+
+
+class HighAvailabilityCheck(Answered):
+    name: str
+    result: Literal["Success", "Warning"]
+    message: str
+
+
+class HighAvailabilityReport(Answered):
+    vm: str
+    result: Literal["Success", "Warning"]
+    checks: list[HighAvailabilityCheck]
