@@ -66,6 +66,10 @@ def row(world, name=SQL):
     return VmRow.read(world.row(f"vm/{name}"))
 
 
+def cache_of(world):
+    return world.core._context.state.cache
+
+
 def paths(world, name=SQL):
     return [disk.path for disk in row(world, name).spec.disks]
 
@@ -152,7 +156,7 @@ def test_settings_are_applied_together_or_not_at_all(world):
 
 def test_saved_vm_keeps_its_hardware_but_can_be_renamed(world):
     create(world)
-    cache, saved = world.core.state.cache, replace(row(world).spec, saved=SavedState(1))
+    cache, saved = cache_of(world), replace(row(world).spec, saved=SavedState(1))
     key = f"vm/{SQL}"
     cache.apply(key, cache.revision(key), replace(row(world), spec=saved).data())
     for change in (SetVm(SQL, memory_bytes=8 * MIB), AddVmDisk(SQL, MIB), RemoveVmDisk(SQL, 1)):
@@ -199,7 +203,7 @@ def test_detached_disk_survives_its_vm_and_a_database_copy(world):
     assert paths(world) == ["sql01/disk2.vhd", "sql01/disk3.vhd"]
     accept(world, DeleteVm(SQL))
     assert removals(world) == {(SQL, ("sql01/disk1.vhd",), False)}
-    copy = database.deserialize(database.serialize(world.core.state.cache), 1, 1)
+    copy = database.deserialize(database.serialize(cache_of(world)), 1, 1)
     assert [vhd.path for vhd in copy.cache.detached_vhds.values()] == ["sql01/disk1.vhd"]
 
     create(world)
@@ -228,7 +232,11 @@ def test_deleted_file_is_removed_by_the_next_leader_and_its_path_is_not_reused_a
     assert vhds(world) == {"sql01/disk2.vhd": SQL}
 
     san, world = world.san, another(world)
+    for agent in world.agents.values():
+        agent.storage = san
+    world.begin()
     san.cannot_remove = ""
+    world.connect("a", "b", "c")
     world.after(30)
     assert {name for _, _, name, _ in san.removed} == {"sql01/disk1.vhd"}
     accept(world, CreateVhd("Volume1/sql01/disk1.vhd", MIB))
@@ -301,5 +309,5 @@ def test_interrupted_copy_leaves_the_vm_with_its_old_files(world, cause):
         world.die("a")
         world.after(DETECTED_S + 20)
     assert (row(world).spec.volumes, row(world).is_moving_storage) == (("Volume1",), False)
-    target = next(d.id for d in world.core.state.cache.disks.values() if d.volume == "Volume2")
+    target = next(d.id for d in cache_of(world).disks.values() if d.volume == "Volume2")
     assert {disk for _, disk, _, _ in world.san.removed} == {target}

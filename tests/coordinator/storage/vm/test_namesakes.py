@@ -36,7 +36,8 @@ def store_namesake(world, volume):
     with (
         without(vm_checks, "check_name_free"),
         without(namesakes, "check_folder_free"),
-        without(files, "_vm_using_path"),
+        instead(namesakes, "choose_folder", lambda original: lambda state, vm: vm),
+        without(files, "check_path_free"),
     ):
         assert isinstance(world.ask(create("SQL01", volume)), Accepted)
 
@@ -95,7 +96,7 @@ def test_files_do_not_move_into_the_folder_of_a_namesake():
     store_namesake(world, V2)
     assert world.ask(MoveVmStorage(SQL, V2)).code == "file-exists"
 
-    with without(namesakes, "check_folder_free"), without(files, "_vm_using_path"):
+    with without(namesakes, "check_folder_free"), without(files, "check_path_free"):
         assert isinstance(world.ask(MoveVmStorage(SQL, V2)), Accepted)  # left open by 0.1.0
     assert isinstance(world.ask(CancelStorageMove(SQL)), Accepted)
     world.after(30)

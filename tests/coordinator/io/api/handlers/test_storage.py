@@ -170,7 +170,13 @@ async def test_a_vm_on_a_volume_has_its_files_there_and_keeps_it() -> None:
         assert status == 201, vm
         check_shape(responses.Vm, vm)
         assert vm["disks"] == [
-            {"volume": "Volume1", "path": "sql01/disk1.vhd", "size_bytes": 8 << 20}
+            {
+                "number": 1,
+                "volume": "Volume1",
+                "path": "sql01/disk1.vhd",
+                "full_path": r"C:\ClusterStorage\Volume1\sql01\disk1.vhd",
+                "size_bytes": 8 << 20,
+            }
         ]
         assert (vm["home"], vm["shared_storage"]) == ("Volume1", True)
         status, body = await bench.call("DELETE", "/volumes/Volume1")
