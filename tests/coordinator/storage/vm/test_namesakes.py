@@ -28,7 +28,7 @@ def create(name, volume=V1, start=False):
 
 
 def without(module, check):
-    return instead(module, check, lambda original: lambda *args: None)
+    return instead(module, check, lambda original: lambda *args, **named: None)
 
 
 def store_namesake(world, volume):
