@@ -81,6 +81,7 @@ class AdminServer:
                 for connection in self._target.connections.values()
             ],
             "cut": [{"from": source, "portal": portal} for source, portal in self._target.cut],
+            "delay_s": self._target.delay_s,
         }
 
 

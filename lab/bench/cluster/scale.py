@@ -167,7 +167,7 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
     await until("not all nodes came up", all_up, UP_TIMEOUT_S)
 
 
-async def _create(cluster: Cluster, count: int, note: Callable[[str], None]) -> None:
+async def create_idle_vms(cluster: Cluster, count: int, note: Callable[[str], None]) -> None:
     """Create idle VMs round-robin on the real agents. Each has memory but needs no process."""
     note(f"creating {count} VMs")
     nodes, semaphore = cluster.lab.nodes, asyncio.Semaphore(CREATES_AT_ONCE)
@@ -193,7 +193,7 @@ async def _online(cluster: Cluster) -> int:
 async def measure_idle(size: Size, folder: Path, note: Callable[[str], None]) -> IdleResult:
     """Build the cluster, leave it idle and read the kernel's CPU counters."""
     async with large_cluster(size, folder, note) as cluster:
-        await _create(cluster, size.vms, note)
+        await create_idle_vms(cluster, size.vms, note)
         await asyncio.sleep(SETTLE_S)
         coordinator = cluster.lab.coordinators[0].process
         agents = [(node.process, *descendants(node.process)) for node in cluster.lab.nodes]
