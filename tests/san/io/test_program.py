@@ -54,7 +54,7 @@ async def test_a_line_can_be_cut_and_healed(tmp_path: Path) -> None:
         )
 
     assert (healed, slow) == ({"closed": 0}, {"delay_s": 0.0})
-    assert shown == {"connections": [], "cut": []}
+    assert shown == {"connections": [], "cut": [], "delay_s": 0.0}
     assert "invalid request" in str(off["error"])
 
 
