@@ -92,14 +92,17 @@ sealed class Report(bool asJson)
         var result = new JsonObject { ["output"] = Output, ["errors"] = errors ?? [] };
         if (warnings != null) result["warnings"] = warnings;
         if (exitCode != null) result["exit_code"] = exitCode;
-        Console.Out.WriteLine(result.ToJsonString());
+        Print(result);
         output = errors = warnings = null;
     }
+
+    static void Print(JsonNode result) =>
+        Console.Out.WriteLine(result.ToJsonString(new() { Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping }));
 
     /// <summary>Report an error of the command as a whole, as every hvlab command does. Returns the exit code.</summary>
     public int Refuse(string code, string message, int exitCode)
     {
-        if (AsJson) Console.Out.WriteLine(new JsonObject { ["error"] = new JsonObject { ["code"] = code, ["message"] = message } }.ToJsonString());
+        if (AsJson) Print(new JsonObject { ["error"] = new JsonObject { ["code"] = code, ["message"] = message } });
         else Note($"hvlab: {message}");
         return exitCode;
     }

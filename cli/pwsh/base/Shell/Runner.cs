@@ -84,7 +84,8 @@ sealed class Runner : IDisposable
         try
         {
             running = shell;
-            foreach (var value in shell.Invoke()) report.Output.Add(JsonOutput.Convert(value));
+            // Only a pipeline that is added to the history leaves $? as its last statement set it.
+            foreach (var value in shell.Invoke(null, new PSInvocationSettings { AddToHistory = true })) report.Output.Add(JsonOutput.Convert(value));
         }
         catch (RuntimeException error)
         {
