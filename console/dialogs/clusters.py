@@ -1,0 +1,216 @@
+"""Creating, choosing, extending, configuring and destroying a cluster."""
+
+from nicegui import ui
+
+from cli.errors import RequestRefused, UsageError
+from cli.paths import path
+from cli.render.cluster import format_range
+from console.dialogs.general import show_facts
+from console.dialogs.servers import ServerList
+from console.dialogs.validation import ValidationRun, show_result
+from console.frame.dialog import Dialog, Wizard, confirm
+from console.frame.fields import check_field, hint, number_of, radio_field, text_field, text_of
+from console.frame.page import Page
+from console.frame.registry import Command
+from console.frame.widgets import Notice
+from console.model import targets, validations
+from console.model.cells import GOOD, words
+from console.model.panes import Note
+from console.model.state import Data
+from console.model.tree import PROPERTIES
+from protocol.naming import same_name
+from protocol.units import plural
+
+VALIDATION_FAILED = "validation-failed"
+OVERRIDE = "Continue although the validation failed"
+
+
+async def _show_cluster(page: Page, name: str) -> None:
+    first = (await page.lab_api.get("/clusters"))[0]["name"]
+    await page.manage("" if same_name(first, name) else name)
+
+
+async def manage(page: Page) -> None:
+    clusters = await page.lab_api.get("/clusters")
+    if not clusters:
+        with Dialog(page, "Select a Cluster to Manage"):
+            ui.label("There is no cluster yet. Create a Cluster forms one from your servers.")
+        return
+    options = {
+        row["name"]: f"{row['name']} ({plural(len(row['nodes']), 'node')})" for row in clusters
+    }
+    current = page.state.cluster if page.state.cluster in options else clusters[0]["name"]
+    with Dialog(page, "Select a Cluster to Manage", lambda: _show_cluster(page, choice.value)):
+        choice = radio_field("Cluster name", options, current)
+
+
+async def _free_servers(page: Page) -> list[Data]:
+    free = (await page.api.get("/status"))["available"]
+    return [row for row in await page.api.get("/installations") if row["node"] in free]
+
+
+async def create(page: Page) -> None:
+    servers, existing = await _free_servers(page), await page.lab_api.get("/clusters")
+    history = await page.api.get("/validations")
+    wizard = Wizard(page, "Create Cluster Wizard")
+    is_validated = False
+
+    async def check_servers() -> None:
+        nonlocal is_validated
+        is_validated = validations.covers(history, picker.require())
+
+    def validates() -> bool:
+        return not is_validated and answer.value == "yes"
+
+    async def start_validation() -> None:
+        if validates():
+            validating.clear()
+            await run.start({"nodes": picker.require()})
+
+    def end_validation(row: Data) -> None:
+        history.insert(0, row)
+        run.hide()
+        with validating.clear():
+            show_result(page, row)
+
+    async def check_name() -> None:
+        if not text_of(name):
+            raise UsageError("Type a name for the cluster.")
+
+    def show_confirmation() -> None:
+        facts = (("Cluster", text_of(name)), ("Nodes", ", ".join(picker.require())))
+        show_facts(page, confirmation, "You are ready to create a cluster", facts)
+
+    async def form() -> None:
+        body = {"name": text_of(name), "nodes": picker.require(), "force": force.value}
+        try:
+            status = await page.lab_api.post("/clusters", body)
+        except RequestRefused as exc:
+            force.visible |= exc.code == VALIDATION_FAILED
+            raise
+        with summary:
+            _show_created(page, status)
+        await _show_cluster(page, status["cluster"])
+
+    with wizard.step("Before You Begin"):
+        ui.label(
+            "This wizard joins servers into a failover cluster. If one of them fails, the others "
+            "take over its virtual machines."
+        )
+        hint("Each server needs the Failover Clustering feature, and should pass validation.")
+    with wizard.step("Select Servers", on_next=check_servers):
+        picker = ServerList(wizard, servers, [row["node"] for row in servers])
+    with wizard.step(
+        "Validation Warning", on_next=start_validation, applies=lambda: not is_validated
+    ):
+        ui.label("These servers have not passed a validation together.")
+        choices = {"yes": "Yes, run all validation tests first", "no": "No, create the cluster"}
+        answer = radio_field("Validate them now?", choices, "yes")
+    with wizard.step(
+        "Validating", on_enter=lambda: run.follow(end_validation), applies=validates, is_final=True
+    ):
+        run = ValidationRun(wizard)
+        validating = ui.element().classes("hv-stack")
+    with wizard.step("Access Point for Administering the Cluster", on_next=check_name):
+        name = text_field("Cluster Name", f"Cluster{len(existing) + 1}")
+    with wizard.step("Confirmation", on_enter=show_confirmation, on_next=form):
+        confirmation = ui.element()
+        force = check_field(OVERRIDE)
+        force.visible = False
+    summary = wizard.step("Summary", is_final=True)
+    wizard.start()
+
+
+def _show_created(page: Page, status: Data) -> None:
+    Notice(page).show(Note(GOOD, "You have successfully completed the Create Cluster Wizard."))
+    facts = (
+        ("Cluster", status["cluster"]),
+        ("Nodes", ", ".join(node["name"] for node in status["nodes"])),
+        ("Quorum", words(status["quorum"]["mode"])),
+    )
+    show_facts(page, ui.element(), "The new cluster", facts)
+    if status["quorum"]["votes"] % 2 == 0:
+        hint(
+            "With an even number of votes, a witness lets the cluster survive one more failure. "
+            "Add one under More Actions, Configure Cluster Quorum Settings."
+        )
+
+
+async def add_node(page: Page) -> None:
+    servers = await _free_servers(page)
+
+    async def submit() -> None:
+        try:
+            for name in picker.require():
+                if name not in page.state.nodes:  # an earlier try may have added it
+                    await page.api.post("/nodes", {"node": name, "force": force.value})
+        except RequestRefused as exc:
+            force.visible |= exc.code == VALIDATION_FAILED
+            raise
+
+    with Dialog(page, "Add Node", submit, "Add", style="hv-wide") as dialog:
+        ui.label(f"Select the servers to add to cluster {page.state.cluster}.")
+        picker = ServerList(dialog, servers, ())
+        force = check_field(OVERRIDE)
+        force.visible = False
+
+
+async def destroy(page: Page) -> None:
+    async def submit() -> None:
+        await page.api.delete("/cluster")
+        await page.manage("", targets.ROOT)
+
+    text = (
+        f"Destroy cluster {page.state.cluster}? Its settings are lost and its nodes become free. "
+        "Remove its virtual machines, disks and witness first."
+    )
+    confirm(page, "Destroy Cluster", text, "Destroy", submit)
+
+
+async def properties(page: Page) -> None:
+    # Enabling shared volumes cannot be undone, and has a dialog of its own.
+    rows = [
+        row
+        for row in await page.api.get(PROPERTIES)
+        if row["writable"] and row["name"] != "EnableSharedVolumes"
+    ]
+
+    async def submit() -> None:
+        changes = {
+            row["name"]: number_of(field) if isinstance(row["value"], int) else text_of(field)
+            for row, field in zip(rows, fields, strict=True)
+            if text_of(field) != str(row["value"])
+        }
+        if changes:
+            await page.api.patch(PROPERTIES, changes)
+
+    title = f"{page.state.cluster} Properties"
+    with Dialog(page, title, None if page.read_only else submit, style="hv-wide"):
+        fields = []
+        for row in rows:
+            limits = "" if row["least"] is None else f" ({format_range(row)})"
+            fields.append(text_field(row["name"], str(row["value"])))
+            hint(row["meaning"] + limits).classes("hv-field-hint")
+
+
+async def remote_management(page: Page, server: str) -> None:
+    where = path("nodes", server, "installation")
+    methods = (await page.api.get(where))["remote_management"]
+
+    async def submit() -> None:
+        chosen = {method: box.value for method, box in boxes.items()}
+        await page.api.patch(where, {"remote_management": chosen})
+
+    with Dialog(page, f"Configure Remote Management of {server}", submit):
+        ui.label("Allow remote management with:")
+        boxes = {method: check_field(method, is_on) for method, is_on in methods.items()}
+
+
+COMMANDS: dict[str, Command] = {
+    "manage-cluster": manage,
+    "create-cluster": create,
+    "add-node": add_node,
+    "destroy-cluster": destroy,
+    "cluster-properties": properties,
+    "remote-management": remote_management,
+}

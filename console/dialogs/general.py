@@ -1,0 +1,55 @@
+"""Commands that are not tied to one kind of object."""
+
+from collections.abc import Awaitable, Callable, Iterable
+
+from nicegui import ui
+
+from console.frame.dialog import Dialog, confirm
+from console.frame.fields import hint, text_field, text_of
+from console.frame.page import Page
+from console.frame.registry import Command
+from console.frame.widgets import FactList
+from console.model.panes import Facts
+from console.model.state import Data
+from console.model.targets import Target
+
+
+async def go(page: Page, target: Target) -> None:
+    page.go(target)
+
+
+async def request(
+    page: Page, label: str, method: str, path: str, body: Data | None, question: str
+) -> None:
+    """Send one request, after asking `question` if there is one."""
+
+    async def send() -> None:
+        await page.api.send(method, path, body)
+
+    if question:
+        confirm(page, label, question, "Move" if label[0].isdigit() else label, send)
+    else:
+        await send()
+
+
+def rename(
+    page: Page, title: str, old: str, remark: str, apply: Callable[[str], Awaitable[None]]
+) -> None:
+    async def submit() -> None:
+        if text_of(name) != old:
+            await apply(text_of(name))
+
+    with Dialog(page, title, submit, "Rename"):
+        name = text_field("New name", old).props("autofocus")
+        hint(remark)
+
+
+def show_facts(
+    page: Page, container: ui.element, title: str, items: Iterable[tuple[str, str]]
+) -> None:
+    """Replace the contents of `container` with a box of values."""
+    with container.clear():
+        FactList(page).show(Facts(title, tuple(items)))
+
+
+COMMANDS: dict[str, Command] = {"go": go, "request": request}

@@ -1,0 +1,56 @@
+"""Starting a live migration. The strip below the centre pane then shows its progress."""
+
+from cli.paths import path
+from console.frame.dialog import Dialog
+from console.frame.fields import choice_field, hint, radio_field, text_field, text_of
+from console.frame.page import Page
+from console.frame.registry import Command
+from console.model.migrations import WATCHABLE_S, watchable_rate
+from console.model.state import Data
+
+BEST_NODE = ""
+
+
+async def _start(page: Page, vm: str, body: Data) -> None:
+    attempt = (await page.api.post(path("vms", vm, "migrate"), body))["attempt"]
+    page.migrations.follow(attempt)
+    page.feed.fetch_attempt(attempt)
+
+
+async def migrate(page: Page, vm: str, node: str) -> None:
+    await _start(page, vm, {"to": node})
+
+
+async def migrate_dialog(page: Page, vm: str) -> None:
+    row = await page.api.get(path("vms", vm))
+    others = [n for n, one in page.state.nodes.items() if n != row["node"] and one["state"] == "Up"]
+    slow = watchable_rate(row)
+
+    async def submit() -> None:
+        rate = {"none": None, "slow": slow, "custom": text_of(custom)}[limit.value]
+        await _start(page, vm, {"to": node.value or None, "rate": rate})
+
+    with Dialog(page, f"Live migrate {vm}", submit, "Migrate"):
+        nodes = {BEST_NODE: "Best possible node"} | {name: name for name in others}
+        node = choice_field("Destination node", nodes, BEST_NODE)
+        limits = {
+            "none": "As fast as the cluster allows",
+            "slow": f"Slow enough to watch: {slow}, about {WATCHABLE_S} seconds",
+            "custom": "Another limit",
+        }
+        limit = radio_field("Rate limit", limits, "none")
+        custom = text_field("Limit", "118MB/s", "For example 50MB/s or 1Gbit/s")
+        custom.bind_visibility_from(limit, "value", value="custom")
+        hint(f"{vm} keeps running on {row['node']} while its memory is copied.")
+
+
+async def dismiss(page: Page) -> None:
+    page.migrations.dismiss(page.state)
+    page.refresh()
+
+
+COMMANDS: dict[str, Command] = {
+    "migrate": migrate,
+    "migrate-dialog": migrate_dialog,
+    "dismiss-migration": dismiss,
+}

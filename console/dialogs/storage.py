@@ -1,0 +1,139 @@
+"""Enabling Cluster Shared Volumes, adding disks and volumes, and renaming."""
+
+import asyncio
+
+from nicegui import ui
+
+from cli.errors import RequestRefused, UsageError
+from cli.paths import path
+from console.dialogs.general import rename
+from console.frame.dialog import Dialog
+from console.frame.fields import CheckList, check_field, hint
+from console.frame.page import Page
+from console.frame.registry import Command
+from console.model import targets
+from console.model.cells import size_cell
+from console.model.state import Data
+from console.model.targets import Target
+from console.model.tree import PROPERTIES
+
+TERMS = (
+    "Shared volumes are only for the files of this cluster's virtual machines.",
+    "They are enabled for all nodes at once, and cannot be disabled again.",
+    "A blank disk is formatted when it becomes a shared volume.",
+)
+CONTENTS = {"blank": "blank", "ours": "has a volume", "foreign": "has other data"}
+ONLINE_TIMEOUT_S = 30.0
+RETRY_INTERVAL_S = 0.2
+
+
+async def enable_csv(page: Page) -> None:
+    async def submit() -> None:
+        if not accepted.value:
+            raise UsageError("Accept the terms and restrictions to continue.")
+        await page.api.patch(PROPERTIES, {"EnableSharedVolumes": "Enabled"})
+        page.notify("Cluster Shared Volumes are enabled.")
+
+    with Dialog(page, "Enable Cluster Shared Volumes", submit):
+        ui.label("Terms and restrictions").classes("hv-label")
+        with ui.element("ul").classes("hv-terms"):
+            for term in TERMS:
+                with ui.element("li"):
+                    ui.label(term)
+        accepted = check_field("I have read and accept these terms and restrictions")
+
+
+def _disk_list(disks: list[Data]) -> CheckList:
+    remarks = {
+        disk["name"] or disk["id"]: f"{size_cell(disk['size_bytes']).text}, "
+        + CONTENTS.get(disk["content"], disk["content"])
+        for disk in disks
+    }
+    return CheckList("Available disks", remarks, (), "There is no free disk that all nodes reach.")
+
+
+async def _current(page: Page, name_or_id: str) -> Data:
+    row: Data = await page.api.get(path("disks", name_or_id))
+    return row
+
+
+async def add_disk(page: Page) -> None:
+    disks = [row for row in await page.api.get("/disks") if not row["clustered"]]
+
+    async def submit() -> None:
+        for disk in picker.require("disk"):
+            if not (await _current(page, disk))["clustered"]:  # an earlier try may have added it
+                await page.api.post("/disks", {"disk": disk})
+
+    with Dialog(page, "Add Disks to a Cluster", submit, style="hv-wide"):
+        ui.label("Select the disks to add to Available Storage.")
+        picker = _disk_list(disks)
+
+
+async def _share(page: Page, disk: str, force: bool) -> None:
+    """Make a disk a shared volume, first adding it to the cluster if necessary."""
+    row = await _current(page, disk)
+    if row["volume"]:  # by an earlier try
+        return
+    if not row["clustered"]:
+        await page.api.post("/disks", {"disk": disk})
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + ONLINE_TIMEOUT_S
+    while True:
+        try:
+            await page.api.post("/volumes", {"disk": disk, "force": force})
+            return
+        except RequestRefused as exc:
+            if exc.code != "disk-busy" or loop.time() >= deadline:
+                raise
+        await asyncio.sleep(RETRY_INTERVAL_S)
+
+
+async def add_storage(page: Page) -> None:
+    disks = [
+        row for row in await page.api.get("/disks") if row["role"] in ("", "Available Storage")
+    ]
+
+    async def submit() -> None:
+        try:
+            for disk in picker.require("disk"):
+                await _share(page, disk, bool(force.value))
+        except RequestRefused as exc:
+            force.visible |= exc.code == "disk-not-blank"
+            raise
+        page.go(targets.VOLUMES)
+
+    with Dialog(page, "Add Storage", submit, style="hv-wide"):
+        ui.label("Select the disks to add to Cluster Shared Volumes.")
+        picker = _disk_list(disks)
+        if any(not disk["clustered"] for disk in disks):
+            hint("A disk that is listed by its ID is added to the cluster first.")
+        force = check_field("Format the selected disks, and lose the data on them")
+        force.visible = False
+
+
+async def rename_volume(page: Page, volume: str) -> None:
+    async def apply(name: str) -> None:
+        renamed = await page.api.post(path("volumes", volume, "rename"), {"name": name})
+        if page.target == Target("volume", volume):
+            page.go(Target("volume", renamed["name"]))
+
+    rename(page, f"Rename {volume}", volume, "The volume's folder is renamed on all nodes.", apply)
+
+
+async def rename_root(page: Page) -> None:
+    async def apply(name: str) -> None:
+        await page.api.patch(PROPERTIES, {"SharedVolumesRoot": name})
+
+    values = {row["name"]: row["value"] for row in await page.api.get(PROPERTIES)}
+    remark = "On every node, this folder contains a folder for each volume."
+    rename(page, "Rename the Root Folder", values["SharedVolumesRoot"], remark, apply)
+
+
+COMMANDS: dict[str, Command] = {
+    "enable-csv": enable_csv,
+    "add-disk": add_disk,
+    "add-storage": add_storage,
+    "rename-volume": rename_volume,
+    "rename-volumes-root": rename_root,
+}

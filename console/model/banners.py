@@ -1,0 +1,43 @@
+"""The notices above every view: lost contact, lost quorum, a missing leader, a full disk."""
+
+from collections.abc import Iterator
+
+from console.model.cells import BAD, BUSY, WARN, time_cell
+from console.model.entries import Entry
+from console.model.panes import Note
+from console.model.state import ClusterState
+
+
+def banners(state: ClusterState) -> Iterator[Note]:
+    status = state.status
+    if state.problem:
+        shown = (
+            f" The data shown is from {time_cell(state.heard_at).text} and may be out of date."
+            " VMs keep running while their nodes have quorum."
+            if status
+            else ""
+        )
+        text = f"{state.problem[:1].upper()}{state.problem[1:]}. The console keeps trying.{shown}"
+        yield Note(BAD, text, title="No coordinator answers")
+        return
+    if not status:
+        yield Note(BUSY, "Connecting to the coordinator.")
+        return
+    quorum = status["quorum"]
+    if state.cluster and not quorum["has_quorum"]:
+        votes = (
+            f"{quorum['present']} of {quorum['votes']} votes present, {quorum['needed']} needed."
+        )
+        text = (
+            f"{status['waiting'] or votes} Guests are paused once their node's lease expires, and "
+            "the states shown may be out of date."
+        )
+        force = Entry("Force Cluster Start...", "force-quorum")
+        yield Note(BAD, text, [force], title="The cluster has no quorum")
+    elif state.cluster and not status["leader"]:
+        text = f"{status['waiting']} The states shown may be out of date."
+        yield Note(WARN, text, title="No coordinator leads the cluster")
+    elif quorum["forced"]:
+        yield Note(WARN, "The cluster runs without a majority of its votes.", title="Forced quorum")
+    for sentence in status["out_of_space"]:
+        yield Note(BAD, sentence, title="Out of space")

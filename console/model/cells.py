@@ -1,0 +1,129 @@
+"""Values as they appear in tables and lists. A state always has an icon and a text."""
+
+import re
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from cli.render import progress
+from console.model.state import ClusterState
+from console.model.targets import Target
+from protocol.units import format_size
+
+GOOD, WARN, BAD, BUSY, MUTED = "good", "warn", "bad", "busy", "muted"
+ICONS = {GOOD: "check_circle", WARN: "warning", BAD: "cancel", BUSY: "sync", MUTED: "info"}
+
+KIND_ICONS = {
+    "root": "hub",
+    "cluster": "lan",
+    "services": "apps",
+    "vm": "computer",
+    "nodes": "dns",
+    "node": "dns",
+    "server": "dns",
+    "volumes": "folder_shared",
+    "volume": "folder_shared",
+    "storage": "storage",
+    "disk": "storage",
+    "networks": "settings_ethernet",
+    "network": "settings_ethernet",
+    "events": "receipt_long",
+}
+
+_TONES = {
+    GOOD: ("Up", "Online", "Success", "Held", "direct", "completed"),
+    WARN: ("Paused", "Partitioned", "PartialOnline", "Warning", "Unknown", "warning", "redirected"),
+    BAD: ("Down", "Failed", "Unreachable", "error", "critical", "failed", "refused"),
+    BUSY: ("Pending", "OnlinePending", "OfflinePending", "Joining", "Running", "queued"),
+}
+STATE_TONES = {state: tone for tone, states in _TONES.items() for state in states}
+STATE_ICONS = {
+    "Offline": "stop_circle",
+    "offline": "stop_circle",
+    "Saved": "save",
+    "Paused": "pause_circle",
+    "Unknown": "help",
+    "maintenance": "build_circle",
+    "critical": "report",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Cell:
+    text: str
+    tone: str = ""
+    icon: str = ""
+    link: Target | None = None
+    progress: float | None = None
+    """Draws a bar, from 0 to 1."""
+
+    order: float | None = None
+    """Sorts the cell, if its text would not."""
+
+    def as_json(self) -> dict[str, Any]:
+        link = None if self.link is None else self.link.key
+        fields = {"tone": self.tone, "icon": self.icon, "link": link, "progress": self.progress}
+        return {"text": self.text} | {k: v for k, v in fields.items() if v not in ("", None)}
+
+
+Value = Cell | str
+
+
+def as_cell(value: Value) -> Cell:
+    return value if isinstance(value, Cell) else Cell(value)
+
+
+def words(name: str) -> str:
+    """Turn an API value such as `OnlinePending` or `direct` into a label."""
+    spaced = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).replace(" And ", " and ")
+    return spaced[:1].upper() + spaced[1:]
+
+
+def toned(text: str, tone: str) -> Cell:
+    return Cell(text, tone, ICONS[tone])
+
+
+def state_cell(state: str, text: str = "") -> Cell:
+    tone = STATE_TONES.get(state, MUTED)
+    return Cell(text or words(state), tone, STATE_ICONS.get(state, ICONS[tone]))
+
+
+def link(kind: str, name: str | None) -> Cell:
+    return Cell(name, link=Target(kind, name)) if name else Cell("None", MUTED)
+
+
+def named(kind: str, name: str) -> Cell:
+    """Return the first cell of an object's row."""
+    return Cell(name, icon=KIND_ICONS[kind])
+
+
+def size_cell(size_bytes: int | None) -> Cell:
+    if size_bytes is not None and size_bytes >= 2**30:
+        return Cell(f"{round(size_bytes / 2**30, 2):,g} GiB", order=size_bytes)
+    return Cell(format_size(size_bytes), order=size_bytes or 0)
+
+
+def usage_cell(free_bytes: int | None, total_bytes: int) -> Cell:
+    """Return the free space, with a bar for the used part."""
+    if free_bytes is None or not total_bytes:
+        return Cell(f"{size_cell(total_bytes).text} in total", order=0)
+    text = f"{size_cell(free_bytes).text} of {size_cell(total_bytes).text}"
+    return Cell(text, progress=round(1 - free_bytes / total_bytes, 3), order=free_bytes)
+
+
+def time_cell(at: float) -> Cell:
+    """Return a Unix time in the local time zone."""
+    return Cell(f"{datetime.fromtimestamp(at, UTC).astimezone():%Y-%m-%d %H:%M:%S}", order=at)
+
+
+def vm_status(state: ClusterState, name: str) -> Cell:
+    """Return a VM's state or, while it migrates, the progress."""
+    migration = state.migrating.get(name)
+    record = state.attempts.get(migration["attempt"], {}) if migration else {}
+    if migration and not record.get("outcome"):
+        if migration["state"] == "Queued":
+            return Cell("Migration queued", BUSY, "schedule")
+        done = progress.fraction(record) or 0.0
+        return Cell(f"Migrating, {done:.0%}", BUSY, ICONS[BUSY], progress=round(done, 2))
+    shown = (state.vm(name) or {}).get("state", "Unknown")
+    return state_cell("Saved" if shown == "Offline" and name in state.saved else shown)

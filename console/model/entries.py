@@ -1,0 +1,83 @@
+"""Menu entries. The same ones fill context menus, the Actions pane and lists of links."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from console.model.targets import Target
+
+READ_ONLY = "You logged in with the read-only token."
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A command with its arguments, or a submenu. Labels are unique within one menu."""
+
+    label: str
+    command: str = ""
+    args: tuple[Any, ...] = ()
+    icon: str = ""
+    disabled: str = ""
+    """Why it cannot be chosen now; empty if it can."""
+
+    children: tuple["Entry", ...] = ()
+    changes: bool = True
+    """Whether it can change the cluster, and so needs full access."""
+
+    divider: bool = False
+    """Whether a line separates it from the entry above."""
+
+
+def goto(label: str, target: Target, icon: str = "") -> Entry:
+    return Entry(label, "go", (target,), icon, changes=False)
+
+
+def request(
+    label: str,
+    method: str,
+    path: str,
+    body: dict[str, Any] | None = None,
+    *,
+    icon: str = "",
+    disabled: str = "",
+    ask: str = "",
+    divider: bool = False,
+) -> Entry:
+    """Return an entry that sends one API request. With `ask`, it first asks that question."""
+    return Entry(
+        label, "request", (label, method, path, body, ask), icon, disabled, divider=divider
+    )
+
+
+def restricted(entries: Iterable[Entry], reason: str) -> tuple[Entry, ...]:
+    """Disable the entries that change something, and submenus that have only such entries."""
+    found = []
+    for entry in entries:
+        children = restricted(entry.children, reason)
+        blocked = all(child.disabled for child in children) if children else entry.changes
+        found.append(
+            replace(entry, children=children, disabled=reason if blocked else entry.disabled)
+        )
+    return tuple(found)
+
+
+def find(entries: Sequence[Entry], labels: Sequence[str]) -> Entry | None:
+    """Return the entry at this path of labels, unless it is missing or disabled."""
+    entry = next((one for one in entries if [one.label] == list(labels[:1])), None)
+    if entry is None or entry.disabled:
+        return None
+    return find(entry.children, labels[1:]) if entry.children else entry
+
+
+def as_json(entries: Iterable[Entry]) -> list[dict[str, Any]]:
+    """Return what the browser needs to draw the entries. Commands stay on the server."""
+    return [
+        {
+            "label": entry.label,
+            "icon": entry.icon,
+            "disabled": entry.disabled,
+            "divider": entry.divider,
+            "children": as_json(entry.children),
+        }
+        for entry in entries
+    ]

@@ -1,0 +1,78 @@
+"""The strip of live migrations below the centre pane, and the rates that the dialog suggests."""
+
+from collections.abc import Callable, Iterator, Sequence
+
+from cli.render import progress
+from console.model.cells import BAD, BUSY, GOOD, WARN
+from console.model.entries import Entry
+from console.model.panes import Note
+from console.model.state import ClusterState, Data
+from console.model.targets import Target
+from protocol.units import format_duration, format_ms, plural
+
+RUNNING_MAX = 4
+WATCHABLE_S = 30
+DISMISS = Entry("Dismiss", "dismiss-migration", changes=False)
+
+Menu = Callable[[ClusterState, Target], Sequence[Entry]]
+
+
+def watchable_rate(vm: Data) -> str:
+    """Return the rate limit at which copying the VM's memory takes about WATCHABLE_S.
+
+    Pages that the guest writes meanwhile are sent again, so its dirty rate is added.
+    """
+    megabytes = (vm["memory_bytes"] / WATCHABLE_S + vm["dirty_bytes_per_s"]) / 1e6
+    return f"{float(f'{megabytes:.2g}'):f}".rstrip("0").rstrip(".") + "MB/s"
+
+
+def result_note(record: Data, entries: Sequence[Entry]) -> Note:
+    vm, source, target = record["vm"], record["source"], record["target"]
+    if record["outcome"] == "completed":
+        took = "" if record["total_s"] is None else f" in {format_duration(record['total_s'])}"
+        pause = record["blackout_s"]
+        paused = "" if pause is None else f" The guest was paused for {format_ms(pause)}."
+        return Note(GOOD, f"From {source}{took}.{paused}", entries, f"{vm} migrated to {target}")
+    if record["outcome"] == "cancelled":
+        return Note(WARN, record["reason"], entries, f"The live migration of {vm} was cancelled")
+    return Note(BAD, record["reason"], entries, f"The live migration of {vm} failed")
+
+
+class Strip:
+    """Shows the running migrations, and the result of the latest one that the page saw running."""
+
+    def __init__(self) -> None:
+        self._seen: set[int] = set()
+
+    def follow(self, attempt: int) -> None:
+        """Show this migration's result, even if it ends before the next redraw."""
+        self._seen.add(attempt)
+
+    def dismiss(self, state: ClusterState) -> None:
+        self._seen = {number for number in self._seen if not _outcome(state, number)}
+
+    def notes(self, state: ClusterState, menu: Menu) -> Iterator[tuple[object, Note, float | None]]:
+        """Yield a key, a note and the progress of each line."""
+        running = [row for row in state.migrating.values() if not _outcome(state, row["attempt"])]
+        running.sort(key=lambda row: (row["state"] == "Queued", row["attempt"]))
+        self._seen.update(row["attempt"] for row in running[:RUNNING_MAX])
+        for row in running[:RUNNING_MAX]:
+            record = state.attempts.get(row["attempt"])
+            doing = "queued" if row["state"] == "Queued" else "starting"
+            if record is not None and row["state"] != "Queued":
+                doing = progress.status_line(record)
+            done = (record and progress.fraction(record)) or 0.0
+            title = f"Migrating {row['vm']} from {row['source']} to {row['target'] or 'any node'}"
+            entries = menu(state, Target("migration", str(row["attempt"])))
+            yield row["attempt"], Note(BUSY, f"{done:.0%}: {doing}", entries, title), round(done, 3)
+        if hidden := len(running[RUNNING_MAX:]):
+            yield "more", Note(BUSY, f"And {plural(hidden, 'more migration')}."), None
+        ended = sorted(number for number in self._seen if _outcome(state, number))
+        self._seen -= set(ended[:-1])
+        if ended:
+            entries = [*menu(state, Target("migration", str(ended[-1]))), DISMISS]
+            yield ended[-1], result_note(state.attempts[ended[-1]], entries), None
+
+
+def _outcome(state: ClusterState, attempt: int) -> str | None:
+    return state.attempts.get(attempt, {}).get("outcome")

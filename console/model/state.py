@@ -1,0 +1,127 @@
+"""The console's copy of one cluster's state."""
+
+from collections import deque
+from collections.abc import Iterable
+from typing import Any
+
+from cli.render.progress import has_ended
+
+Data = dict[str, Any]
+
+EVENTS_MAX = 1000
+ATTEMPTS_MAX = 50
+
+
+def _by_name(rows: Iterable[Data]) -> dict[str, Data]:
+    return {row["name"]: row for row in rows}
+
+
+class ClusterState:
+    """The latest status with its indexes, recent events and migrations, and fetched details."""
+
+    def __init__(self) -> None:
+        self.status: Data = {}
+        self.nodes: dict[str, Data] = {}
+        self.groups: dict[str, Data] = {}
+        self.unclustered: dict[str, Data] = {}
+        """The VMs that are not highly available, and so are no groups."""
+
+        self.networks: dict[str, Data] = {}
+        self.volumes: dict[str, Data] = {}
+        self.migrating: dict[str, Data] = {}
+        """The running or queued migration of each VM."""
+
+        self.waits: dict[str, str] = {}
+        self.saved: frozenset[str] = frozenset()
+        self.attempts: dict[int, Data] = {}
+        self.events: deque[Data] = deque(maxlen=EVENTS_MAX)
+        self.details: dict[str, Any] = {}
+        """Response bodies by API path, for the paths that open views need."""
+
+        self.problem = ""
+        """Why no coordinator answers; empty while one does."""
+
+        self.heard_at = 0.0
+        """When a coordinator last answered, as a Unix time."""
+
+        self.takeover = ""
+        """Describes the latest change of leader that this console has seen."""
+
+        self._leader: tuple[str, int] | None = None
+
+    @property
+    def cluster(self) -> str:
+        """The cluster's name; empty if none has been formed."""
+        return self.status.get("cluster") or ""
+
+    @property
+    def has_quorum(self) -> bool:
+        return bool(self.status and self.status["quorum"]["has_quorum"])
+
+    @property
+    def stale(self) -> str:
+        """Why the data may be out of date; empty if it is current."""
+        if self.problem:
+            return "No coordinator answers."
+        if self.cluster and not self.has_quorum:
+            return "The cluster has no quorum."
+        if self.cluster and not self.status["leader"]:
+            return "No coordinator leads the cluster."
+        return ""
+
+    def vm(self, name: str) -> Data | None:
+        """Return the name, state and owner of a VM, clustered or not."""
+        return self.groups.get(name) or self.unclustered.get(name)
+
+    def set_status(self, status: Data) -> None:
+        self.status = status
+        self.nodes = _by_name(status["nodes"])
+        self.groups = _by_name(status["groups"])
+        self.unclustered = _by_name(status.get("unclustered", ()))
+        self.networks = _by_name(status["networks"])
+        self.volumes = _by_name(status["volumes"])
+        self.migrating = {row["vm"]: row for row in status["migrations"]}
+        self.waits = {row["group"]: row["reason"] for row in status["waits"]}
+        self.saved = frozenset(status["saved"])
+        if status["leader"] and status["cluster"]:
+            self._note_leader(status["leader"], status["term"])
+
+    def _note_leader(self, name: str, term: int) -> None:
+        previous, self._leader = self._leader, (name, term)
+        if previous is None or previous == self._leader:
+            return
+        if previous[0] == name:
+            self.takeover = f"The coordinator leads the cluster again, in term {term}."
+        else:
+            self.takeover = f"Coordinator {name} has taken over from {previous[0]}, in term {term}."
+
+    def set_attempt(self, record: Data) -> None:
+        """Store a migration's record, unless its final one is known already."""
+        known = self.attempts.get(record["attempt"])
+        if known is not None and has_ended(known) and not has_ended(record):
+            return
+        self.attempts[record["attempt"]] = record
+        ended = sorted(number for number, one in self.attempts.items() if has_ended(one))
+        for number in ended[:-ATTEMPTS_MAX]:
+            del self.attempts[number]
+
+    def missing_attempts(self) -> set[int]:
+        """Return the migrations whose first or final record the event stream has not delivered."""
+        active = {row["attempt"]: row["state"] for row in self.migrating.values()}
+        unfinished = {number for number, one in self.attempts.items() if not has_ended(one)}
+        started = {number for number, state in active.items() if state != "Queued"}
+        return (started - self.attempts.keys()) | (unfinished - active.keys())
+
+    def add_events(self, events: Iterable[Data]) -> None:
+        for event in events:
+            if event["index"] > self.last_event:
+                self.events.append(event)
+
+    @property
+    def last_event(self) -> int:
+        return int(self.events[-1]["index"]) if self.events else 0
+
+    def forget_history(self) -> None:
+        """Drop events and migrations, because the store may have been replaced."""
+        self.events.clear()
+        self.attempts.clear()

@@ -1,0 +1,101 @@
+"""The console tree, as the list of its visible lines."""
+
+import itertools
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from console.model import targets
+from console.model.cells import GOOD, KIND_ICONS, Cell, state_cell, vm_status
+from console.model.state import ClusterState, Data
+from console.model.targets import Target
+
+CHILDREN_MAX = 30
+"""A folder lists at most this many objects. Its view has the rest."""
+
+LABELS = {
+    "root": "Failover Cluster Manager",
+    "services": "Services and applications",
+    "nodes": "Nodes",
+    "volumes": "Cluster Shared Volumes",
+    "storage": "Storage",
+    "networks": "Networks",
+    "events": "Cluster Events",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    target: Target
+    label: str
+    icon: str
+    level: int
+    expanded: bool | None = None
+    """None if it has no children."""
+
+    status: Cell | None = None
+    """Shown only for an object that is not simply Up or Online."""
+
+    is_overflow: bool = False
+    """Stands for the objects beyond CHILDREN_MAX."""
+
+
+def label_of(state: ClusterState, target: Target) -> str:
+    if target == targets.CLUSTER:
+        return state.cluster
+    return target.name or LABELS.get(target.kind, "")
+
+
+def lines(
+    state: ClusterState,
+    expanded: Collection[Target],
+    selected: Target,
+    extra: Sequence[tuple[Target, str, str]] = (),
+) -> Iterator[Line]:
+    """Yield the visible lines. `extra` are further views of the cluster, with label and icon."""
+
+    def line(target: Target, level: int, has_children: bool) -> Line:
+        is_open = target in expanded if has_children else None
+        return Line(target, label_of(state, target), KIND_ICONS[target.kind], level, is_open)
+
+    def folder(target: Target, kind: str, rows: Mapping[str, Data]) -> Iterator[Line]:
+        yield line(target, 3, bool(rows))
+        if target not in expanded:
+            return
+        names = list(itertools.islice(rows, CHILDREN_MAX))
+        if selected.kind == kind and selected.name in rows and selected.name not in names:
+            names.append(selected.name)
+        for name in names:
+            status = vm_status(state, name) if kind == "vm" else state_cell(rows[name]["state"])
+            unusual = None if status.tone == GOOD else status
+            yield Line(Target(kind, name), name, KIND_ICONS[kind], 4, status=unusual)
+        if hidden := len(rows) - len(names):
+            yield Line(target, f"{hidden:,} more", "more_horiz", 4, is_overflow=True)
+
+    yield line(targets.ROOT, 1, bool(state.cluster))
+    if not state.cluster or targets.ROOT not in expanded:
+        return
+    yield line(targets.CLUSTER, 2, True)
+    if targets.CLUSTER not in expanded:
+        return
+    yield from folder(targets.SERVICES, "vm", state.groups)
+    yield from folder(targets.NODES, "node", state.nodes)
+    if has_shared_volumes(state):
+        yield line(targets.VOLUMES, 3, False)
+    yield line(targets.STORAGE, 3, False)
+    yield from folder(targets.NETWORKS, "network", state.networks)
+    yield line(targets.EVENTS, 3, False)
+    for target, label, icon in extra:
+        yield Line(target, label, icon, 3)
+
+
+PROPERTIES = "/cluster/properties"
+
+
+def cluster_property(state: ClusterState, name: str) -> int | str | None:
+    rows = state.details.get(PROPERTIES, ())
+    return next((row["value"] for row in rows if row["name"] == name), None)
+
+
+def has_shared_volumes(state: ClusterState) -> bool:
+    """Return whether Cluster Shared Volumes are enabled."""
+    return bool(state.volumes) or cluster_property(state, "EnableSharedVolumes") == "Enabled"

@@ -1,0 +1,62 @@
+"""How the progress and the result of a validation are shown."""
+
+from collections import Counter
+from collections.abc import Iterable
+
+from console.model.cells import BAD, BUSY, GOOD, WARN, state_cell
+from console.model.panes import Note, Row, Table
+from console.model.state import Data
+from protocol.units import plural
+
+VERDICTS = {
+    "ClusterApproved": (GOOD, "Testing has completed successfully"),
+    "ClusterConditionallyApproved": (WARN, "Testing has completed with warnings"),
+    "ClusterSkippedTestsCompleted": (WARN, "The selected tests have completed"),
+    "ClusterNotApproved": (BAD, "The configuration is not suitable for a cluster"),
+}
+PROBLEMS = ("Failed", "Warning", "Canceled")
+
+
+def categories(tests: Iterable[Data]) -> dict[str, str]:
+    """Return each category with its number of tests."""
+    counts = Counter(test["category"] for test in tests)
+    return {name: plural(count, "test") for name, count in counts.items()}
+
+
+def progress(row: Data) -> tuple[Note, float]:
+    note = Note(BUSY, row["doing"], title=f"{row['tested']} of {row['total']} tests are done")
+    return note, row["tested"] / max(row["total"], 1)
+
+
+def verdict(row: Data) -> Note:
+    tone, title = VERDICTS.get(row["result"], (WARN, "The validation was cancelled"))
+    return Note(tone, row["sentence"], title=title)
+
+
+def results(row: Data) -> Table:
+    """Return the tests that have a result, the latest first."""
+    tests = [test for test in reversed(row["tests"]) if test["result"] != "Not Selected"]
+
+    def line(test: Data) -> Row:
+        return Row(test["name"], (test["name"], test["category"], state_cell(test["result"])))
+
+    return Table("Tests", ("Test", "Category", "Result"), tests, line, "No results yet.")
+
+
+def findings(row: Data) -> Table:
+    """Return the tests that need attention, failures first, with what they found."""
+    tests = [test for test in row["tests"] if test["result"] in PROBLEMS]
+    tests.sort(key=lambda test: PROBLEMS.index(test["result"]))
+
+    def line(test: Data) -> Row:
+        found = " ".join(one["text"] for one in test["lines"] if one["result"] in PROBLEMS)
+        return Row(test["name"], (state_cell(test["result"]), test["name"], found))
+
+    return Table("Findings", ("Result", "Test", "Details"), tests, line, "No warnings or failures.")
+
+
+def covers(history: Iterable[Data], nodes: Iterable[str]) -> bool:
+    """Return whether the latest validation of all these nodes together approved them."""
+    wanted = set(nodes)
+    latest = next((row for row in history if wanted <= set(row["nodes"])), None)
+    return latest is not None and latest["result"] not in (None, "ClusterNotApproved")

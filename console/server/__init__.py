@@ -1,0 +1,1 @@
+"""The console's process: the web server, its login, and its connection to the coordinators."""

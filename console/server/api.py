@@ -1,0 +1,49 @@
+"""The API as one page may use it."""
+
+from http import HTTPStatus
+from typing import Any
+
+from cli.errors import RequestRefused
+from console.server.feed import Feed
+
+
+class Api:
+    """Sends requests to the feed's cluster. For a read-only login, only GET requests."""
+
+    def __init__(self, feed: Feed, *, read_only: bool) -> None:
+        self._feed, self._read_only = feed, read_only
+
+    async def get(self, path: str, **query: Any) -> Any:
+        return await self._feed.client().get(path, **query)
+
+    async def post(self, path: str, body: dict[str, Any] | None = None) -> Any:
+        return await self.send("POST", path, body)
+
+    async def put(self, path: str, body: dict[str, Any]) -> Any:
+        return await self.send("PUT", path, body)
+
+    async def patch(self, path: str, body: dict[str, Any]) -> Any:
+        return await self.send("PATCH", path, body)
+
+    async def delete(self, path: str) -> Any:
+        return await self.send("DELETE", path)
+
+    async def send(self, method: str, path: str, body: dict[str, Any] | None = None) -> Any:
+        """Send a request that changes something. Raises CliError."""
+        if self._read_only:
+            message = "You logged in with the read-only token: use the full token to make changes."
+            raise RequestRefused(HTTPStatus.FORBIDDEN, "read-only-token", message, {})
+        client = self._feed.client()
+        try:
+            match method:
+                case "POST":
+                    return await client.post(path, body)
+                case "PUT":
+                    return await client.put(path, body or {})
+                case "PATCH":
+                    return await client.patch(path, body or {})
+                case "DELETE":
+                    return await client.delete(path)
+            raise ValueError(f"unsupported method {method}")
+        finally:
+            self._feed.fetch_soon()

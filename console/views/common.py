@@ -1,0 +1,32 @@
+"""What several panes share."""
+
+from collections.abc import Sequence
+
+from console.model.cells import MUTED, WARN, Cell
+from console.model.entries import goto
+from console.model.panes import Note, Pane
+from console.model.state import ClusterState, Data
+from console.model.targets import FOLDERS, Target
+from console.model.tree import LABELS
+
+PENDING = Cell("…", MUTED)
+"""Stands for a value that has been requested but has not arrived yet."""
+
+
+def by_name(state: ClusterState, api_path: str) -> dict[str, Data]:
+    return {row["name"]: row for row in state.details.get(api_path, ())}
+
+
+def empty_text(state: ClusterState, api_path: str, text: str) -> str:
+    """Return `text` only once the list is known to be empty."""
+    if api_path in state.details:
+        return text
+    return "Not available." if state.stale else "Loading…"
+
+
+def gone(target: Target, needs: Sequence[str] = ()) -> Pane:
+    """Return the pane of an object that does not exist, or no longer does."""
+    folder = FOLDERS[target.kind]
+    text = f"The cluster has nothing named {target.name} here. It may have been renamed or removed."
+    note = Note(WARN, text, [goto(f"Show {LABELS[folder.kind]}", folder)])
+    return Pane(target.name, "Not found", [note], needs)

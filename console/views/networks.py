@@ -1,0 +1,70 @@
+"""The list of networks, and one network with its connections."""
+
+from console.model.cells import MUTED, WARN, Cell, Value, link, named, state_cell
+from console.model.panes import Facts, Note, Pane, Row, Section, Table
+from console.model.state import ClusterState, Data
+from console.model.targets import Target
+from console.views.common import PENDING, by_name, empty_text, gone
+
+NETWORKS, MIGRATION_NETWORKS = "/networks", "/migration-networks"
+NEEDS = (NETWORKS, MIGRATION_NETWORKS)
+CLUSTER_USE = {0: "Disabled", 1: "Internal", 3: "Enabled"}
+
+
+def _preference(state: ClusterState, name: str) -> Cell:
+    if MIGRATION_NETWORKS not in state.details:
+        return PENDING
+    order = state.details[MIGRATION_NETWORKS]["effective"]
+    if name not in order:
+        return Cell("Not used", MUTED, order=len(order))
+    place = order.index(name)
+    return Cell(f"Fallback {place}" if place else "Preferred", order=place)
+
+
+def networks(state: ClusterState, target: Target) -> Pane:
+    details = by_name(state, NETWORKS)
+
+    def row(network: Data) -> Row:
+        name = network["name"]
+        carries_csv = details.get(name, {}).get("csv")
+        cells = (
+            named("network", name),
+            state_cell(network["state"]),
+            CLUSTER_USE[network["role"]] + (", CSV" if carries_csv else ""),
+            network["subnet"],
+            str(network["metric"]),
+            _preference(state, name),
+        )
+        return Row(name, cells, Target("network", name))
+
+    columns = ("Name", "Status", "Cluster Use", "Subnet", "Metric", "Live Migration")
+    sections: list[Section] = [Table("Networks", columns, list(state.networks.values()), row)]
+    if warning := state.details.get(MIGRATION_NETWORKS, {}).get("warning"):
+        sections.append(Note(WARN, warning))
+    return Pane("Networks", "The subnets that connect the nodes.", sections, NEEDS)
+
+
+def network(state: ClusterState, target: Target) -> Pane:
+    name, row = target.name, state.networks.get(target.name)
+    if row is None:
+        return gone(target)
+    details = by_name(state, NETWORKS).get(name)
+    facts: list[tuple[str, Value]] = [
+        ("Status", state_cell(row["state"])),
+        ("Cluster Use", CLUSTER_USE[row["role"]]),
+        ("Subnet", row["subnet"]),
+        ("Metric", str(row["metric"])),
+        ("Live Migration", _preference(state, name)),
+    ]
+    if details:
+        facts.append(("Carries CSV Traffic", "Yes" if details["csv"] else "No"))
+    connections = Table(
+        "Network connections",
+        ("Node", "Status", "Address"),
+        details["interfaces"] if details else (),
+        lambda one: Row(
+            one["node"], (link("node", one["node"]), state_cell(one["state"]), one["address"])
+        ),
+        empty_text(state, NETWORKS, "None."),
+    )
+    return Pane(name, "Cluster network", [Facts(f"Summary of {name}", facts), connections], NEEDS)

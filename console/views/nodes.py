@@ -1,0 +1,88 @@
+"""The list of nodes, and one node with its VMs."""
+
+from collections.abc import Iterator
+
+from cli.paths import path
+from console.model.cells import BUSY, WARN, Cell, Value, link, named, state_cell, usage_cell
+from console.model.panes import Facts, Note, Pane, Row, Section, Table
+from console.model.state import ClusterState, Data
+from console.model.targets import Target
+from console.views.common import PENDING, by_name, empty_text, gone
+from console.views.vms import NOT_CLUSTERED, vm_table
+
+NODES, NETWORKS = "/nodes", "/networks"
+
+
+def _status(row: Data, details: Data | None) -> Cell:
+    if details and details["draining"] and row["state"] == "Paused":
+        return Cell("Paused, draining", BUSY, "sync")
+    if details and details["stopped"]:
+        return state_cell(row["state"], f"{row['state']}, service stopped")
+    return state_cell(row["state"])
+
+
+def _free_memory(details: Data | None) -> Value:
+    if details is None:
+        return PENDING
+    if not details["connected"]:
+        return "Unknown"
+    return usage_cell(details["memory_free_bytes"], details["memory_bytes"])
+
+
+def nodes(state: ClusterState, target: Target) -> Pane:
+    details = by_name(state, NODES)
+
+    def row(node: Data) -> Row:
+        name, count = node["name"], len(node["vms"])
+        cells = (
+            named("node", name),
+            _status(node, details.get(name)),
+            Cell(f"{count:,}", order=count),
+            _free_memory(details.get(name)),
+            str(node["votes"]),
+        )
+        return Row(name, cells, Target("node", name))
+
+    columns = ("Name", "Status", "Virtual Machines", "Free Memory", "Votes")
+    table = Table("Nodes", columns, list(state.nodes.values()), row)
+    return Pane("Nodes", f"The servers of cluster {state.cluster}.", [table], (NODES,))
+
+
+def node(state: ClusterState, target: Target) -> Pane:
+    name, row = target.name, state.nodes.get(target.name)
+    if row is None:
+        return gone(target)
+    details = state.details.get(path("nodes", name))
+    sections: list[Section] = []
+    if details and details.get("drain_reason"):
+        sections.append(Note(WARN, details["drain_reason"], title="The drain did not finish"))
+    clustered = [vm for vm in row["vms"] if vm in state.groups]
+    sections += [
+        Facts(f"Summary of {name}", tuple(_facts(row, details))),
+        vm_table(state, "Services and applications", clustered, "None on this node."),
+    ]
+    if others := [vm for vm in row["vms"] if vm in state.unclustered]:
+        sections.append(vm_table(state, NOT_CLUSTERED, others))
+    adapters = [
+        (network, interface)
+        for network in state.details.get(NETWORKS, ())
+        for interface in network["interfaces"]
+        if interface["node"] == name
+    ]
+    columns, empty = ("Network", "Status", "Address"), empty_text(state, NETWORKS, "None.")
+    sections.append(Table("Network connections", columns, adapters, _adapter_row, empty))
+    return Pane(name, "Node", sections, (path("nodes", name), NETWORKS))
+
+
+def _facts(row: Data, details: Data | None) -> Iterator[tuple[str, Value]]:
+    yield "Status", _status(row, details)
+    yield "Free Memory", _free_memory(details)
+    yield "Votes", str(row["votes"])
+    if details and details["processor"]:
+        yield "Processor", f"{details['processor']['name']} ({details['processor']['maker']})"
+
+
+def _adapter_row(adapter: tuple[Data, Data]) -> Row:
+    network, interface = adapter
+    cells = (link("network", network["name"]), state_cell(interface["state"]), interface["address"])
+    return Row(network["name"], cells)

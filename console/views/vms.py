@@ -1,0 +1,128 @@
+"""Services and applications: the list of VMs, and one VM."""
+
+from collections.abc import Iterator, Sequence
+
+from cli.paths import path
+from console.model.cells import (
+    MUTED,
+    WARN,
+    Cell,
+    Value,
+    link,
+    named,
+    size_cell,
+    state_cell,
+    toned,
+    vm_status,
+)
+from console.model.menus import CONFIGURE_SERVICE
+from console.model.panes import Facts, Note, Pane, Row, Section, Table
+from console.model.state import ClusterState, Data
+from console.model.targets import Target
+from console.views.common import PENDING, empty_text, gone
+from console.views.events import event_table
+from protocol.units import format_rate
+
+RECENT_EVENTS = 8
+NOT_CLUSTERED = "Virtual machines that are not highly available"
+
+
+def vm_table(state: ClusterState, title: str, names: Sequence[str], empty: str = "") -> Table:
+    """Return a table of VMs. It needs only the status, however many there are."""
+
+    def row(name: str) -> Row:
+        alert = state.waits.get(name)
+        cells = (
+            named("vm", name),
+            vm_status(state, name),
+            link("node", (state.vm(name) or {}).get("owner")),
+            toned(alert, WARN) if alert else "",
+        )
+        return Row(name, cells, Target("vm", name))
+
+    return Table(title, ("Name", "Status", "Current Owner", "Alerts"), names, row, empty)
+
+
+def services(state: ClusterState, target: Target) -> Pane:
+    empty = "None yet. Create a virtual machine, and then configure it as a service or application."
+    sections = [vm_table(state, "Virtual machines", list(state.groups), empty)]
+    if state.unclustered:
+        sections.append(vm_table(state, NOT_CLUSTERED, list(state.unclustered)))
+    return Pane("Services and applications", "The cluster keeps these running.", sections)
+
+
+def vm(state: ClusterState, target: Target) -> Pane:
+    name, row = target.name, state.vm(target.name)
+    if row is None:
+        return gone(target)
+    vm_path, group_path = path("vms", name), path("groups", name)
+    details, group = state.details.get(vm_path), state.details.get(group_path)
+    is_clustered = name in state.groups
+    sections: list[Section] = list(_notes(details, is_clustered))
+    summary: list[tuple[str, Value]] = [
+        ("Status", vm_status(state, name)),
+        ("Current Owner", link("node", row["owner"])),
+    ]
+    if is_clustered:
+        preferred = PENDING if group is None else ", ".join(group["preferred_owners"]) or "None"
+        summary.append(("Preferred Owners", preferred))
+    sections.append(
+        Facts(f"Summary of {name}", [*summary, *(_hardware(details) if details else ())])
+    )
+    if is_clustered:
+        sections.append(
+            Table(
+                "Resources",
+                ("Name", "Status", "Type"),
+                group["resources"][::-1] if group else (),
+                lambda resource: _resource_row(state, target, resource),
+                empty_text(state, group_path, "None."),
+            )
+        )
+    if details and details["disks"]:
+        columns = ("File", "Volume", "Size")
+        sections.append(Table("Virtual hard disks", columns, details["disks"], _disk_row))
+    events = [one for one in reversed(state.events) if name in (one["vm"], one["group"])]
+    sections.append(event_table("Recent events", events[:RECENT_EVENTS], "None."))
+    needs = (vm_path, group_path) if is_clustered else (vm_path,)
+    return Pane(name, "Virtual machine", sections, needs)
+
+
+def _notes(details: Data | None, is_clustered: bool) -> Iterator[Note]:
+    if not is_clustered:
+        text = "It cannot migrate, and does not fail over when its node fails."
+        yield Note(MUTED, text, [CONFIGURE_SERVICE], "Not highly available")
+    if details is None:
+        return
+    if details["reason"]:
+        yield Note(WARN, details["reason"], title="Alert")
+    move = details["storage_move"]
+    if move and move["outcome"] is None:
+        text = f"{size_cell(move['copied_bytes']).text} of {size_cell(move['total_bytes']).text}"
+        yield Note("busy", f"{text} copied.", title=f"Moving its files to {move['to']}")
+
+
+def _hardware(details: Data) -> Iterator[tuple[str, Value]]:
+    yield "Memory", size_cell(details["memory_bytes"])
+    yield "Storage", link("volume", details["home"]) if details["home"] else "Local to its node"
+    yield "Processor Compatibility", "On" if details["compatible"] else "Off"
+    yield "Virtual Network", details["switch"] or Cell("Not connected", MUTED)
+    if details["address"]:
+        yield "Address", details["address"]
+    yield "Workload", details["workload"]
+    if details["running"]:
+        yield "Dirty Rate", format_rate(details["dirty_bytes_per_s"])
+
+
+def _resource_row(state: ClusterState, vm: Target, resource: Data) -> Row:
+    is_machine = resource["type"] == "Virtual Machine"
+    icon = "computer" if is_machine else "storage" if "Disk" in resource["type"] else "description"
+    is_migrating = is_machine and vm.name in state.migrating
+    status = vm_status(state, vm.name) if is_migrating else state_cell(resource["state"])
+    cells = (Cell(resource["name"], icon=icon), status, resource["type"])
+    return Row(resource["name"], cells, vm if is_machine else None)
+
+
+def _disk_row(disk: Data) -> Row:
+    cells = (disk["path"], link("volume", disk["volume"]), size_cell(disk["size_bytes"]))
+    return Row(f"{disk['volume']}/{disk['path']}", cells)
