@@ -23,11 +23,13 @@ COMMAND_MODULES = {
     "lab.commands.records": ("record", "check"),
     "lab.commands.stores": ("cluster",),
     "lab.commands.networks": ("network",),
+    "lab.commands.inventory": ("inventory",),
     "lab.commands.token": ("token",),
     "lab.commands.topologies": ("topology",),
     "lab.commands.simulations": ("sim",),
     "lab.commands.demo": ("demo",),
     "lab.commands.bench": ("bench",),
+    "lab.commands.completion": ("completion", "complete-line"),
     "lab.commands.doctor": ("doctor",),
 }
 

@@ -53,6 +53,19 @@ def shallow_dict(value: object) -> dict[str, Any]:
     return {name: getattr(value, name) for name in field_names(kind)}
 
 
+def changed_fields(value: Any, *names: str) -> dict[str, Any]:
+    """Return the named fields of a dataclass (by default all) that differ from their defaults.
+
+    Tuples become lists. Optional fields are stored this way, so that most rows stay small.
+    """
+    found = ((field, getattr(value, field.name)) for field in fields(value))
+    return {
+        field.name: list(held) if isinstance(held, tuple) else held
+        for field, held in found
+        if held != field.default and (not names or field.name in names)
+    }
+
+
 def round_data(record: RoundRecord) -> dict[str, Any]:
     return shallow_dict(record)
 
@@ -145,19 +158,20 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
             "set_bytes": spec.workload.set_bytes,
             "block_bytes": spec.workload.block_bytes,
         },
-        "disks": [[disk.volume, disk.path, disk.size_bytes] for disk in spec.disks],
+        "disks": [disk.entry for disk in spec.disks],
         "home": spec.home,
         "switch": spec.switch,
         "address": spec.address,
         "compatible": spec.compatible,
         "processor": processor_data(spec.processor),
         "saved": spec.saved and [spec.saved.epoch, spec.saved.node],
+        **({"folder": spec.folder} if spec.folder else {}),
     }
 
 
 def read_spec(data: Data) -> VmSpec:
     workload = Workload(**data["workload"])
-    disks = tuple(VmDisk(volume, path, size) for volume, path, size in data.get("disks", ()))
+    disks = tuple(VmDisk(*entry) for entry in data.get("disks", ()))
     fill, home = Fill(data["fill"]), VolumeName(data.get("home", ""))
     on_network = str(data.get("switch", "")), str(data.get("address", ""))
     return VmSpec(
@@ -171,6 +185,7 @@ def read_spec(data: Data) -> VmSpec:
         compatible=data.get("compatible", False),
         processor=_read_processor(data.get("processor")),
         saved=SavedState(*data["saved"]) if data.get("saved") else None,
+        folder=data.get("folder", ""),
     )
 
 
