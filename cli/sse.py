@@ -2,7 +2,8 @@
 
 from dataclasses import dataclass
 
-LINE_BYTES_MAX = 1024 * 1024
+LINE_BYTES_MAX = 16 * 1024 * 1024
+"""The status is one line, with up to 500 bytes for each VM."""
 
 
 @dataclass(frozen=True, slots=True)

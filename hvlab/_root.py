@@ -13,7 +13,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-PACKAGES = ("agent", "cli", "coordinator", "hvlab", "lab", "protocol", "san", "shell")
+PACKAGES = ("agent", "cli", "console", "coordinator", "hvlab", "lab", "protocol", "san", "shell")
 
 _HERE = Path(__file__).resolve().parent
 _PRIVATE = _HERE / "_packages"

@@ -22,7 +22,7 @@ from protocol.messages import Message
 from protocol.schema import wire_tag
 
 ROOT = Path(__file__).parent.parent
-PACKAGES = ("agent", "cli", "coordinator", "hvlab", "lab", "protocol", "san")
+PACKAGES = ("agent", "cli", "console", "coordinator", "hvlab", "lab", "protocol", "san")
 DOCS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("compose/*.md")])
 README = ROOT / "README.md"
 INDEX = ROOT / "docs/README.md"

@@ -20,10 +20,13 @@ MAY_IMPORT = {
     "coordinator": {"protocol"},
     "san": {"protocol"},
     "cli": {"protocol"},
+    "console": {"protocol", "cli"},
     "hvlab": set[str](),
-    "lab": {"protocol", "agent", "coordinator", "san", "cli", "hvlab"},
+    "lab": {"protocol", "agent", "coordinator", "san", "cli", "console", "hvlab"},
 }
 PURE = {"protocol", "agent", "coordinator", "san", "cli"}
+# The rest of the console is a web server.
+PURE_IN_CONSOLE = ("console/model", "console/views")
 IO_MODULES = {
     *("asyncio", "socket", "subprocess", "time", "random", "os", "logging", "aiohttp", "signal"),
     *("threading", "select", "mmap", "fcntl", "ctypes", "structlog", "uvloop"),
@@ -101,6 +104,9 @@ def forbidden_imports(module: Module) -> Iterator[str]:
         return
     forbidden = MAY_IMPORT.keys() - MAY_IMPORT[package] - {package}
     pure = package in PURE and "io" not in path.parts and path.name != "__main__.py"
+    if any(path.is_relative_to(folder) for folder in PURE_IN_CONSOLE):
+        pure = True
+        forbidden |= {"nicegui"}
     if pure:
         forbidden |= IO_MODULES
     if package in {"agent", "protocol"}:
@@ -294,6 +300,9 @@ INVALID_EXAMPLES: list[tuple[Rule, str, str]] = [
     (forbidden_imports, "agent/io/driver.py", "def f():\n    import pydantic"),
     (forbidden_imports, "protocol/io/link.py", "import aiohttp.web"),
     (forbidden_imports, "cli/__main__.py", "import importlib\nimportlib.import_module('lab')"),
+    (forbidden_imports, "console/server/app.py", "import lab.home"),
+    (forbidden_imports, "console/model/menus.py", "from nicegui import ui"),
+    (forbidden_imports, "console/views/vms.py", "from cli.io.client import Client"),
     (forbidden_imports, "hvlab/plugin.py", "from lab.start import main"),
     (forbidden_imports, "hvlab/_root.py", "import lab.home"),
     (forbidden_imports, "hvlab/client.py", "import protocol.names"),
@@ -381,4 +390,5 @@ def test_undocumented_or_unpinned_dependency_is_rejected(tmp_path: Path) -> None
         "dependencies.md has no row for ruff",
         "architecture.md does not mention san/",
         "architecture.md does not mention cli/",
+        "architecture.md does not mention console/",
     ]

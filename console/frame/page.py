@@ -93,6 +93,8 @@ class Page:
             self._menu = ContextMenu(self)
         self._awaits_status = target is None and not self.state.status
         self._show(target or targets.CLUSTER)
+        for hook in self.registry.page_hooks:
+            hook(self)
 
     def _build_title_bar(self) -> None:
         with ui.element("header").classes("hv-title-bar"):

@@ -39,6 +39,7 @@ class Registry:
         self.tree_entries: list[tuple[Target, str, str]] = []
         self.commands: dict[str, Command] = {}
         self.banners: list[BannerProvider] = []
+        self.page_hooks: list[Callable[[Page], None]] = []
         self.css: list[Path] = []
         self._menus: defaultdict[str, list[MenuProvider]] = defaultdict(list)
 
@@ -66,6 +67,10 @@ class Registry:
 
     def add_banner(self, provider: BannerProvider) -> None:
         self.banners.append(provider)
+
+    def add_page_hook(self, hook: Callable[["Page"], None]) -> None:
+        """Call `hook` for each new page, once it is built."""
+        self.page_hooks.append(hook)
 
     def add_css(self, sheet: Path) -> None:
         self.css.append(sheet)

@@ -42,7 +42,7 @@ class Line:
 def label_of(state: ClusterState, target: Target) -> str:
     if target == targets.CLUSTER:
         return state.cluster
-    return target.name or LABELS.get(target.kind, "")
+    return target.name or LABELS.get(target.kind, target.kind)
 
 
 def lines(

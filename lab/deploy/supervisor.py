@@ -9,6 +9,7 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
+from lab.console.record import running_console
 from lab.containers.launch import ContainerLaunch
 from lab.deploy.etcd import until_healthy
 from lab.deploy.launch import Launch, Programs
@@ -104,6 +105,8 @@ async def stop_lab(
             for programs in (record.coordinators, record.nodes):
                 await terminate((one.process for one in programs), timeout_s)
         await terminate(record.processes, timeout_s)
+    if (console := running_console(record.state_dir)) is not None:
+        await terminate([console[0]], timeout_s)
     home = Home.containing(record)
     if keep:
         release_networks(home, record.name, record.fabric)

@@ -45,11 +45,13 @@ def spawn(
     *,
     reports_ready: bool = True,
     namespace: str = "",
+    inherit: Sequence[int] = (),
 ) -> SpawnedProcess:
     """Start `argv --ready-fd N` in a new session, with its output in `log`.
 
     `namespace` names the network namespace to run in, if any. Third-party programs send no ready
-    line; pass `reports_ready=False` to omit the option.
+    line; pass `reports_ready=False` to omit the option. `inherit` are further file descriptors for
+    a program that is not started by the fork server.
     """
     reader, writer = os.pipe()
     pipe = os.fdopen(reader, "rb", buffering=0)
@@ -63,7 +65,7 @@ def spawn(
                     stdin=subprocess.DEVNULL,
                     stdout=output,
                     stderr=subprocess.STDOUT,
-                    pass_fds=(writer,) if reports_ready else (),
+                    pass_fds=(*inherit, writer) if reports_ready else inherit,
                     start_new_session=True,
                     cwd=ROOT,
                     env=child_environment(),
