@@ -14,6 +14,7 @@ from lab.errors import LabError
 COMMAND_MODULES = {
     **CLI_MODULES,
     "lab.commands.labs": ("up", "down", "list", "logs", "schema"),
+    "lab.commands.console": ("console",),
     "lab.commands.batch": ("batch",),
     "lab.commands.faults": ("fault",),
     "lab.commands.inject": ("fault",),

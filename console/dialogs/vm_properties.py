@@ -9,7 +9,6 @@ from console.dialogs.networks import MigrationNetworks
 from console.frame.dialog import Dialog
 from console.frame.fields import (
     OrderedCheckList,
-    check_field,
     hint,
     number_of,
     radio_field,

@@ -31,7 +31,14 @@ STORAGE = Target("storage")
 NETWORKS = Target("networks")
 EVENTS = Target("events")
 
-FOLDERS = {"vm": SERVICES, "node": NODES, "volume": VOLUMES, "disk": STORAGE, "network": NETWORKS, "migration": Target("migrations")}
+FOLDERS = {
+    "vm": SERVICES,
+    "node": NODES,
+    "volume": VOLUMES,
+    "disk": STORAGE,
+    "network": NETWORKS,
+    "migration": Target("migrations"),
+}
 """The folder that lists each kind of object."""
 
 

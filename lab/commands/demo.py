@@ -9,6 +9,10 @@ from cli.session import Json, examples
 
 def demo(
     keep: Annotated[bool, typer.Option("--keep", help="Leave the lab running afterwards.")] = False,
+    console: Annotated[
+        bool,
+        typer.Option("--console", help="Watch the tour in the web console. It ends with the lab."),
+    ] = False,
     as_json: Json = False,
 ) -> None:
     """Run a short tour of live migration and failover on a temporary four-node lab.
@@ -18,8 +22,8 @@ def demo(
     """
     from lab.demo.steps import run_demo
 
-    raise typer.Exit(run_demo(keep=keep, as_json=as_json))
+    raise typer.Exit(run_demo(keep=keep, console=console, as_json=as_json))
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab demo", "hvlab demo --json"))(demo)
+    app.command(epilog=examples("hvlab demo", "hvlab demo --console", "hvlab demo --json"))(demo)

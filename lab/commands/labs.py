@@ -194,6 +194,10 @@ def up(
             "--fresh", help="Delete an existing lab of this name, with its VMs and disks, first."
         ),
     ] = False,
+    console: Annotated[
+        bool,
+        typer.Option("--console", help="Also start the web console. It ends with the lab."),
+    ] = False,
     as_json: Json = False,
 ) -> None:
     """Start a lab: launch its nodes, form the cluster and create its VMs.
@@ -232,6 +236,10 @@ def up(
     if previous is not None and fresh and is_in_other_namespace(previous):
         stop_from_inside(previous, keep=True)
     was_running = previous is not None and not fresh and previous.is_running()
+    if console:
+        from lab.console.launch import listen, start_console
+
+        listener = ctx.with_resource(listen())
     if was_running:
         enter_lab(spec.name)
     elif rootless:
@@ -261,14 +269,21 @@ def up(
         start = resume if resumes else functools.partial(bring_up, fresh=fresh)
         work = start(spec, home(), fabric_name, note, on_checked=take_ownership)
         record: LabRecord = run(cancel_on_signals(work))
+    console_url = None
+    if console:
+        # A browser that is started in a lab's namespaces could not reach the console.
+        browser = not as_json and sys.stdout.isatty() and record.fabric != "netns"
+        console_url = run(cancel_on_signals(start_console(record, listener, browser=browser)))
     if as_json:
-        print_json({**record.public(), "resumed": resumes})
+        print_json({**record.public(), "console": console_url, "resumed": resumes})
         return
     next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
     typer.echo(
         f"{record.name} is up: {plural(len(record.nodes), 'node')}, API at {record.api}. "
         f"{'Inspect it' if spec.members else 'Begin'} with {next_command}; stop it with hvlab down."
     )
+    if console_url:
+        typer.echo(f"Console: {console_url}")
     if record.endpoints:
         ports = ", ".join(f"{one.node} on port {one.port}" for one in record.endpoints)
         typer.echo(f"WinRM at {WINRM_HOST}: {ports}. hvlab inventory prints the credentials.")

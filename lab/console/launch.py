@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 
 from console.model.access import Tokens, derive
 from lab.console.record import running_console, write_console
-from lab.deploy.tokens import TOKEN_BYTES, create_token_file, token_path
+from lab.deploy.tokens import TOKEN_BYTES, create_secret, token_path
 from lab.errors import LabError
 from lab.home import LabRecord, find_record
 from lab.process.spawn import kill, spawn, wait_until_ready
@@ -70,7 +70,7 @@ def load_tokens(record: LabRecord | None, token_file: Path | None = None) -> Tok
     """Return the login tokens: from `token_file`, the lab or the environment, or else new ones."""
     if token_file is not None:
         if not token_file.exists():
-            create_token_file(token_file)
+            create_secret(token_file)
         full = _read_token(token_file)
         if (mode := token_file.stat().st_mode & 0o777) & 0o077:
             raise LabError(

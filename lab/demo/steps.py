@@ -12,6 +12,7 @@ node        sql01    (back)                 X killed: app01 and web01 start else
 
 import asyncio
 import os
+import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
@@ -23,6 +24,7 @@ from cli.io.client import Client
 from cli.io.runner import run
 from cli.render.progress import current_step
 from lab.commands.labs import cancel_on_signals, home, print_json
+from lab.console.launch import listen, start_console
 from lab.demo import checks
 from lab.demo.checks import MID_COPY, Check
 from lab.demo.driver import Data, DemoDriver
@@ -186,14 +188,16 @@ async def run_steps(demo: Demo) -> None:
 
 
 async def run_on_lab(
-    topology: Topology, lab_home: Home, report: Report, *, keep: bool
+    topology: Topology, lab_home: Home, report: Report, *, keep: bool, console: bool = False
 ) -> tuple[int, Data]:
     """Start the lab, run the steps, and stop the lab even on error, unless `keep` applies."""
     began = time.monotonic()
     lab = await bring_up(topology, lab_home, "loopback", report.note)
     results: list[Result] = []
-    finished = False
+    finished, url = False, None
     try:
+        if console:
+            url = await show_console(lab, report)
         api = Client(lab.api)
         await run_steps(Demo(DemoDriver(lab, api, report), topology, results))
         finished = True
@@ -210,7 +214,25 @@ async def run_on_lab(
             f"{lab.name} is still running at {lab.api}; stop it with hvlab down --name {lab.name}"
         )
     report.end(code, seconds, str(lab_home.failed_logs(lab.name)) if code and not keep else "")
-    return code, to_json(lab.name, results, code, seconds)
+    return code, to_json(lab.name, results, code, seconds) | ({"console": url} if url else {})
+
+
+async def show_console(lab: LabRecord, report: Report) -> str:
+    """Start the console and return its address. On a terminal, give the user time to open it."""
+    is_attended = not report.silent and sys.stdin.isatty() and sys.stdout.isatty()
+    url = await start_console(lab, listen(), browser=is_attended)
+    typer.echo(f"Console: {url}", err=report.silent)
+    if is_attended:
+        typer.echo("Press Enter to start the tour.")
+        loop, pressed = asyncio.get_running_loop(), asyncio.Event()
+        loop.add_reader(sys.stdin.fileno(), pressed.set)
+        try:
+            await pressed.wait()
+        finally:
+            loop.remove_reader(sys.stdin.fileno())
+            os.set_blocking(sys.stdin.fileno(), True)  # the event loop changed the terminal's mode
+        sys.stdin.readline()
+    return url
 
 
 async def shut_down(lab: LabRecord, report: Report, results: list[Result]) -> None:
@@ -228,11 +250,12 @@ async def shut_down(lab: LabRecord, report: Report, results: list[Result]) -> No
     report.verdict(result)
 
 
-def run_demo(*, keep: bool, as_json: bool) -> int:
+def run_demo(*, keep: bool, console: bool, as_json: bool) -> int:
     """Run the demo in a dedicated lab and return the exit code."""
     report = Report(rich.console.Console(), silent=as_json)
     topology = builtin("demo").with_name(f"demo-{os.getpid()}")
-    code, data = run(cancel_on_signals(run_on_lab(topology, home(), report, keep=keep)))
+    tour = run_on_lab(topology, home(), report, keep=keep, console=console)
+    code, data = run(cancel_on_signals(tour))
     if as_json:
         print_json(data)
     elif code:

@@ -149,7 +149,9 @@ def save_small(png: bytes, path: Path) -> None:
 
     path.parent.mkdir(exist_ok=True)
     image = Image.open(io.BytesIO(png)).convert("RGB")
-    image.quantize(256, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE).save(path, optimize=True)
+    image.quantize(256, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE).save(
+        path, optimize=True
+    )
 
 
 def take_all(ui: Console, lab: ConsoleLab, folder: Path) -> None:
