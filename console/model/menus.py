@@ -1,7 +1,7 @@
 """The menu of each kind of object, under the labels of Failover Cluster Manager.
 
-An entry is disabled only where the status shows that it makes no sense. Whether an action is allowed
-is the coordinator's decision, and its refusal is shown to the user.
+An entry is disabled only where the status shows that it makes no sense. Whether an action is
+allowed is the coordinator's decision, and its refusal is shown to the user.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -190,7 +190,7 @@ def _role_entries(name: str) -> Iterator[Entry]:
         "POST",
         path("vms", name, "remove-role"),
         icon="remove_moderator",
-        ask=f"{name} is kept, but no longer migrates or fails over, and loses its cluster settings.",
+        ask=f"{name} is kept, but no longer migrates or fails over, and loses its group settings.",
     )
 
 

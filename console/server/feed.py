@@ -1,7 +1,7 @@
 """Follows one cluster through the API's event stream, on behalf of all pages that show it.
 
 The stream delivers the status, events and migration progress. Anything else is fetched only while a
-view needs it. A feed without pages disconnects, so that an unused console costs the cluster nothing.
+view needs it. A feed without pages disconnects, so an unused console costs the cluster nothing.
 """
 
 import asyncio

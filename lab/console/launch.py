@@ -126,7 +126,7 @@ async def start_console(record: LabRecord, listener: socket.socket, *, browser: 
         if (running := running_console(record.state_dir)) is not None:
             return running[1]
         url = login_url(base_url(listener), load_tokens(record).full)
-        argv = [sys.executable, "-m", "lab", "console", "--lab", record.name]
+        argv = [sys.executable, "-m", "lab", "console", "--name", record.name]
         argv += ["--listen-fd", str(listener.fileno()), *(() if browser else ("--no-browser",))]
         log = record.log_path("console")
         started = spawn("the console", argv, log, inherit=(listener.fileno(),))
