@@ -80,9 +80,10 @@ def power(
             run(operate())
             report(done=True)
             return
-        report(done=False)
         if not _detach(record, keeps_stdout=as_json):
             return
+        with contextlib.suppress(OSError):
+            report(done=False)  # only now, because the caller may end its session on this line
         try:
             run(operate())
         except (CliError, LabError) as exc:

@@ -34,6 +34,16 @@ static class Internals
     public static void Register(PSCmdlet cmdlet, PSSession session) =>
         ((RunspaceRepository)Property(typeof(PSCmdlet), "RunspaceRepository").GetValue(cmdlet)).Add(session);
 
+    /// <summary>Leave a member out when members are enumerated.</summary>
+    public static void Hide(PSMemberInfo member) => Property(typeof(PSMemberInfo), "IsHidden").SetValue(member, true);
+
+    /// <summary>Let a type name in scripts mean another type, even if an assembly has one of that name.</summary>
+    public static void RedirectType(string name, Type type)
+    {
+        var accelerators = typeof(PSObject).Assembly.GetType("System.Management.Automation.TypeAccelerators", throwOnError: true);
+        ((IDictionary<string, Type>)Field(accelerators, "builtinTypeAccelerators").GetValue(null))[name] = type;
+    }
+
     /// <summary>The effect of -ErrorAction Stop.</summary>
     public static void StopOnError(Cmdlet cmdlet) =>
         Property(cmdlet.CommandRuntime.GetType(), "ErrorAction").SetValue(cmdlet.CommandRuntime, ActionPreference.Stop);

@@ -21,6 +21,13 @@ public static class Unmodelled
     public static void Write(object owner, string why = null, [CallerMemberName] string property = null) =>
         Warn($"Setting {TypeName(owner)}.{property} has no effect in hvlab{Because(why)}");
 
+    /// <summary>Give a custom object a hidden property whose getter warns. Both names must be plain identifiers.</summary>
+    public static void AddProperty(PSObject target, string typeName, string name)
+    {
+        target.Properties.Add(new PSScriptProperty(name, ScriptBlock.Create($"[Hvlab.Unmodelled]::Read('{typeName}', [NullString]::Value, '{name}')")));
+        Internals.Hide(target.Properties[name]);
+    }
+
     public static void Parameters(PSCmdlet cmdlet, params string[] names)
     {
         foreach (var name in names.Where(cmdlet.MyInvocation.BoundParameters.ContainsKey))

@@ -100,6 +100,7 @@ sealed class Runner : IDisposable
         finally
         {
             running = null;
+            foreach (var warning in Windows.VolumeMirror.RestorePlaceholders()) report.Warning(warning);
             report.ClearProgress();
         }
         if (host.ExitCode is { } code) return code;

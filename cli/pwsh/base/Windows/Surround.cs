@@ -38,6 +38,11 @@ public static class Surround
         var aliases = new List<SessionStateAliasEntry>();
         for (var at = 0; at < Aliases.Length; at += 2) aliases.Add(new(Aliases[at], Aliases[at + 1]));
         Internals.CachedCmdlets(core)["New-Directory"] = new(new("New-Directory", typeof(NewDirectoryCommand), null), aliases);
+        foreach (var type in new[] { typeof(WindowsIdentity), typeof(WindowsPrincipal) })
+        {
+            Internals.RedirectType($"Security.Principal.{type.Name}", type);
+            Internals.RedirectType($"System.Security.Principal.{type.Name}", type);
+        }
         Internals.CachedProviders(core)[RunspaceSetup.Name] = new(RunspaceSetup.Name, typeof(RunspaceSetup), null);
     }
 
@@ -102,7 +107,7 @@ public sealed class RunspaceSetup : CmdletProvider
     static void OnCommandFound(object sender, CommandLookupEventArgs lookup)
     {
         if (lookup.Command is ExternalScriptInfo script) Decode(script);
-        else if (SystemDrive.MayBeUsedBy(lookup.Command)) SystemDrive.ShowVolumes();
+        else if (VolumeMirror.MayBeUsedBy(lookup.Command)) VolumeMirror.Update();
     }
 
     /// <summary>Read scripts that Windows PowerShell accepts and PowerShell 7 would garble.</summary>

@@ -5,25 +5,29 @@ namespace Hvlab.Windows;
 /// <summary>Drive C: of the session's node: a folder of its own, in which ClusterStorage is shared with the other nodes.</summary>
 public static class SystemDrive
 {
-    const long VolumesMaxAgeMs = 1000;
-
     static readonly string[] Folders = ["Temp", "ProgramData", "Program Files", "Users/Administrator", "Windows/Temp", "Windows/Cluster/Reports"];
-    static long volumesShownAtMs = -VolumesMaxAgeMs, volumesShownAtWrite;
 
-    static string Drives => Environment.GetEnvironmentVariable("HVLAB_DRIVES") is { Length: > 0 } folder ? folder
+    internal static string Drives => Environment.GetEnvironmentVariable("HVLAB_DRIVES") is { Length: > 0 } folder ? folder
         : Path.Combine(Path.GetDirectoryName(Modules.Cache), "drives", Names.StableId(Api.Url).ToString());
 
     /// <summary>The folder behind a node's C:\. It is created on first use.</summary>
     public static string Root(string node)
     {
         var root = Path.Combine(Drives, "nodes", Uri.EscapeDataString(node));
-        var link = Path.Combine(root, "ClusterStorage");
-        if (Directory.Exists(link)) return root;
-        Directory.CreateDirectory(Path.Combine(Drives, "ClusterStorage"));
+        if (Directory.Exists(Path.Combine(root, "ClusterStorage"))) return root;
         foreach (var folder in Folders) Directory.CreateDirectory(Path.Combine(root, folder));
         Link(Path.Combine(root, "temp"), "Temp"); // the usual other spelling
-        Link(link, "../../ClusterStorage");
+        Share(root, "ClusterStorage");
         return root;
+    }
+
+    /// <summary>The folder that holds what all nodes share.</summary>
+    internal static string Shared => Path.Combine(Drives, "shared");
+
+    internal static void Share(string root, string folder)
+    {
+        Directory.CreateDirectory(Path.Combine(Shared, folder));
+        if (!Path.Exists(Path.Combine(root, folder))) Link(Path.Combine(root, folder), $"../../shared/{folder}");
     }
 
     static void Link(string path, string target)
@@ -44,40 +48,6 @@ public static class SystemDrive
         {
             Console.Error.WriteLine($"hvlab: there is no drive C: ({error.Message})");
         }
-    }
-
-    internal static bool MayBeUsedBy(CommandInfo command) => command is CmdletInfo { Noun: var noun }
-        ? noun is "Item" or "ChildItem" or "Content" or "Path" or "Location" or "File" or "Csv" or "Clixml" or "Directory" or "Transcript"
-        : command is AliasInfo { ResolvedCommand: CmdletInfo target } && MayBeUsedBy(target);
-
-    /// <summary>Create a folder for each shared volume, and in it one for each of its VMs. Remove those that are gone, if empty.</summary>
-    internal static void ShowVolumes()
-    {
-        if (Environment.GetEnvironmentVariable("HVLAB_NODE") == null) return;
-        if (Environment.TickCount64 - volumesShownAtMs < VolumesMaxAgeMs && volumesShownAtWrite == Api.WriteCount) return;
-        try
-        {
-            var storage = Path.Combine(Drives, "ClusterStorage");
-            var wanted = new List<string>();
-            foreach (var volume in Api.Session.ListOnce($"/volumes"))
-            {
-                wanted.Add(volume.Str("name"));
-                wanted.AddRange(volume.Strings("vms").Select(vm => $"{volume.Str("name")}/{vm}"));
-            }
-            var index = Path.Combine(Drives, $"volumes-{Uri.EscapeDataString(Api.Session.Cluster)}.txt");
-            var shown = File.Exists(index) ? File.ReadAllLines(index) : [];
-            foreach (var folder in wanted) Directory.CreateDirectory(Path.Combine(storage, folder));
-            foreach (var gone in shown.Except(wanted).Reverse().Select(folder => Path.Combine(storage, folder)))
-            {
-                if (Directory.Exists(gone) && !Directory.EnumerateFileSystemEntries(gone).Any()) Directory.Delete(gone);
-            }
-            if (!shown.SequenceEqual(wanted)) File.WriteAllLines(index, wanted);
-        }
-        catch (Exception error) when (error is HvlabException or IOException or UnauthorizedAccessException)
-        {
-            // Most paths are not on a volume, and must work without a cluster.
-        }
-        (volumesShownAtMs, volumesShownAtWrite) = (Environment.TickCount64, Api.WriteCount);
     }
 }
 

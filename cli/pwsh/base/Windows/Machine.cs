@@ -1,0 +1,70 @@
+using System.IO;
+
+namespace Hvlab.Windows;
+
+/// <summary>What Windows would know about a running node. It is read once, on demand.</summary>
+public sealed class Machine(string node)
+{
+    public const string ClusterService = "ClusSvc";
+
+    readonly Lazy<JsonNode> installation = new(() => Node.Installation(node));
+    readonly Lazy<Api> cluster = new(() => Api.OfNode(node));
+    JsonNode member;
+
+    public JsonNode Installation => installation.Value;
+
+    /// <summary>The API of the node's cluster, or null if it is in none.</summary>
+    public Api Cluster => cluster.Value;
+
+    /// <summary>The node as its cluster describes it, or null.</summary>
+    public JsonNode Member => member ??= Cluster?.Get($"/nodes/{node}");
+
+    /// <summary>The release of Windows Server that the cluster's personality imitates.</summary>
+    public (string Name, Version Version) Release => Cluster?.Get($"/quorum").Str("personality") switch
+    {
+        "2012" => ("2012", new(6, 2, 9200)),
+        "2012r2" => ("2012 R2", new(6, 3, 9600)),
+        _ => ("2008 R2", new(6, 1, 7601)),
+    };
+
+    /// <summary>When the node's present agent first joined the cluster, or null if it has not.</summary>
+    public DateTime? BootTime
+    {
+        get
+        {
+            const int formed = 1061, joined = 1062;
+            if (Member.Str("incarnation") is not { } incarnation) return null;
+            var joins = Cluster.List($"/log?id={joined}&node={node}&limit=1000").ToList();
+            var first = joins.Find(row => row.Str("incarnation") == incarnation);
+            return first == null ? null : DateTime.UnixEpoch.AddSeconds(first.Double("at")).ToLocalTime();
+        }
+    }
+
+    public IEnumerable<Service> Services()
+    {
+        if (Installation.Bool("failover_clustering"))
+            yield return new(ClusterService, "Cluster Service", Member != null && !Member.Bool("stopped") && Cluster.Get($"/cluster").Str("state") != "Stopped", Member != null);
+        yield return new("vmms", "Hyper-V Virtual Machine Management", true, true);
+        yield return new("WinRM", "Windows Remote Management (WS-Management)", Installation["remote_management"].Bool("PowerShell"), true);
+    }
+
+    /// <summary>Drive C:, with the space of the real file system behind it, and the shared volumes that are online.</summary>
+    public IEnumerable<Volume> Volumes()
+    {
+        var drive = new DriveInfo(SystemDrive.Root(node));
+        yield return new(Names.StableId("system volume", node).ToString(), @"C:\", "", "NTFS", (ulong)drive.TotalSize, (ulong)drive.AvailableFreeSpace);
+        foreach (var row in Cluster?.List($"/volumes").Where(row => row["free_bytes"] != null) ?? []) yield return Volume.Shared(row);
+    }
+}
+
+public sealed record Service(string Name, string DisplayName, bool IsRunning, bool IsEnabled);
+
+/// <param name="Size">In bytes, as Free; null while the volume is offline.</param>
+public sealed record Volume(string Id, string MountPoint, string Label, string FileSystem, ulong? Size, ulong? Free)
+{
+    public bool IsSystem => MountPoint == @"C:\";
+    public string UniqueId => $@"\\?\Volume{{{Id}}}\";
+
+    public static Volume Shared(JsonNode row) => new(row.Str("guid"), $@"C:\{row.Str("path").Replace('/', '\\')}\", row.Str("name"), "CSVFS",
+        (ulong?)row["size_bytes"], (ulong?)row["free_bytes"]);
+}

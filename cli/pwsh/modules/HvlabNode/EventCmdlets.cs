@@ -1,0 +1,141 @@
+using System.Collections;
+
+namespace Hvlab.Events;
+
+[Cmdlet(VerbsCommon.Get, "WinEvent", DefaultParameterSetName = "Name")]
+[OutputType(typeof(EventLogRecord))]
+[Help("Gets the cluster's events, newest first.",
+    Description = "Every node shows the whole cluster's log. Warnings and errors are in System, and the rest in "
+        + EventLogRecord.OperationalLog + ". Migration events are in " + EventLogRecord.HighAvailabilityLog + ".",
+    Examples = ["Get-WinEvent -FilterHashtable @{ LogName = 'System'; Id = 1135 }", "Get-WinEvent *FailoverClustering/Operational -MaxEvents 10"])]
+public sealed class GetWinEventCommand : HvlabCmdlet
+{
+    [Parameter(Position = 0, ValueFromPipeline = true, ParameterSetName = "Name", HelpMessage = "Names of logs.")]
+    [SupportsWildcards]
+    public string[] LogName { get; set; }
+
+    [Parameter(ParameterSetName = "Name", HelpMessage = "Names of providers.")]
+    [SupportsWildcards]
+    public string[] ProviderName { get; set; }
+
+    [Parameter(Position = 0, Mandatory = true, ValueFromPipeline = true, ParameterSetName = "Hashtable",
+        HelpMessage = "The keys are LogName, ProviderName, Id, Level, StartTime and EndTime.")]
+    public Hashtable[] FilterHashtable { get; set; }
+
+    [Parameter(Mandatory = true, ParameterSetName = "List", HelpMessage = "List the logs with these names instead.")]
+    [SupportsWildcards]
+    public string[] ListLog { get; set; }
+
+    [Parameter(HelpMessage = "At most this many events.")]
+    [ValidateRange(1, int.MaxValue)]
+    public int MaxEvents { get; set; } = int.MaxValue;
+
+    [Parameter(HelpMessage = "Oldest first.")]
+    public SwitchParameter Oldest { get; set; }
+
+    [Parameter(HelpMessage = "The node. Default: the session's.")]
+    [Alias("Cn")]
+    public string ComputerName { get; set; }
+
+    [Parameter(HelpMessage = "Ignored: nodes have no accounts.")]
+    [Credential]
+    public PSCredential Credential { get; set; }
+
+    protected override void Process()
+    {
+        if (ListLog != null)
+        {
+            var counts = EventLogRecord.Read(ComputerName).ToLookup(record => record.LogName);
+            foreach (var log in Logs(ListLog)) WriteObject(new EventLogConfiguration(log, counts[log].Count()));
+            return;
+        }
+        var filters = (FilterHashtable ?? [new() { ["LogName"] = LogName, ["ProviderName"] = ProviderName }])
+            .Select(table => table.Cast<DictionaryEntry>().Where(entry => entry.Value != null).Select(Test).ToList()).ToList();
+        var events = EventLogRecord.Read(ComputerName).Where(record => filters.Exists(tests => tests.TrueForAll(test => test(record)))).ToList();
+        if (events.Count == 0)
+            throw new HvlabException("NoMatchingEventsFound", "No events were found that match the specified selection criteria.", ErrorCategory.ObjectNotFound);
+        if (!Oldest) events.Reverse();
+        WriteObject(events.Take(MaxEvents), enumerateCollection: true);
+    }
+
+    internal static string[] Logs(string[] patterns) => Select(EventLogRecord.Logs, patterns, "NoMatchingLogsFound", "event log in hvlab named");
+
+    internal static string[] Providers(string[] patterns) => Select(EventLogRecord.Providers, patterns, "NoMatchingProvidersFound", "event provider in hvlab named");
+
+    static string[] Select(string[] known, string[] patterns, string code, string kind) =>
+        [.. patterns.SelectMany(pattern => Names.Select(known, name => name, pattern, code, kind)).Distinct()];
+
+    static Predicate<EventLogRecord> Test(DictionaryEntry entry)
+    {
+        T Value<T>() => LanguagePrimitives.TryConvertTo(entry.Value, out T value) ? value
+            : throw new HvlabException("invalid-filter", $"'{entry.Value}' is not a valid {entry.Key}", ErrorCategory.InvalidArgument);
+        Predicate<EventLogRecord> OneOf<T>(T[] values, Func<EventLogRecord, T> field) => record => values.Contains(field(record));
+        Predicate<EventLogRecord> Between(DateTime start, DateTime end) => record => start <= record.TimeCreated && record.TimeCreated <= end;
+        DateTime Time() => Value<DateTime>() is { Kind: DateTimeKind.Utc } utc ? utc.ToLocalTime() : Value<DateTime>();
+
+        return entry.Key.ToString().ToLowerInvariant() switch
+        {
+            "logname" => OneOf(Logs(Value<string[]>()), record => record.LogName),
+            "providername" => OneOf(Providers(Value<string[]>()), record => record.ProviderName),
+            "id" => OneOf(Value<int[]>(), record => record.Id),
+            "level" => OneOf(Value<int[]>(), record => record.Level),
+            "starttime" => Between(Time(), DateTime.MaxValue),
+            "endtime" => Between(DateTime.MinValue, Time()),
+            _ => throw new HvlabException("invalid-filter",
+                $"hvlab cannot filter by {entry.Key}: use LogName, ProviderName, Id, Level, StartTime or EndTime", ErrorCategory.InvalidArgument),
+        };
+    }
+}
+
+public sealed record EventLogConfiguration(string LogName, long RecordCount)
+{
+    public bool IsEnabled => true;
+}
+
+[Cmdlet(VerbsCommon.Get, "EventLog")]
+[OutputType(typeof(EventLogEntry))]
+[Help("Gets the cluster's warnings and errors from the System log, newest first.", Examples = ["Get-EventLog System -EntryType Error -Newest 10"])]
+public sealed class GetEventLogCommand : HvlabCmdlet
+{
+    [Parameter(Position = 0, Mandatory = true, HelpMessage = "System.")]
+    [Alias("LN")]
+    public string LogName { get; set; }
+
+    [Parameter(Position = 1, HelpMessage = "Event ids.")]
+    public long[] InstanceId { get; set; }
+
+    [Parameter(HelpMessage = "Nodes. Default: the session's.")]
+    [Alias("Cn")]
+    public string[] ComputerName { get; set; } = ["localhost"];
+
+    [Parameter(HelpMessage = "At most this many events.")]
+    public int Newest { get; set; } = int.MaxValue;
+
+    [Parameter(HelpMessage = "Only later events.")]
+    public DateTime After { get; set; } = DateTime.MinValue;
+
+    [Parameter(HelpMessage = "Only earlier events.")]
+    public DateTime Before { get; set; } = DateTime.MaxValue;
+
+    [Parameter(HelpMessage = "Only events of these types.")]
+    public EventLogEntryType[] EntryType { get; set; }
+
+    [Parameter(HelpMessage = "Names of providers.")]
+    [SupportsWildcards]
+    public string[] Source { get; set; } = ["*"];
+
+    [Parameter(HelpMessage = "Only events whose message matches.")]
+    [SupportsWildcards]
+    public string Message { get; set; } = "*";
+
+    protected override void Process()
+    {
+        var (logs, sources) = (GetWinEventCommand.Logs([LogName]), GetWinEventCommand.Providers(Source));
+        var message = new WildcardPattern(Message, WildcardOptions.IgnoreCase);
+        ForEach(ComputerName, computer => WriteObject(EventLogRecord.Read(computer)
+            .Where(record => logs.Contains(record.LogName)).Select(record => new EventLogEntry(record))
+            .Where(entry => After < entry.TimeGenerated && entry.TimeGenerated < Before && sources.Contains(entry.Source) && message.IsMatch(entry.Message)
+                && InstanceId?.Contains(entry.InstanceId) != false && EntryType?.Contains(entry.EntryType) != false)
+            .Reverse().Take(Newest), enumerateCollection: true));
+    }
+}

@@ -1,0 +1,61 @@
+namespace Hvlab.Events;
+
+/// <summary>An entry of the cluster's event log, filed in the log where Windows has such events.</summary>
+public sealed class EventLogRecord
+{
+    internal const string SystemLog = "System", Clustering = "Microsoft-Windows-FailoverClustering",
+        OperationalLog = Clustering + "/Operational", HighAvailability = "Microsoft-Windows-Hyper-V-High-Availability",
+        HighAvailabilityLog = HighAvailability + "-Admin";
+    internal static readonly string[] Logs = [SystemLog, OperationalLog, HighAvailabilityLog], Providers = [Clustering, HighAvailability];
+
+    const int FirstHyperVId = 20000, PageSize = 1000;
+    const byte Information = 4;
+
+    readonly JsonNode row;
+    readonly string reader;
+
+    EventLogRecord(JsonNode row, string reader) => (this.row, this.reader) = (row, reader);
+
+    public DateTime TimeCreated => DateTime.UnixEpoch.AddSeconds(row.Double("at")).ToLocalTime();
+    public int Id => (int)row.Long("id");
+    public byte Level => row.Str("level") switch { "critical" => 1, "error" => 2, "warning" => 3, _ => Information };
+    public string LevelDisplayName => Level switch { 1 => "Critical", 2 => "Error", 3 => "Warning", _ => "Information" };
+    public string Message => row.Str("text");
+    public string ProviderName => Id >= FirstHyperVId ? HighAvailability : Clustering;
+    public string LogName => Id >= FirstHyperVId ? HighAvailabilityLog : Level < Information ? SystemLog : OperationalLog;
+    public string MachineName => $"{row.Str("node") ?? reader}.{Node.Domain}";
+    public long RecordId => row.Long("index");
+    [Hidden, Newtonsoft.Json.JsonIgnore] public object Properties => Unmodelled.Read(this, "use Message");
+    [Hidden, Newtonsoft.Json.JsonIgnore] public object TaskDisplayName => Unmodelled.Read(this);
+    [Hidden, Newtonsoft.Json.JsonIgnore] public object ProcessId => Unmodelled.Read(this);
+    [Hidden, Newtonsoft.Json.JsonIgnore] public object UserId => Unmodelled.Read(this);
+
+    /// <summary>All events of the node's cluster, oldest first. A node in no cluster has none.</summary>
+    internal static IEnumerable<EventLogRecord> Read(string computerName)
+    {
+        var node = Node.Resolve(computerName);
+        Node.RequireReachable(node);
+        if (Api.OfNode(node) is not { } api) yield break;
+        for (var after = 0L; api.List($"/log?after={after}&limit={PageSize}").ToList() is [.., var last] page; after = last.Long("index"))
+        {
+            foreach (var row in page) yield return new(row, node);
+        }
+    }
+}
+
+public enum EventLogEntryType { Error = 1, Warning = 2, Information = 4 }
+
+/// <summary>The same event as Get-EventLog presents it.</summary>
+public sealed class EventLogEntry(EventLogRecord record)
+{
+    public long Index => record.RecordId;
+    public DateTime TimeGenerated => record.TimeCreated;
+    public DateTime TimeWritten => record.TimeCreated;
+    public EventLogEntryType EntryType => record.Level switch { <= 2 => EventLogEntryType.Error, 3 => EventLogEntryType.Warning, _ => EventLogEntryType.Information };
+    public string Source => record.ProviderName;
+    public int EventID => record.Id;
+    public long InstanceId => record.Id;
+    public string Message => record.Message;
+    public string MachineName => record.MachineName;
+    [Hidden, Newtonsoft.Json.JsonIgnore] public object ReplacementStrings => Unmodelled.Read(this, "use Message");
+}
