@@ -139,6 +139,9 @@ class AgentCore:
             return []
         if type(event) is HeartbeatReceived:
             return self._on_heartbeat(event, now)
+        if type(event) is events.GuestObserved:  # comes for every VM on every ping
+            self.vms.on_observed(event)
+            return []
         out = self._address_reports(self._dispatch(event, now))
         if not self.vms.has_guests:
             self._quorum_grace.since_s = now
@@ -163,8 +166,9 @@ class AgentCore:
     def _on_heartbeat(self, event: HeartbeatReceived, now: float) -> list[Action]:
         message = event.message
         if isinstance(message, Heartbeat):
-            may_support = self.views.may_grant(message.incarnation, now)
-            return [*self.heartbeats.on_heartbeat(event.network, message, may_support, now)]
+            may_grant = self.views.may_grant(message.incarnation, now)
+            network, waited_s = event.network, event.waited_s
+            return [*self.heartbeats.on_heartbeat(network, message, may_grant, now, waited_s)]
         if not self.heartbeats.on_answer(event.network, message, now):
             return []
         self._published_lease_s = self.heartbeats.lease_end_s

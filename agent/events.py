@@ -45,6 +45,8 @@ class HeartbeatReceived:
 
     network: NetworkName
     message: HeartbeatMessage
+    waited_s: float = 0.0
+    """How long it may have been left unread on purpose."""
 
 
 # ---- Witness; `begun_at` identifies the action that the event completes

@@ -6,7 +6,7 @@ It makes no decisions.
 import asyncio
 import math
 import uuid
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Iterable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -106,9 +106,7 @@ class Driver:
         self._target = Target(self._vms, self._storage, self._feed, self._spawn, credentials)
         self._transfers = TransferRunner(self._storage, self._feed, self._spawn)
         self._sampler = Sampler(self._vms, self._feed, self._spawn)
-        self._heartbeats = HeartbeatSockets(
-            lambda network, message: self._feed(HeartbeatReceived(network, message)), beat_log
-        )
+        self._heartbeats = HeartbeatSockets(self._on_heartbeats, beat_log)
         self._link = ControlLink(coordinators, self._feed)
         loop = asyncio.get_running_loop()
         locator = WitnessLocator(None if disks is None else disks.witnesses)
@@ -196,6 +194,24 @@ class Driver:
             self._arm_timer()
         except Exception as fault:
             self._fail(fault)
+
+    def _feed_batch(self, batch: Iterable[Event]) -> None:
+        """Like `_feed`, for many events that neither start nor end a switchover."""
+        if (core := self._core) is None:
+            return
+        try:
+            now = boottime()
+            for event in batch:
+                for action in core.handle(event, now):
+                    self._execute(action)
+            self._arm_timer()
+        except Exception as fault:
+            self._fail(fault)
+
+    def _on_heartbeats(self, batch: list[HeartbeatReceived]) -> None:
+        self._feed_batch(batch)
+        if self._core is not None:
+            self._heartbeats.read_delay_s = self._core.heartbeats.read_delay_s
 
     def _fail(self, fault: Exception) -> None:
         """End the process, and with it all guests on this node."""
@@ -289,8 +305,7 @@ class Driver:
             case actions.DestroyVm(vm, moved):
                 self._spawn(self._destroy(vm, moved, self._closing.pop(vm, [])))
             case actions.ObserveGuests():
-                for sample in list(self._vms.observe()):
-                    self._feed(sample)
+                self._feed_batch(list(self._vms.observe()))
             case actions.SampleWrites():
                 self._sampler.sample(action)
             case RunMeasurement():

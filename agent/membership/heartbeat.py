@@ -4,6 +4,7 @@ The requester counts a grant from when it *sent* the heartbeat. The grantor coun
 replied, and adds a margin for clock drift. So a grant always expires on the requester first.
 """
 
+import math
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
@@ -11,6 +12,16 @@ from agent.actions import SendHeartbeat
 from agent.membership.lease import NEVER, NO_LEASE, is_quorum_alone, lease_end
 from protocol.messages import Heartbeat, HeartbeatAnswer, RouteReport
 from protocol.names import ClusterId, Incarnation, NetworkName, NodeName, Timing, View
+
+SINGLE_SENDS_MAX = 16
+"""Up to this many routes, each heartbeat is sent and read on its own.
+
+With more, waking up costs more than the heartbeats do, so they are sent and read in batches.
+"""
+
+SEND_BATCHES = 3
+READS_PER_PERIOD = 12
+READ_DELAY_MAX_S = 0.08
 
 
 class LeaseGrants:
@@ -96,7 +107,8 @@ class Heartbeats:
         self._ring: list[Route] = []
         self._grant_ends: dict[NodeName, float] = {}
         self._seq = 0
-        # Slot k of the ring is due at base + k * step, which spreads sends evenly over the period.
+        self._batches: list[list[Route]] = [[]]
+        # Slot k sends batch k modulo their number, at base + k * step: evenly over the period.
         self._slot = 0
         self._base_s = 0.0
         self._step_s = self._timing.delay_s
@@ -136,8 +148,16 @@ class Heartbeats:
         if votes_changed:
             self._witness_end_s = NEVER
         self._slot, self._base_s = 0, now
-        self._step_s = timing.delay_s / max(1, len(self._ring))
+        self._batches = _split_into_batches(self._ring)
+        self._step_s = timing.delay_s / len(self._batches)
         self._renew(now)
+
+    @property
+    def read_delay_s(self) -> float:
+        """How long received datagrams may wait, so that several are read at once."""
+        if len(self._ring) <= SINGLE_SENDS_MAX:
+            return 0.0
+        return min(READ_DELAY_MAX_S, self._timing.delay_s / READS_PER_PERIOD)
 
     @property
     def next_send_s(self) -> float:
@@ -151,13 +171,12 @@ class Heartbeats:
         if self._view is None:
             return []
         sends: list[SendHeartbeat] = []
-        ring_size = max(1, len(self._ring))
+        count = len(self._batches)
         behind = int((now - self._base_s) / self._step_s) - self._slot
-        if behind >= ring_size:
-            self._slot += behind - ring_size + 1
+        if behind >= count:
+            self._slot += behind - count + 1
         while self._base_s + self._slot * self._step_s <= now:
-            if self._ring:
-                sends.append(self._make_heartbeat(self._ring[self._slot % ring_size], now))
+            sends += [self._make_heartbeat(one, now) for one in self._batches[self._slot % count]]
             self._slot += 1
         if self._is_quorum_alone or (
             self._is_quorum_with_witness and now < self.witness_held_until_s
@@ -185,11 +204,17 @@ class Heartbeats:
     # ---- receiving
 
     def on_heartbeat(
-        self, network: NetworkName, beat: Heartbeat, may_grant: bool, now: float
+        self,
+        network: NetworkName,
+        beat: Heartbeat,
+        may_grant: bool,
+        now: float,
+        waited_s: float = 0.0,
     ) -> list[SendHeartbeat]:
         """Record a peer's heartbeat and answer it, with a lease grant if allowed.
 
         `may_grant` is true if the restart wait is over and no pending view excludes the sender.
+        The route's timeout counts from `waited_s` ago, so batched reads do not delay detection.
         """
         route = self._routes.get((beat.sender, network))
         view = self._view
@@ -197,7 +222,7 @@ class Heartbeats:
             return []
         grant_s = witness_s = 0.0
         if beat.incarnation == route.incarnation:
-            route.last_received_at = now
+            route.last_received_at = now - waited_s
             route.peer_receives = beat.hears_peer
             if may_grant:
                 grant_s = self._timing.grant_s
@@ -291,6 +316,11 @@ class Heartbeats:
             for route in self._ring
             if (is_up := route.is_up(now, timeout_s)) or now - route.created_at > timeout_s
         )
+
+
+def _split_into_batches(routes: list[Route]) -> list[list[Route]]:
+    size = 1 if len(routes) <= SINGLE_SENDS_MAX else math.ceil(len(routes) / SEND_BATCHES)
+    return [routes[first : first + size] for first in range(0, len(routes), size)] or [[]]
 
 
 def _merge_route(old: Route | None, new: Route) -> Route:

@@ -4,64 +4,33 @@ Validation echoes use the same sockets, so they test the path that heartbeats ta
 """
 
 import asyncio
-import contextlib
+import functools
+import ipaddress
 import itertools
 import socket
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import IO
 
+from agent.events import HeartbeatReceived
 from protocol.codec import decode, encode
 from protocol.errors import ProtocolError, Refused
 from protocol.io import clock as machine_clock
-from protocol.messages import Echo, EchoAnswer, Heartbeat, HeartbeatAnswer, HeartbeatMessage
+from protocol.messages import Echo, EchoAnswer, Heartbeat, HeartbeatAnswer, Message
 from protocol.names import NetworkName
-
-HeartbeatCallback = Callable[[NetworkName, HeartbeatMessage], None]
 
 _EXPEDITED = 0xB8
 """DSCP EF as a TOS byte. Prioritises heartbeats over migration traffic where networks honour it."""
 
-
 _LOG_BUFFER_BYTES = 1 << 16
 """The heartbeat log is buffered heavily, so that writing it does not distort the timings."""
 
+DATAGRAM_BYTES_MAX = 2048
+BATCH_MAX = 256
+"""Datagrams read from one socket in one turn of the event loop, so that a flood cannot stall it."""
 
-class _HeartbeatProtocol(asyncio.DatagramProtocol):
-    def __init__(
-        self,
-        network: NetworkName,
-        on_heartbeat: HeartbeatCallback,
-        on_echo: Callable[[int], None],
-        log: IO[str] | None,
-    ) -> None:
-        self._network = network
-        self._on_heartbeat = on_heartbeat
-        self._on_echo = on_echo
-        self._log = log
-        self._transport: asyncio.DatagramTransport | None = None
-
-    def connection_made(self, transport: asyncio.DatagramTransport) -> None:  # type: ignore[override]
-        self._transport = transport
-
-    def datagram_received(self, data: bytes, addr: tuple[str | object, int]) -> None:
-        try:
-            message = decode(data)
-        except ProtocolError:
-            return  # treat a malformed datagram as lost
-        if self._log is not None and isinstance(message, Heartbeat):
-            now_s = machine_clock.boottime()
-            self._log.write(f"{now_s:.6f} {self._network} {message.sender}\n")
-        if isinstance(message, Heartbeat | HeartbeatAnswer):
-            self._on_heartbeat(self._network, message)
-        elif isinstance(message, Echo) and self._transport is not None:
-            self._transport.sendto(encode(EchoAnswer(message.number)), addr)
-        elif isinstance(message, EchoAnswer):
-            self._on_echo(message.number)
-
-    def error_received(self, _exc: Exception) -> None:
-        """Ignore ICMP errors. An unreachable peer is detected by missed heartbeats."""
+ECHO_HOLD_S = 2.0
+"""After an echo, reads are not delayed for this long, because echoes measure latency."""
 
 
 class HeartbeatSockets:
@@ -70,16 +39,24 @@ class HeartbeatSockets:
     With `log`, each received heartbeat is logged as a line with time, network and sender.
     """
 
-    def __init__(self, on_heartbeat: HeartbeatCallback, log: Path | None = None) -> None:
-        self._on_heartbeat = on_heartbeat
+    def __init__(
+        self, on_heartbeats: Callable[[list[HeartbeatReceived]], None], log: Path | None = None
+    ) -> None:
+        self.port = 0
+        self.read_delay_s = 0.0
+        """If positive, busy sockets are polled at this interval instead of being watched."""
+
+        self._on_heartbeats = on_heartbeats
         self._log = None if log is None else log.open("a", _LOG_BUFFER_BYTES)
-        self._transports: dict[NetworkName, asyncio.DatagramTransport] = {}
+        self._sockets: dict[NetworkName, socket.socket] = {}
+        self._poll: asyncio.TimerHandle | None = None
+        self._is_watching = False
+        self._undelayed_until_s = 0.0
         self._echoes: dict[int, asyncio.Future[None]] = {}
         self._numbers = itertools.count(1)
-        self.port = 0
 
     async def listen(self, addresses: Mapping[NetworkName, str], port: int) -> None:
-        loop = asyncio.get_running_loop()
+        self._loop = asyncio.get_running_loop()
         self.port = port
         for network, address in addresses.items():
             sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -94,52 +71,118 @@ class HeartbeatSockets:
                     f"{error.strerror}; free the port or choose another --heartbeat-port"
                 ) from error
             self.port = sock.getsockname()[1]
-            self._transports[network], _ = await loop.create_datagram_endpoint(
-                lambda network=network: _HeartbeatProtocol(  # type: ignore[misc]
-                    network, self._on_heartbeat, self._on_echo, self._log
-                ),
-                sock=sock,
-            )
+            self._sockets[network] = sock
+        self._watch(True)
 
-    def send(
-        self, network: NetworkName, address: str, port: int, message: Heartbeat | HeartbeatAnswer
-    ) -> None:
+    def send(self, network: NetworkName, address: str, port: int, message: Message) -> None:
         """Send one datagram, best effort."""
-        transport = self._transports.get(network)
-        if transport is None or transport.is_closing():
-            return
+        sock = self._sockets.get(network)
         # The peer supplied this address. If it is invalid, only that peer is affected.
-        with contextlib.suppress(OSError, ValueError, OverflowError):
-            transport.sendto(encode(message), (address, port))
+        if sock is None or not _is_ipv4(address):
+            return
+        try:
+            sock.sendto(encode(message), (address, port))
+        except (OSError, OverflowError):
+            pass
 
     async def echo(
         self, network: NetworkName, address: str, port: int, timeout_s: float
     ) -> float | None:
         """Return the round-trip time of a datagram in seconds, or None on timeout or error."""
-        transport = self._transports.get(network)
-        if transport is None or transport.is_closing():
+        if network not in self._sockets or not _is_ipv4(address):
             return None
-        number, answer = next(self._numbers), asyncio.get_running_loop().create_future()
+        number, answer = next(self._numbers), self._loop.create_future()
         self._echoes[number] = answer
+        self._undelayed_until_s = self._loop.time() + timeout_s + ECHO_HOLD_S
+        self._watch(True)
         start_s = time.perf_counter()  # the loop's clock has only 1 ms resolution
         try:
-            transport.sendto(encode(Echo(number)), (address, port))
+            self.send(network, address, port, Echo(number))
             async with asyncio.timeout(timeout_s):
                 await answer
             return time.perf_counter() - start_s
-        except (TimeoutError, OSError, ValueError, OverflowError):
+        except TimeoutError:
             return None
         finally:
             del self._echoes[number]
 
-    def _on_echo(self, number: int) -> None:
-        answer = self._echoes.get(number)
-        if answer is not None and not answer.done():
-            answer.set_result(None)
-
     def close(self) -> None:
-        for transport in self._transports.values():
-            transport.close()
+        self._watch(False)
+        self._cancel_poll()
+        for sock in self._sockets.values():
+            sock.close()
+        self._sockets.clear()
         if self._log is not None:
             self._log.close()
             self._log = None
+
+    def _watch(self, is_on: bool) -> None:
+        if is_on == self._is_watching:
+            return
+        self._is_watching = is_on
+        for network, sock in self._sockets.items():
+            if is_on:
+                self._loop.add_reader(sock.fileno(), self._read, (network,), 0.0)
+            else:
+                self._loop.remove_reader(sock.fileno())
+
+    def _cancel_poll(self) -> None:
+        if self._poll is not None:
+            self._poll.cancel()
+            self._poll = None
+
+    def _read(self, networks: tuple[NetworkName, ...], waited_s: float) -> None:
+        """Pass on what has arrived, and decide whether to watch or to poll for more."""
+        batch: list[HeartbeatReceived] = []
+        is_drained = all([self._read_socket(one, waited_s, batch) for one in networks])
+        if batch:
+            self._on_heartbeats(batch)
+        self._cancel_poll()
+        delay_s = self.read_delay_s
+        is_delayed = (
+            delay_s > 0.0
+            and is_drained
+            and self._log is None
+            and self._loop.time() >= self._undelayed_until_s
+        )
+        self._watch(not is_delayed)
+        if is_delayed:
+            self._poll = self._loop.call_later(delay_s, self._read, (*self._sockets,), delay_s)
+
+    def _read_socket(
+        self, network: NetworkName, waited_s: float, batch: list[HeartbeatReceived]
+    ) -> bool:
+        """Add the socket's heartbeats to `batch`. Return False if more may be waiting."""
+        receive = self._sockets[network].recvfrom
+        for _ in range(BATCH_MAX):
+            try:
+                data, sender = receive(DATAGRAM_BYTES_MAX)
+                message = decode(data)
+            except BlockingIOError:
+                return True
+            except (OSError, ProtocolError):
+                continue  # count it as lost: missed heartbeats reveal an unreachable peer
+            if type(message) is Heartbeat or type(message) is HeartbeatAnswer:
+                if self._log is not None and type(message) is Heartbeat:
+                    now_s = machine_clock.boottime()
+                    self._log.write(f"{now_s:.6f} {network} {message.sender}\n")
+                batch.append(HeartbeatReceived(network, message, waited_s))
+            elif type(message) is Echo:
+                hold_until_s = self._loop.time() + ECHO_HOLD_S
+                self._undelayed_until_s = max(self._undelayed_until_s, hold_until_s)
+                self.send(network, sender[0], sender[1], EchoAnswer(message.number))
+            elif type(message) is EchoAnswer:
+                answer = self._echoes.get(message.number)
+                if answer is not None and not answer.done():
+                    answer.set_result(None)
+        return False
+
+
+@functools.lru_cache(maxsize=4096)
+def _is_ipv4(address: str) -> bool:
+    """`sendto` would block to resolve anything else as a host name."""
+    try:
+        ipaddress.IPv4Address(address)
+    except ValueError:
+        return False
+    return True

@@ -10,6 +10,7 @@ import itertools
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from agent.events import HeartbeatReceived
 from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from protocol.errors import PeerUnreachable
 from protocol.io.clock import boottime
@@ -69,7 +70,7 @@ class SyntheticAgent:
         self._place = place
         self._peers = peers
         self._memory_bytes = memory_bytes
-        self._beats = HeartbeatSockets(self._on_heartbeat)
+        self._beats = HeartbeatSockets(self._on_heartbeats)
         self._cluster, self._term, self._timing = ClusterId(""), Term(0), Timing()
         self._view: View | None = None
         self._last_heartbeat_at: dict[tuple[NodeName, NetworkName], float] = {}
@@ -147,6 +148,10 @@ class SyntheticAgent:
         return now - self._last_heartbeat_at.get((node, network), -1e9) <= self._timing.grant_s
 
     # ---- heartbeats
+
+    def _on_heartbeats(self, batch: list[HeartbeatReceived]) -> None:
+        for event in batch:
+            self._on_heartbeat(event.network, event.message)
 
     def _on_heartbeat(self, network: NetworkName, message: HeartbeatMessage) -> None:
         if not isinstance(message, Heartbeat) or self._view is None:

@@ -1,7 +1,7 @@
 import dataclasses
 
 from agent.actions import SendHeartbeat
-from agent.membership.heartbeat import Heartbeats, LeaseGrants
+from agent.membership.heartbeat import SEND_BATCHES, Heartbeats, LeaseGrants
 from protocol.messages import Heartbeat, HeartbeatAnswer, RouteReport
 from protocol.names import (
     ClusterId,
@@ -315,3 +315,34 @@ def test_a_shorter_promise_does_not_take_back_a_longer_one() -> None:
     assert promises.last_expiry(keep={life("a")}) == float("-inf")
     promises.drop_expired(9.0)
     assert promises.last_expiry(keep=()) == float("-inf")
+
+
+MANY = "abcdefghijklmnop"
+
+
+def test_large_cluster_sends_each_route_once_a_period_in_a_few_batches():
+    mine = beats("a", MANY)
+
+    sent = sends(mine, 2 * TIMING.delay_s - 1e-6)
+
+    times = {}
+    for now, send in sent:
+        times.setdefault((send.message.to, send.network), []).append(now)
+    assert len(times) == 2 * (len(MANY) - 1)
+    assert {round(second - first, 6) for first, second in times.values()} == {TIMING.delay_s}
+    assert len({now for now, _ in sent}) == 2 * SEND_BATCHES
+
+
+def test_only_a_large_cluster_delays_reads():
+    assert beats("a", "abc").read_delay_s == 0.0
+    assert 0.0 < beats("a", MANY).read_delay_s <= TIMING.delay_s / 10
+
+
+def test_a_delayed_read_extends_the_grant_but_not_the_route():
+    mine = beats("a", MANY)
+
+    mine.on_heartbeat(LAN, from_b(), True, 10.0, waited_s=0.08)
+
+    assert mine.grants.last_expiry(keep=()) == 10.0 + OUTLAST
+    assert RouteReport("b", LAN, True) in mine.routes(10.0 + L - 0.09)
+    assert RouteReport("b", LAN, False) in mine.routes(10.0 + L - 0.07)

@@ -28,9 +28,13 @@ class End:
 
     def __init__(self, log: Path | None = None) -> None:
         self.heard: asyncio.Queue[tuple[NetworkName, HeartbeatMessage]] = asyncio.Queue()
-        self.beats = HeartbeatSockets(
-            lambda network, said: self.heard.put_nowait((network, said)), log
-        )
+        self.beats = HeartbeatSockets(self.on_batch, log)
+        self.batches = []
+
+    def on_batch(self, batch):
+        self.batches.append(batch)
+        for event in batch:
+            self.heard.put_nowait((event.network, event.message))
 
     async def next(self) -> tuple[NetworkName, HeartbeatMessage]:
         return await asyncio.wait_for(self.heard.get(), PATIENCE_S)
@@ -46,7 +50,6 @@ async def two_ends(log: Path | None = None) -> AsyncIterator[tuple[End, End]]:
     finally:
         here.beats.close()
         there.beats.close()
-        await asyncio.sleep(0)  # transports close in the next turn of the loop
 
 
 async def test_a_heartbeat_is_heard_on_the_network_that_it_was_sent_on() -> None:
@@ -105,3 +108,28 @@ async def test_each_heartbeat_that_arrives_is_a_line_of_the_log(tmp_path: Path) 
     lines = [line.split() for line in log.read_text().splitlines()]
     assert [line[1:] for line in lines] == [["csv", "node1"]] * 2
     assert float(lines[0][0]) <= float(lines[1][0])
+
+
+async def test_delayed_reads_deliver_all_networks_in_one_batch():
+    async with two_ends() as (here, there):
+        there.beats.read_delay_s = 0.05
+        here.beats.send(LAN, THERE[LAN], there.beats.port, beat(1))
+        await there.next()
+
+        for network in (LAN, CSV):
+            here.beats.send(network, THERE[network], there.beats.port, beat(2))
+        await there.next()
+
+        assert [(one.network, one.waited_s) for one in there.batches[-1]] == [
+            (LAN, 0.05),
+            (CSV, 0.05),
+        ]
+
+
+async def test_an_echo_ends_the_delay_of_reads():
+    async with two_ends() as (here, there):
+        here.beats.read_delay_s = 10 * PATIENCE_S
+        there.beats.send(LAN, HERE[LAN], here.beats.port, beat(1))
+        await here.next()
+
+        assert await here.beats.echo(LAN, THERE[LAN], there.beats.port, PATIENCE_S) is not None
