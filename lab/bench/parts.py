@@ -10,7 +10,7 @@ import rich.table
 import uvloop
 
 from lab.bench import Part
-from lab.bench.cluster import failover, scale, shared_link
+from lab.bench.cluster import failover, idle_agents, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
     CONTROL,
@@ -19,6 +19,7 @@ from lab.bench.cluster.heartbeats import (
     full_load,
     measure_heartbeats,
 )
+from lab.bench.cluster.idle_agents import IdleAgents
 from lab.bench.cluster.scale import IdleResult
 from lab.bench.migration import (
     codecs,
@@ -90,8 +91,9 @@ def run_part(
             samples = run_failovers(min(rounds, FAILOVER_ROUNDS_MAX), note)
             return table_result("failover", failover.as_data(samples), failover_table(samples))
         case Part.SCALE:
-            rest = run_scale(note)
-            return table_result("scale", rest.as_data(), scale_table(rest))
+            rest, idle = run_scale(note), run_idle_agents(note)
+            data = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
+            return table_result("scale", data, scale_table(rest, idle))
         case Part.STORAGE:
             stored = run_guest_io(rounds, note)
             return table_result("storage", stored.as_data(), guest_io.as_table(stored))
@@ -242,11 +244,19 @@ def run_scale(note: Callable[[str], None]) -> IdleResult:
         return uvloop.run(scale.measure_idle(scale.FULL, Path(folder), note))
 
 
-def scale_table(rest: IdleResult) -> rich.table.Table:
+def run_idle_agents(note: Note) -> list[IdleAgents]:
+    results = []
+    for size in idle_agents.SIZES:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            results.append(uvloop.run(idle_agents.measure_idle_agents(size, Path(folder), note)))
+    return results
+
+
+def scale_table(rest: IdleResult, idle: Sequence[IdleAgents] = ()) -> rich.table.Table:
     table = rich.table.Table(title="A large idle cluster", caption="median (min - max)")
     table.add_column("what")
     table.add_column("figure", justify="right")
-    for name, figure in scale.table_rows(rest):
+    for name, figure in (*scale.table_rows(rest), *(one.table_row() for one in idle)):
         table.add_row(name, figure)
     return table
 
