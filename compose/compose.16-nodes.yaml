@@ -1,4 +1,4 @@
-# Made by: hvlab topology compose compose/topology.16-nodes.yaml
+# Made by: hvlab topology compose compose/topology.16-nodes.yaml --build ..
 services:
   san:
     image: ${HVLAB_IMAGE:-hvlab}
@@ -12,7 +12,7 @@ services:
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --portal
-    - 10.0.8.17:3260
+    - ${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --lun
     - data1=1073741824
     - --lun
@@ -24,7 +24,7 @@ services:
     - no-new-privileges:true
     networks:
       storage:
-        ipv4_address: 10.0.8.17
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.17
     volumes:
     - san:/var/lib/hvlab
     healthcheck:
@@ -38,6 +38,14 @@ services:
       timeout: 5s
       retries: 5
       start_period: 60s
+    build:
+      context: ..
+      dockerfile: compose/Dockerfile
+      args:
+        BASE: ${HVLAB_BASE:-python:3.13-slim}
+        POWERSHELL: ${HVLAB_POWERSHELL:-yes}
+        PIP_INDEX_URL: null
+        PIP_NO_INDEX: null
   coordinator:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: coordinator
@@ -48,21 +56,21 @@ services:
     - --name
     - containers
     - --api
-    - 10.199.77.2:8480
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
     - --listen
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --listen
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --listen
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --network
-    - 'management={"subnet": "10.0.1.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
     - --network
-    - 'migration={"subnet": "10.0.2.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
+    - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --network
-    - 'csv={"subnet": "10.0.3.0/24", "role": 1, "metric": 900, "gateway": false, "auto_metric": false}'
+    - 'csv={"subnet": "${HVLAB_CSV_PREFIX:-10.0.3}.0/24", "role": 1, "metric": 900, "gateway": false, "auto_metric": false}'
     - --network
-    - 'storage={"subnet": "10.0.8.0/24", "role": 0, "metric": 1100, "gateway": false, "auto_metric": true}'
+    - 'storage={"subnet": "${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24", "role": 0, "metric": 1100, "gateway": false, "auto_metric": true}'
     - --delay-s
     - '1.0'
     - --threshold
@@ -108,13 +116,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.17
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17
       migration:
-        ipv4_address: 10.0.2.17
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17
       csv:
-        ipv4_address: 10.0.3.17
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.17
       lab.operators:
-        ipv4_address: 10.199.77.2
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2
         aliases:
         - api
     volumes:
@@ -124,15 +132,18 @@ services:
       - CMD
       - /opt/hvlab/bin/python
       - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://10.199.77.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
       interval: 3s
       timeout: 5s
       retries: 5
       start_period: 60s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports:
     - 127.0.0.1:${HVLAB_PORT:-8480}:8480
+    pull_policy: never
   node1:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node1
@@ -143,19 +154,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node1
     - --network
-    - management=10.0.1.1
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
     - --network
-    - migration=10.0.2.1
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
     - --network
-    - csv=10.0.3.1
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.1
     - --network
-    - storage=10.0.8.1
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -165,7 +176,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -179,13 +190,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.1
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
       migration:
-        ipv4_address: 10.0.2.1
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
       csv:
-        ipv4_address: 10.0.3.1
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.1
       storage:
-        ipv4_address: 10.0.8.1
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     volumes:
     - node1:/var/lib/hvlab
     healthcheck:
@@ -204,6 +215,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node2:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node2
@@ -214,19 +226,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node2
     - --network
-    - management=10.0.1.2
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
     - --network
-    - migration=10.0.2.2
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
     - --network
-    - csv=10.0.3.2
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.2
     - --network
-    - storage=10.0.8.2
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -236,7 +248,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -250,13 +262,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.2
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
       migration:
-        ipv4_address: 10.0.2.2
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
       csv:
-        ipv4_address: 10.0.3.2
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.2
       storage:
-        ipv4_address: 10.0.8.2
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     volumes:
     - node2:/var/lib/hvlab
     healthcheck:
@@ -275,6 +287,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node3:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node3
@@ -285,19 +298,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node3
     - --network
-    - management=10.0.1.3
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
     - --network
-    - migration=10.0.2.3
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
     - --network
-    - csv=10.0.3.3
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.3
     - --network
-    - storage=10.0.8.3
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -307,7 +320,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -321,13 +334,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.3
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
       migration:
-        ipv4_address: 10.0.2.3
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
       csv:
-        ipv4_address: 10.0.3.3
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.3
       storage:
-        ipv4_address: 10.0.8.3
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     volumes:
     - node3:/var/lib/hvlab
     healthcheck:
@@ -346,6 +359,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node4:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node4
@@ -356,19 +370,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node4
     - --network
-    - management=10.0.1.4
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
     - --network
-    - migration=10.0.2.4
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.4
     - --network
-    - csv=10.0.3.4
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.4
     - --network
-    - storage=10.0.8.4
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -378,7 +392,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -392,13 +406,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.4
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
       migration:
-        ipv4_address: 10.0.2.4
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4
       csv:
-        ipv4_address: 10.0.3.4
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.4
       storage:
-        ipv4_address: 10.0.8.4
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     volumes:
     - node4:/var/lib/hvlab
     healthcheck:
@@ -417,6 +431,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node5:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node5
@@ -427,19 +442,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node5
     - --network
-    - management=10.0.1.5
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
     - --network
-    - migration=10.0.2.5
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.5
     - --network
-    - csv=10.0.3.5
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.5
     - --network
-    - storage=10.0.8.5
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.5
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -449,7 +464,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -463,13 +478,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.5
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
       migration:
-        ipv4_address: 10.0.2.5
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5
       csv:
-        ipv4_address: 10.0.3.5
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.5
       storage:
-        ipv4_address: 10.0.8.5
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.5
     volumes:
     - node5:/var/lib/hvlab
     healthcheck:
@@ -488,6 +503,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node6:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node6
@@ -498,19 +514,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node6
     - --network
-    - management=10.0.1.6
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
     - --network
-    - migration=10.0.2.6
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.6
     - --network
-    - csv=10.0.3.6
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.6
     - --network
-    - storage=10.0.8.6
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.6
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -520,7 +536,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -534,13 +550,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.6
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
       migration:
-        ipv4_address: 10.0.2.6
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6
       csv:
-        ipv4_address: 10.0.3.6
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.6
       storage:
-        ipv4_address: 10.0.8.6
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.6
     volumes:
     - node6:/var/lib/hvlab
     healthcheck:
@@ -559,6 +575,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node7:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node7
@@ -569,19 +586,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node7
     - --network
-    - management=10.0.1.7
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7
     - --network
-    - migration=10.0.2.7
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.7
     - --network
-    - csv=10.0.3.7
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.7
     - --network
-    - storage=10.0.8.7
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.7
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -591,7 +608,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -605,13 +622,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.7
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7
       migration:
-        ipv4_address: 10.0.2.7
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.7
       csv:
-        ipv4_address: 10.0.3.7
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.7
       storage:
-        ipv4_address: 10.0.8.7
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.7
     volumes:
     - node7:/var/lib/hvlab
     healthcheck:
@@ -630,6 +647,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node8:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node8
@@ -640,19 +658,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node8
     - --network
-    - management=10.0.1.8
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.8
     - --network
-    - migration=10.0.2.8
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.8
     - --network
-    - csv=10.0.3.8
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.8
     - --network
-    - storage=10.0.8.8
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.8
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -662,7 +680,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -676,13 +694,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.8
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.8
       migration:
-        ipv4_address: 10.0.2.8
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.8
       csv:
-        ipv4_address: 10.0.3.8
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.8
       storage:
-        ipv4_address: 10.0.8.8
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.8
     volumes:
     - node8:/var/lib/hvlab
     healthcheck:
@@ -701,6 +719,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node9:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node9
@@ -711,19 +730,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node9
     - --network
-    - management=10.0.1.9
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.9
     - --network
-    - migration=10.0.2.9
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.9
     - --network
-    - csv=10.0.3.9
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.9
     - --network
-    - storage=10.0.8.9
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.9
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -733,7 +752,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -747,13 +766,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.9
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.9
       migration:
-        ipv4_address: 10.0.2.9
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.9
       csv:
-        ipv4_address: 10.0.3.9
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.9
       storage:
-        ipv4_address: 10.0.8.9
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.9
     volumes:
     - node9:/var/lib/hvlab
     healthcheck:
@@ -772,6 +791,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node10:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node10
@@ -782,19 +802,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node10
     - --network
-    - management=10.0.1.10
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.10
     - --network
-    - migration=10.0.2.10
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.10
     - --network
-    - csv=10.0.3.10
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.10
     - --network
-    - storage=10.0.8.10
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.10
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -804,7 +824,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -818,13 +838,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.10
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.10
       migration:
-        ipv4_address: 10.0.2.10
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.10
       csv:
-        ipv4_address: 10.0.3.10
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.10
       storage:
-        ipv4_address: 10.0.8.10
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.10
     volumes:
     - node10:/var/lib/hvlab
     healthcheck:
@@ -843,6 +863,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node11:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node11
@@ -853,19 +874,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node11
     - --network
-    - management=10.0.1.11
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.11
     - --network
-    - migration=10.0.2.11
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.11
     - --network
-    - csv=10.0.3.11
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.11
     - --network
-    - storage=10.0.8.11
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.11
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -875,7 +896,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -889,13 +910,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.11
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.11
       migration:
-        ipv4_address: 10.0.2.11
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.11
       csv:
-        ipv4_address: 10.0.3.11
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.11
       storage:
-        ipv4_address: 10.0.8.11
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.11
     volumes:
     - node11:/var/lib/hvlab
     healthcheck:
@@ -914,6 +935,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node12:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node12
@@ -924,19 +946,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node12
     - --network
-    - management=10.0.1.12
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.12
     - --network
-    - migration=10.0.2.12
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.12
     - --network
-    - csv=10.0.3.12
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.12
     - --network
-    - storage=10.0.8.12
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.12
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -946,7 +968,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -960,13 +982,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.12
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.12
       migration:
-        ipv4_address: 10.0.2.12
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.12
       csv:
-        ipv4_address: 10.0.3.12
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.12
       storage:
-        ipv4_address: 10.0.8.12
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.12
     volumes:
     - node12:/var/lib/hvlab
     healthcheck:
@@ -985,6 +1007,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node13:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node13
@@ -995,19 +1018,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node13
     - --network
-    - management=10.0.1.13
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.13
     - --network
-    - migration=10.0.2.13
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.13
     - --network
-    - csv=10.0.3.13
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.13
     - --network
-    - storage=10.0.8.13
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.13
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -1017,7 +1040,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -1031,13 +1054,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.13
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.13
       migration:
-        ipv4_address: 10.0.2.13
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.13
       csv:
-        ipv4_address: 10.0.3.13
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.13
       storage:
-        ipv4_address: 10.0.8.13
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.13
     volumes:
     - node13:/var/lib/hvlab
     healthcheck:
@@ -1056,6 +1079,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node14:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node14
@@ -1066,19 +1090,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node14
     - --network
-    - management=10.0.1.14
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.14
     - --network
-    - migration=10.0.2.14
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.14
     - --network
-    - csv=10.0.3.14
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.14
     - --network
-    - storage=10.0.8.14
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.14
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -1088,7 +1112,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -1102,13 +1126,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.14
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.14
       migration:
-        ipv4_address: 10.0.2.14
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.14
       csv:
-        ipv4_address: 10.0.3.14
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.14
       storage:
-        ipv4_address: 10.0.8.14
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.14
     volumes:
     - node14:/var/lib/hvlab
     healthcheck:
@@ -1127,6 +1151,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node15:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node15
@@ -1137,19 +1162,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node15
     - --network
-    - management=10.0.1.15
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.15
     - --network
-    - migration=10.0.2.15
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.15
     - --network
-    - csv=10.0.3.15
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.15
     - --network
-    - storage=10.0.8.15
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.15
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -1159,7 +1184,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -1173,13 +1198,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.15
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.15
       migration:
-        ipv4_address: 10.0.2.15
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.15
       csv:
-        ipv4_address: 10.0.3.15
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.15
       storage:
-        ipv4_address: 10.0.8.15
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.15
     volumes:
     - node15:/var/lib/hvlab
     healthcheck:
@@ -1198,6 +1223,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node16:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node16
@@ -1208,19 +1234,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node16
     - --network
-    - management=10.0.1.16
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.16
     - --network
-    - migration=10.0.2.16
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.16
     - --network
-    - csv=10.0.3.16
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.16
     - --network
-    - storage=10.0.8.16
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.16
     - --coordinator
-    - 10.0.1.17:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17:3343
     - --coordinator
-    - 10.0.2.17:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.17:3343
     - --coordinator
-    - 10.0.3.17:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.17:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -1230,7 +1256,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.17:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.17:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -1244,13 +1270,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.16
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.16
       migration:
-        ipv4_address: 10.0.2.16
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.16
       csv:
-        ipv4_address: 10.0.3.16
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.16
       storage:
-        ipv4_address: 10.0.8.16
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.16
     volumes:
     - node16:/var/lib/hvlab
     healthcheck:
@@ -1269,37 +1295,187 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
+  console:
+    image: ${HVLAB_IMAGE:-hvlab}
+    hostname: console
+    command:
+    - lab.containers.console_service
+    - --no-browser
+    - --listen
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+    - --port
+    - '8490'
+    - --public-url
+    - http://127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}
+    - --token-file
+    - /var/lib/hvlab/console-token
+    init: true
+    cap_drop:
+    - ALL
+    security_opt:
+    - no-new-privileges:true
+    networks:
+      lab.operators:
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+    volumes:
+    - console:/var/lib/hvlab
+    healthcheck:
+      test:
+      - CMD
+      - grep
+      - -q
+      - :212A 00000000:0000 0A
+      - /proc/net/tcp
+      interval: 1s
+      timeout: 5s
+      retries: 5
+      start_period: 300s
+    working_dir: /var/lib/hvlab
+    environment:
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOPOLOGY: |
+        name: containers
+        networks:
+          management:
+            subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
+            gateway: true
+          migration:
+            subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
+          csv:
+            subnet: ${HVLAB_CSV_PREFIX:-10.0.3}.0/24
+            metric: 900
+          storage:
+            subnet: ${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24
+            role: None
+        nodes:
+          node1:
+            memory: 1GiB
+          node2:
+            memory: 1GiB
+          node3:
+            memory: 1GiB
+          node4:
+            memory: 1GiB
+          node5:
+            memory: 1GiB
+          node6:
+            memory: 1GiB
+          node7:
+            memory: 1GiB
+          node8:
+            memory: 1GiB
+          node9:
+            memory: 1GiB
+          node10:
+            memory: 1GiB
+          node11:
+            memory: 1GiB
+          node12:
+            memory: 1GiB
+          node13:
+            memory: 1GiB
+          node14:
+            memory: 1GiB
+          node15:
+            memory: 1GiB
+          node16:
+            memory: 1GiB
+        quorum:
+          witness:
+            disk: quorum1
+        coordinator:
+          networks:
+          - management
+          - migration
+          - csv
+        san:
+          luns:
+          - name: data1
+            size: 1GiB
+            use: volume
+          - name: quorum1
+            size: 64MiB
+        vms:
+          web01:
+            memory: 128MiB
+            node: node1
+            workload: hotspot:rate=2MB/s,set=8MiB
+          db01:
+            memory: 256MiB
+            node: node2
+            workload: hotspot:rate=8MB/s,set=32MiB
+    ports:
+    - 127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490
+    depends_on:
+      coordinator:
+        condition: service_healthy
+      node1:
+        condition: service_healthy
+      node2:
+        condition: service_healthy
+      node3:
+        condition: service_healthy
+      node4:
+        condition: service_healthy
+      node5:
+        condition: service_healthy
+      node6:
+        condition: service_healthy
+      node7:
+        condition: service_healthy
+      node8:
+        condition: service_healthy
+      node9:
+        condition: service_healthy
+      node10:
+        condition: service_healthy
+      node11:
+        condition: service_healthy
+      node12:
+        condition: service_healthy
+      node13:
+        condition: service_healthy
+      node14:
+        condition: service_healthy
+      node15:
+        condition: service_healthy
+      node16:
+        condition: service_healthy
+    pull_policy: never
 networks:
   management:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.1.0/24
-        gateway: 10.0.1.254
+      - subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
+        gateway: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.254
   migration:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.2.0/24
-        gateway: 10.0.2.254
+      - subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
+        gateway: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.254
   csv:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.3.0/24
-        gateway: 10.0.3.254
+      - subnet: ${HVLAB_CSV_PREFIX:-10.0.3}.0/24
+        gateway: ${HVLAB_CSV_PREFIX:-10.0.3}.254
   storage:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.8.0/24
-        gateway: 10.0.8.254
+      - subnet: ${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24
+        gateway: ${HVLAB_STORAGE_PREFIX:-10.0.8}.254
   lab.operators:
     ipam:
       config:
-      - subnet: 10.199.77.0/28
-        gateway: 10.199.77.1
-        ip_range: 10.199.77.12/30
+      - subnet: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.0/28
+        gateway: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.1
+        ip_range: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.12/30
 volumes:
   san: {}
   coordinator: {}
@@ -1319,3 +1495,4 @@ volumes:
   node14: {}
   node15: {}
   node16: {}
+  console: {}

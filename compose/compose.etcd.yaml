@@ -1,4 +1,4 @@
-# Made by: hvlab topology compose compose/topology.etcd.yaml
+# Made by: hvlab topology compose compose/topology.etcd.yaml --build ..
 services:
   e1:
     image: ${HVLAB_ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}
@@ -11,15 +11,15 @@ services:
     - --data-dir
     - /var/lib/hvlab/etcd
     - --listen-client-urls
-    - http://10.198.77.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
     - --advertise-client-urls
-    - http://10.198.77.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
     - --listen-peer-urls
-    - http://10.198.77.2:2380
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2380
     - --initial-advertise-peer-urls
-    - http://10.198.77.2:2380
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2380
     - --initial-cluster
-    - e1=http://10.198.77.2:2380,e2=http://10.198.77.3:2380,e3=http://10.198.77.4:2380
+    - e1=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2380,e2=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2380,e3=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2380
     - --initial-cluster-token
     - containers
     - --initial-cluster-state
@@ -45,7 +45,7 @@ services:
     - no-new-privileges:true
     networks:
       lab.store:
-        ipv4_address: 10.198.77.2
+        ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2
     volumes:
     - e1:/var/lib/hvlab
   e2:
@@ -59,15 +59,15 @@ services:
     - --data-dir
     - /var/lib/hvlab/etcd
     - --listen-client-urls
-    - http://10.198.77.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
     - --advertise-client-urls
-    - http://10.198.77.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
     - --listen-peer-urls
-    - http://10.198.77.3:2380
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2380
     - --initial-advertise-peer-urls
-    - http://10.198.77.3:2380
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2380
     - --initial-cluster
-    - e1=http://10.198.77.2:2380,e2=http://10.198.77.3:2380,e3=http://10.198.77.4:2380
+    - e1=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2380,e2=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2380,e3=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2380
     - --initial-cluster-token
     - containers
     - --initial-cluster-state
@@ -93,7 +93,7 @@ services:
     - no-new-privileges:true
     networks:
       lab.store:
-        ipv4_address: 10.198.77.3
+        ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3
     volumes:
     - e2:/var/lib/hvlab
   e3:
@@ -107,15 +107,15 @@ services:
     - --data-dir
     - /var/lib/hvlab/etcd
     - --listen-client-urls
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --advertise-client-urls
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --listen-peer-urls
-    - http://10.198.77.4:2380
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2380
     - --initial-advertise-peer-urls
-    - http://10.198.77.4:2380
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2380
     - --initial-cluster
-    - e1=http://10.198.77.2:2380,e2=http://10.198.77.3:2380,e3=http://10.198.77.4:2380
+    - e1=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2380,e2=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2380,e3=http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2380
     - --initial-cluster-token
     - containers
     - --initial-cluster-state
@@ -141,7 +141,7 @@ services:
     - no-new-privileges:true
     networks:
       lab.store:
-        ipv4_address: 10.198.77.4
+        ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4
     volumes:
     - e3:/var/lib/hvlab
   c1:
@@ -149,9 +149,9 @@ services:
     hostname: c1
     command:
     - lab.containers.stores
-    - http://10.198.77.2:2379
-    - http://10.198.77.3:2379
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --
     - coordinator
     - --state-dir
@@ -159,15 +159,15 @@ services:
     - --name
     - containers
     - --api
-    - 10.199.77.2:8480
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
     - --listen
-    - 10.0.1.4:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4:3343
     - --listen
-    - 10.0.2.4:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4:3343
     - --network
-    - 'management={"subnet": "10.0.1.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
     - --network
-    - 'migration={"subnet": "10.0.2.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
+    - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --delay-s
     - '1.0'
     - --threshold
@@ -179,11 +179,11 @@ services:
     - --leader-name
     - c1
     - --etcd
-    - http://10.198.77.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
     - --etcd
-    - http://10.198.77.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
     - --etcd
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --node-folder
     - /var/lib/hvlab/nodes/node1
     - --node-folder
@@ -197,15 +197,15 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.4
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
       migration:
-        ipv4_address: 10.0.2.4
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4
       lab.operators:
-        ipv4_address: 10.199.77.2
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2
         aliases:
         - api
       lab.store:
-        ipv4_address: 10.198.77.5
+        ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.5
     volumes:
     - c1:/var/lib/hvlab
     healthcheck:
@@ -213,23 +213,33 @@ services:
       - CMD
       - /opt/hvlab/bin/python
       - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://10.199.77.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
       interval: 3s
       timeout: 5s
       retries: 5
       start_period: 60s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports:
     - 127.0.0.1:${HVLAB_PORT:-8480}:8480
+    build:
+      context: ..
+      dockerfile: compose/Dockerfile
+      args:
+        BASE: ${HVLAB_BASE:-python:3.13-slim}
+        POWERSHELL: ${HVLAB_POWERSHELL:-yes}
+        PIP_INDEX_URL: null
+        PIP_NO_INDEX: null
   c2:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: c2
     command:
     - lab.containers.stores
-    - http://10.198.77.2:2379
-    - http://10.198.77.3:2379
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --
     - coordinator
     - --state-dir
@@ -237,15 +247,15 @@ services:
     - --name
     - containers
     - --api
-    - 10.199.77.3:8480
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480
     - --listen
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --listen
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --network
-    - 'management={"subnet": "10.0.1.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
     - --network
-    - 'migration={"subnet": "10.0.2.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
+    - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --delay-s
     - '1.0'
     - --threshold
@@ -257,11 +267,11 @@ services:
     - --leader-name
     - c2
     - --etcd
-    - http://10.198.77.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
     - --etcd
-    - http://10.198.77.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
     - --etcd
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --node-folder
     - /var/lib/hvlab/nodes/node1
     - --node-folder
@@ -275,15 +285,15 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.5
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
       migration:
-        ipv4_address: 10.0.2.5
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5
       lab.operators:
-        ipv4_address: 10.199.77.3
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3
         aliases:
         - api
       lab.store:
-        ipv4_address: 10.198.77.6
+        ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.6
     volumes:
     - c2:/var/lib/hvlab
     healthcheck:
@@ -291,23 +301,26 @@ services:
       - CMD
       - /opt/hvlab/bin/python
       - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://10.199.77.3:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
       interval: 3s
       timeout: 5s
       retries: 5
       start_period: 60s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports:
     - 127.0.0.1:${HVLAB_PORT_2:-8481}:8480
+    pull_policy: never
   c3:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: c3
     command:
     - lab.containers.stores
-    - http://10.198.77.2:2379
-    - http://10.198.77.3:2379
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --
     - coordinator
     - --state-dir
@@ -315,15 +328,15 @@ services:
     - --name
     - containers
     - --api
-    - 10.199.77.4:8480
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
     - --listen
-    - 10.0.1.6:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6:3343
     - --listen
-    - 10.0.2.6:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6:3343
     - --network
-    - 'management={"subnet": "10.0.1.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
     - --network
-    - 'migration={"subnet": "10.0.2.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
+    - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --delay-s
     - '1.0'
     - --threshold
@@ -335,11 +348,11 @@ services:
     - --leader-name
     - c3
     - --etcd
-    - http://10.198.77.2:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2:2379
     - --etcd
-    - http://10.198.77.3:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3:2379
     - --etcd
-    - http://10.198.77.4:2379
+    - http://${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4:2379
     - --node-folder
     - /var/lib/hvlab/nodes/node1
     - --node-folder
@@ -353,15 +366,15 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.6
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
       migration:
-        ipv4_address: 10.0.2.6
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6
       lab.operators:
-        ipv4_address: 10.199.77.4
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4
         aliases:
         - api
       lab.store:
-        ipv4_address: 10.198.77.7
+        ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.7
     volumes:
     - c3:/var/lib/hvlab
     healthcheck:
@@ -369,15 +382,18 @@ services:
       - CMD
       - /opt/hvlab/bin/python
       - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://10.199.77.4:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
       interval: 3s
       timeout: 5s
       retries: 5
       start_period: 60s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports:
     - 127.0.0.1:${HVLAB_PORT_3:-8482}:8480
+    pull_policy: never
   node1:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node1
@@ -388,21 +404,21 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node1
     - --network
-    - management=10.0.1.1
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
     - --network
-    - migration=10.0.2.1
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
     - --coordinator
-    - 10.0.1.4:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4:3343
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.1.6:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6:3343
     - --coordinator
-    - 10.0.2.4:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.2.6:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -418,9 +434,9 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.1
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
       migration:
-        ipv4_address: 10.0.2.1
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
     volumes:
     - node1:/var/lib/hvlab
     healthcheck:
@@ -441,6 +457,7 @@ services:
         condition: service_healthy
       c3:
         condition: service_healthy
+    pull_policy: never
   node2:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node2
@@ -451,21 +468,21 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node2
     - --network
-    - management=10.0.1.2
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
     - --network
-    - migration=10.0.2.2
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
     - --coordinator
-    - 10.0.1.4:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4:3343
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.1.6:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6:3343
     - --coordinator
-    - 10.0.2.4:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.2.6:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -481,9 +498,9 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.2
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
       migration:
-        ipv4_address: 10.0.2.2
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
     volumes:
     - node2:/var/lib/hvlab
     healthcheck:
@@ -504,6 +521,7 @@ services:
         condition: service_healthy
       c3:
         condition: service_healthy
+    pull_policy: never
   node3:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node3
@@ -514,21 +532,21 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node3
     - --network
-    - management=10.0.1.3
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
     - --network
-    - migration=10.0.2.3
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
     - --coordinator
-    - 10.0.1.4:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4:3343
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.1.6:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6:3343
     - --coordinator
-    - 10.0.2.4:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.2.6:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.6:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -544,9 +562,9 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.3
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
       migration:
-        ipv4_address: 10.0.2.3
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
     volumes:
     - node3:/var/lib/hvlab
     healthcheck:
@@ -567,30 +585,116 @@ services:
         condition: service_healthy
       c3:
         condition: service_healthy
+    pull_policy: never
+  console:
+    image: ${HVLAB_IMAGE:-hvlab}
+    hostname: console
+    command:
+    - lab.containers.console_service
+    - --no-browser
+    - --listen
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+    - --port
+    - '8490'
+    - --public-url
+    - http://127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}
+    - --token-file
+    - /var/lib/hvlab/console-token
+    init: true
+    cap_drop:
+    - ALL
+    security_opt:
+    - no-new-privileges:true
+    networks:
+      lab.operators:
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+    volumes:
+    - console:/var/lib/hvlab
+    healthcheck:
+      test:
+      - CMD
+      - grep
+      - -q
+      - :212A 00000000:0000 0A
+      - /proc/net/tcp
+      interval: 1s
+      timeout: 5s
+      retries: 5
+      start_period: 300s
+    working_dir: /var/lib/hvlab
+    environment:
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOPOLOGY: |
+        name: containers
+        networks:
+          management:
+            subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
+            gateway: true
+          migration:
+            subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
+        nodes:
+          node1:
+            memory: 2GiB
+          node2:
+            memory: 2GiB
+          node3:
+            memory: 2GiB
+        store: etcd
+        coordinators:
+          c1: {}
+          c2: {}
+          c3: {}
+        vms:
+          web01:
+            memory: 128MiB
+            node: node1
+            workload: hotspot:rate=2MB/s,set=8MiB
+          db01:
+            memory: 256MiB
+            node: node2
+            workload: hotspot:rate=8MB/s,set=32MiB
+    ports:
+    - 127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490
+    depends_on:
+      c1:
+        condition: service_healthy
+      c2:
+        condition: service_healthy
+      c3:
+        condition: service_healthy
+      node1:
+        condition: service_healthy
+      node2:
+        condition: service_healthy
+      node3:
+        condition: service_healthy
+    pull_policy: never
 networks:
   management:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.1.0/24
-        gateway: 10.0.1.254
+      - subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
+        gateway: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.254
   migration:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.2.0/24
-        gateway: 10.0.2.254
+      - subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
+        gateway: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.254
   lab.operators:
     ipam:
       config:
-      - subnet: 10.199.77.0/28
-        gateway: 10.199.77.1
-        ip_range: 10.199.77.12/30
+      - subnet: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.0/28
+        gateway: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.1
+        ip_range: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.12/30
   lab.store:
     internal: true
     ipam:
       config:
-      - subnet: 10.198.77.0/28
+      - subnet: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.0/28
 volumes:
   e1: {}
   e2: {}
@@ -601,3 +705,4 @@ volumes:
   node1: {}
   node2: {}
   node3: {}
+  console: {}

@@ -1,4 +1,4 @@
-# Made by: hvlab topology compose compose/topology.yaml
+# Made by: hvlab topology compose compose/topology.yaml --build ..
 services:
   san:
     image: ${HVLAB_IMAGE:-hvlab}
@@ -12,7 +12,7 @@ services:
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --portal
-    - 10.0.8.5:3260
+    - ${HVLAB_STORAGE_PREFIX:-10.0.8}.5:3260
     - --lun
     - data1=1073741824
     - --lun
@@ -26,7 +26,7 @@ services:
     - no-new-privileges:true
     networks:
       storage:
-        ipv4_address: 10.0.8.5
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.5
     volumes:
     - san:/var/lib/hvlab
     healthcheck:
@@ -40,6 +40,14 @@ services:
       timeout: 5s
       retries: 5
       start_period: 60s
+    build:
+      context: ..
+      dockerfile: compose/Dockerfile
+      args:
+        BASE: ${HVLAB_BASE:-python:3.13-slim}
+        POWERSHELL: ${HVLAB_POWERSHELL:-yes}
+        PIP_INDEX_URL: null
+        PIP_NO_INDEX: null
   coordinator:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: coordinator
@@ -50,21 +58,21 @@ services:
     - --name
     - containers
     - --api
-    - 10.199.77.2:8480
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
     - --listen
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --listen
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --listen
-    - 10.0.3.5:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.5:3343
     - --network
-    - 'management={"subnet": "10.0.1.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
+    - 'management={"subnet": "${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24", "role": 3, "metric": 10000, "gateway": true, "auto_metric": true}'
     - --network
-    - 'migration={"subnet": "10.0.2.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
+    - 'migration={"subnet": "${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24", "role": 1, "metric": 1000, "gateway": false, "auto_metric": true}'
     - --network
-    - 'csv={"subnet": "10.0.3.0/24", "role": 1, "metric": 900, "gateway": false, "auto_metric": false}'
+    - 'csv={"subnet": "${HVLAB_CSV_PREFIX:-10.0.3}.0/24", "role": 1, "metric": 900, "gateway": false, "auto_metric": false}'
     - --network
-    - 'storage={"subnet": "10.0.8.0/24", "role": 0, "metric": 1100, "gateway": false, "auto_metric": true}'
+    - 'storage={"subnet": "${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24", "role": 0, "metric": 1100, "gateway": false, "auto_metric": true}'
     - --delay-s
     - '1.0'
     - --threshold
@@ -86,13 +94,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.5
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
       migration:
-        ipv4_address: 10.0.2.5
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5
       csv:
-        ipv4_address: 10.0.3.5
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.5
       lab.operators:
-        ipv4_address: 10.199.77.2
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2
         aliases:
         - api
     volumes:
@@ -102,15 +110,18 @@ services:
       - CMD
       - /opt/hvlab/bin/python
       - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://10.199.77.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
       interval: 3s
       timeout: 5s
       retries: 5
       start_period: 60s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
     ports:
     - 127.0.0.1:${HVLAB_PORT:-8480}:8480
+    pull_policy: never
   node1:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node1
@@ -121,19 +132,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node1
     - --network
-    - management=10.0.1.1
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
     - --network
-    - migration=10.0.2.1
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
     - --network
-    - csv=10.0.3.1
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.1
     - --network
-    - storage=10.0.8.1
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.3.5:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.5:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -143,7 +154,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.5:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.5:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -157,13 +168,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.1
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
       migration:
-        ipv4_address: 10.0.2.1
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
       csv:
-        ipv4_address: 10.0.3.1
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.1
       storage:
-        ipv4_address: 10.0.8.1
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     volumes:
     - node1:/var/lib/hvlab
     healthcheck:
@@ -182,6 +193,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node2:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node2
@@ -192,19 +204,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node2
     - --network
-    - management=10.0.1.2
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
     - --network
-    - migration=10.0.2.2
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
     - --network
-    - csv=10.0.3.2
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.2
     - --network
-    - storage=10.0.8.2
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.3.5:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.5:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -214,7 +226,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.5:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.5:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -228,13 +240,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.2
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
       migration:
-        ipv4_address: 10.0.2.2
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
       csv:
-        ipv4_address: 10.0.3.2
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.2
       storage:
-        ipv4_address: 10.0.8.2
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     volumes:
     - node2:/var/lib/hvlab
     healthcheck:
@@ -253,6 +265,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node3:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node3
@@ -263,19 +276,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node3
     - --network
-    - management=10.0.1.3
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
     - --network
-    - migration=10.0.2.3
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
     - --network
-    - csv=10.0.3.3
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.3
     - --network
-    - storage=10.0.8.3
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.3.5:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.5:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -285,7 +298,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.5:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.5:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -299,13 +312,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.3
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
       migration:
-        ipv4_address: 10.0.2.3
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
       csv:
-        ipv4_address: 10.0.3.3
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.3
       storage:
-        ipv4_address: 10.0.8.3
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     volumes:
     - node3:/var/lib/hvlab
     healthcheck:
@@ -324,6 +337,7 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
   node4:
     image: ${HVLAB_IMAGE:-hvlab}
     hostname: node4
@@ -334,19 +348,19 @@ services:
     - --state-dir
     - /var/lib/hvlab/nodes/node4
     - --network
-    - management=10.0.1.4
+    - management=${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
     - --network
-    - migration=10.0.2.4
+    - migration=${HVLAB_MIGRATION_PREFIX:-10.0.2}.4
     - --network
-    - csv=10.0.3.4
+    - csv=${HVLAB_CSV_PREFIX:-10.0.3}.4
     - --network
-    - storage=10.0.8.4
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     - --coordinator
-    - 10.0.1.5:3343
+    - ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5:3343
     - --coordinator
-    - 10.0.2.5:3343
+    - ${HVLAB_MIGRATION_PREFIX:-10.0.2}.5:3343
     - --coordinator
-    - 10.0.3.5:3343
+    - ${HVLAB_CSV_PREFIX:-10.0.3}.5:3343
     - --heartbeat-port
     - '3343'
     - --migration-port
@@ -356,7 +370,7 @@ services:
     - --kept-bytes
     - '0'
     - --portal
-    - storage=10.0.8.5:3260
+    - storage=${HVLAB_STORAGE_PREFIX:-10.0.8}.5:3260
     - --target
     - iqn.2026-01.hvlab:containers.san
     - --initiator
@@ -370,13 +384,13 @@ services:
     - no-new-privileges:true
     networks:
       management:
-        ipv4_address: 10.0.1.4
+        ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
       migration:
-        ipv4_address: 10.0.2.4
+        ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.4
       csv:
-        ipv4_address: 10.0.3.4
+        ipv4_address: ${HVLAB_CSV_PREFIX:-10.0.3}.4
       storage:
-        ipv4_address: 10.0.8.4
+        ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     volumes:
     - node4:/var/lib/hvlab
     healthcheck:
@@ -395,37 +409,141 @@ services:
         condition: service_healthy
       coordinator:
         condition: service_healthy
+    pull_policy: never
+  console:
+    image: ${HVLAB_IMAGE:-hvlab}
+    hostname: console
+    command:
+    - lab.containers.console_service
+    - --no-browser
+    - --listen
+    - ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+    - --port
+    - '8490'
+    - --public-url
+    - http://127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}
+    - --token-file
+    - /var/lib/hvlab/console-token
+    init: true
+    cap_drop:
+    - ALL
+    security_opt:
+    - no-new-privileges:true
+    networks:
+      lab.operators:
+        ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
+    volumes:
+    - console:/var/lib/hvlab
+    healthcheck:
+      test:
+      - CMD
+      - grep
+      - -q
+      - :212A 00000000:0000 0A
+      - /proc/net/tcp
+      interval: 1s
+      timeout: 5s
+      retries: 5
+      start_period: 300s
+    working_dir: /var/lib/hvlab
+    environment:
+      HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
+      HVLAB_TOKEN: ${HVLAB_TOKEN:-}
+      HVLAB_COMPOSE_PROJECT: ${COMPOSE_PROJECT_NAME:-hvlab}
+      HVLAB_TOPOLOGY: |
+        name: containers
+        networks:
+          management:
+            subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
+            gateway: true
+          migration:
+            subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
+          csv:
+            subnet: ${HVLAB_CSV_PREFIX:-10.0.3}.0/24
+            metric: 900
+          storage:
+            subnet: ${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24
+            role: None
+        nodes:
+          node1:
+            memory: 2GiB
+          node2:
+            memory: 2GiB
+          node3:
+            memory: 2GiB
+          node4:
+            memory: 2GiB
+        quorum:
+          witness:
+            disk: quorum1
+        coordinator:
+          networks:
+          - management
+          - migration
+          - csv
+        san:
+          luns:
+          - name: data1
+            size: 1GiB
+            use: volume
+          - name: data2
+            size: 512MiB
+          - name: quorum1
+            size: 64MiB
+        vms:
+          web01:
+            memory: 128MiB
+            node: node1
+            workload: hotspot:rate=2MB/s,set=8MiB
+          db01:
+            memory: 256MiB
+            node: node2
+            workload: hotspot:rate=8MB/s,set=32MiB
+    ports:
+    - 127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}:8490
+    depends_on:
+      coordinator:
+        condition: service_healthy
+      node1:
+        condition: service_healthy
+      node2:
+        condition: service_healthy
+      node3:
+        condition: service_healthy
+      node4:
+        condition: service_healthy
+    pull_policy: never
 networks:
   management:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.1.0/24
-        gateway: 10.0.1.254
+      - subnet: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.0/24
+        gateway: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.254
   migration:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.2.0/24
-        gateway: 10.0.2.254
+      - subnet: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.0/24
+        gateway: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.254
   csv:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.3.0/24
-        gateway: 10.0.3.254
+      - subnet: ${HVLAB_CSV_PREFIX:-10.0.3}.0/24
+        gateway: ${HVLAB_CSV_PREFIX:-10.0.3}.254
   storage:
     internal: true
     ipam:
       config:
-      - subnet: 10.0.8.0/24
-        gateway: 10.0.8.254
+      - subnet: ${HVLAB_STORAGE_PREFIX:-10.0.8}.0/24
+        gateway: ${HVLAB_STORAGE_PREFIX:-10.0.8}.254
   lab.operators:
     ipam:
       config:
-      - subnet: 10.199.77.0/28
-        gateway: 10.199.77.1
-        ip_range: 10.199.77.12/30
+      - subnet: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.0/28
+        gateway: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.1
+        ip_range: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.12/30
 volumes:
   san: {}
   coordinator: {}
@@ -433,3 +551,4 @@ volumes:
   node2: {}
   node3: {}
   node4: {}
+  console: {}

@@ -28,3 +28,6 @@ san:
   luns:
     - {name: data1, size: 1GiB, use: volume}
     - {name: quorum1, size: 64MiB}
+vms:  # samples, created on the first start only
+  web01: {memory: 128MiB, node: node1, workload: "hotspot:rate=2MB/s,set=8MiB"}
+  db01: {memory: 256MiB, node: node2, workload: "hotspot:rate=8MB/s,set=32MiB"}

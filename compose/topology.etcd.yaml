@@ -9,3 +9,6 @@ nodes:
   node3: {memory: 2GiB}
 store: etcd
 coordinators: 3
+vms:  # samples, created on the first start only
+  web01: {memory: 128MiB, node: node1, workload: "hotspot:rate=2MB/s,set=8MiB"}
+  db01: {memory: 256MiB, node: node2, workload: "hotspot:rate=8MB/s,set=32MiB"}

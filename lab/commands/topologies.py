@@ -91,17 +91,35 @@ def processors(as_json: Json = False) -> None:
 @group.command(
     epilog=examples(
         "hvlab topology compose four-nodes > four.yaml",
-        "hvlab topology compose compose/topology.yaml > compose/compose.yaml",
+        "hvlab topology compose compose/topology.yaml --build .. > compose/compose.yaml",
     )
 )
-def compose(topology: TopologyArgument) -> None:
+def compose(
+    topology: TopologyArgument,
+    console: Annotated[
+        bool,
+        typer.Option(
+            "--console",
+            help="Add a service that forms the cluster and serves the console, and variables for "
+            "the subnets.",
+        ),
+    ] = False,
+    build: Annotated[
+        str | None,
+        typer.Option(
+            metavar="FOLDER",
+            help="Let Compose build the image from this checkout of hvlab, relative to the compose "
+            "file. Implies --console.",
+        ),
+    ] = None,
+) -> None:
     """Print a Docker Compose file that runs the topology in containers."""
     from lab.containers.addressing import unsupported_links
     from lab.containers.compose_file import compose_text
     from lab.topology.topology import find_topology
 
     found = find_topology(topology)
-    text = compose_text(found, topology)
+    text = compose_text(found, topology, console, build)
     if unshaped := unsupported_links(found):
         typer.echo(f"delay and loss are not applied to: {', '.join(unshaped)}", err=True)
     typer.echo(text, nl=False)

@@ -2,12 +2,11 @@
 
 import contextlib
 import os
-import re
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
-from dataclasses import replace
+from pathlib import Path
 from types import FrameType
 from typing import Annotated
 
@@ -16,23 +15,23 @@ import typer
 from cli.errors import CliError, Interrupted
 from cli.io import runner
 from hvlab._root import child_environment
-from lab.containers import engine, image
-from lab.containers.bootstrap import form_at
+from lab.containers import debian, engine, image
 from lab.containers.demo import run_demo
 from lab.containers.docker import (
+    FOLDER,
+    IMAGE,
     PROJECT,
     ROOT,
     compose,
     is_engine_running,
     project_objects,
     remove,
-    topology_path,
 )
 from lab.containers.engine import Engine
+from lab.containers.walkthrough import Walkthrough, api_urls, console_url
 from lab.errors import LabError
-from lab.fabric.layout import COMPOSE, DEFAULT_PORTS
+from lab.fabric.layout import COMPOSE
 from lab.process.interrupts import TERMINATION_SIGNALS, uninterrupted
-from lab.topology.topology import load_topology
 
 CONTAINERS = "lab.containers"
 SCENARIOS = (
@@ -54,15 +53,6 @@ Profiles = Annotated[
 ]
 
 
-def api_urls() -> str:
-    """Return the comma-separated API URLs of the running lab's coordinators."""
-    ports = project_objects("container", form="{{.Ports}}")
-    found = re.findall(rf"(127\.0\.0\.1:\d+)->{DEFAULT_PORTS.api}/tcp", " ".join(ports))
-    if not found:
-        raise LabError("no coordinator container is running: see docker ps --all")
-    return ",".join(f"http://{at}" for at in sorted(found))
-
-
 AsShipped = Annotated[
     bool,
     typer.Option(
@@ -79,13 +69,20 @@ def build(as_shipped: AsShipped = False) -> None:
 
 @app.command()
 def up(profiles: Profiles = None) -> None:
-    """Start the containers and form the cluster."""
-    wanted = profiles or []
-    note("starting the containers")
-    compose(wanted, "up", "--detach")
-    lab = next((name for name in wanted if topology_path(name).exists()), "")
-    runner.run(form_at(api_urls(), load_topology(topology_path(lab)), note))
+    """Start the containers and wait until they have formed the cluster."""
+    note("starting the containers and forming the cluster")
+    compose(profiles or [], "up", "--detach")
+    note(f"the console is at {runner.run(console_url())}")
     note(f"the cluster is ready. To use hvlab in this shell: export HVLAB_API={api_urls()}")
+
+
+@app.command(hidden=True)
+def walk(
+    folder: Path, profiles: Profiles = None, build: bool = False, powershell: bool = False
+) -> None:
+    """The part of `test` that must run where the engine publishes its ports."""
+    steps = Walkthrough(folder, profiles or [], note)
+    runner.run(steps.run(build=build, powershell=powershell))
 
 
 @app.command()
@@ -102,20 +99,35 @@ def down() -> None:
 
 
 @app.command("test")
-def run_test(profiles: Profiles = None, as_shipped: AsShipped = False) -> None:
-    """Run build, up, demo, down and two scenarios. Starts a private engine if none is running."""
-    # Add-on services may need programs that only the image built from this machine contains.
-    build_flags = ["--as-shipped"] if as_shipped and not profiles else []
-    with _find_or_start_engine() as found:
-        _run_module(
-            replace(found, network=""), CONTAINERS, "build", *build_flags
-        )  # the build may need the host's network
+def run_test(
+    profiles: Profiles = None,
+    as_shipped: AsShipped = False,
+    powershell: Annotated[
+        bool, typer.Option(help="Put PowerShell in the image and run it.")
+    ] = True,
+) -> None:
+    """Start, use and restart the lab as a user does, and run two scenarios.
+
+    Starts a private engine if none is running.
+    """
+    with contextlib.ExitStack() as stack:
+        found = stack.enter_context(_find_or_start_engine())
+        os.environ.update(found.env, HVLAB_POWERSHELL="yes" if powershell else "no")
+        folder, builds = FOLDER, image.has_base_image()
+        # Add-on services may need programs that only the image built from this machine contains.
+        if not builds and as_shipped and not profiles and debian.can_bootstrap():
+            note("no registry is reachable: preparing a debootstrap base and the downloads")
+            folder, builds = stack.enter_context(debian.offline_checkout()) / FOLDER.name, True
+            os.environ.update(debian.ENVIRONMENT)
+        elif not builds:
+            powershell = image.build_from_machine(note, powershell=powershell)
+        flags = ["--build"] * builds + ["--powershell"] * powershell
         try:
-            _run_module(found, CONTAINERS, "up", *(profiles or []))
-            _run_module(found, CONTAINERS, "demo")
+            _run_module(found, CONTAINERS, "walk", str(folder), *(profiles or []), *flags)
         finally:
             with uninterrupted():
-                _run_module(found, CONTAINERS, "down")
+                down()
+        os.environ["HVLAB_IMAGE"] = os.environ.get("HVLAB_IMAGE") or IMAGE  # do not build again
         scenario_paths = [str(ROOT / "tests/scenarios" / name) for name in SCENARIOS]
         _run_module(found, "lab", "play", *scenario_paths, "--fabric", COMPOSE)
     note("all checks passed")
@@ -131,7 +143,7 @@ def _on_signal(_signal: int, _frame: FrameType | None) -> None:
 def _run_module(found: Engine, program: str, subcommand: str, *more: str) -> None:
     """Run a command in a subprocess, in the network namespace of the engine's published ports."""
     argv = [*found.command_prefix, sys.executable, "-m", program, subcommand, *more]
-    with subprocess.Popen(argv, env=child_environment(found.env)) as process:
+    with subprocess.Popen(argv, env=child_environment()) as process:
         try:
             code = process.wait()
         except KeyboardInterrupt:
@@ -148,8 +160,11 @@ def _find_or_start_engine() -> Iterator[Engine]:
         note(f"no container engine is running: installing {', '.join(engine.PACKAGES)}")
         engine.install()
     if is_engine_running():
-        if project_objects("container"):
-            raise LabError("the lab in compose/ is already running: stop it with make compose-down")
+        if project_objects("container") or project_objects("volume"):
+            raise LabError(
+                "the lab in compose/ exists, and the test would delete its data: remove it first "
+                "with make compose-down"
+            )
         yield Engine(dict(os.environ))
         return
     note("starting a private container engine")

@@ -3,14 +3,17 @@
 Each program gets the same arguments as in a lab of processes.
 """
 
+import re
 import sys
 from collections.abc import Mapping, Sequence
+from ipaddress import IPv4Network
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
 import yaml
 
+from cli.docker_commands import PROJECT_VARIABLE
 from lab.containers import stores, wires
 from lab.containers.addressing import (
     STATE,
@@ -27,7 +30,7 @@ from lab.faults.clock_control import clock_path
 from lab.home import witness_path
 from lab.netns.naming import OPERATORS
 from lab.topology.san import SAN, witness_lun
-from lab.topology.topology import Topology
+from lab.topology.topology import Topology, dump_topology
 from protocol.tokens import TOKEN_VARIABLE
 
 PYTHON = "/opt/hvlab/bin/python"
@@ -51,6 +54,20 @@ LAB_LABEL = "hvlab.lab"
 
 WITNESS = "witness"
 WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
+
+CONSOLE = "console"
+CONSOLE_MODULE = "lab.containers.console_service"
+CONSOLE_PORT = 8490
+CONSOLE_HOST_NUMBER = 11
+"""The console's address on the operator network: after the coordinators', before the add-ons'."""
+
+TOPOLOGY_VARIABLE = "HVLAB_TOPOLOGY"
+BUILD_ARGUMENTS = {
+    "BASE": "${HVLAB_BASE:-python:3.13-slim}",
+    "POWERSHELL": "${HVLAB_POWERSHELL:-yes}",
+    "PIP_INDEX_URL": None,  # from the environment, if set
+    "PIP_NO_INDEX": None,
+}
 
 Document = dict[str, Any]
 
@@ -81,6 +98,91 @@ def document(topology: Topology, state: Path = STATE) -> Document:
         "networks": _networks(topology),
         "volumes": {name: {} for name in services},
     }
+
+
+def complete_document(topology: Topology, build_context: str | None = None) -> Document:
+    """Return a compose document for which `docker compose up` is the whole set-up.
+
+    It adds a service that forms the cluster and serves the console, and variables for the subnets.
+    With `build_context`, the path of a checkout, Compose also builds the image.
+    """
+    spec = document(topology)
+    services, layout = spec["services"], build_layout(topology)
+    if CONSOLE in services:
+        raise LabError(f"{topology.name} has a host named {CONSOLE}, like the console: rename it")
+    urls = {one: f"http://{at}:{layout.ports.api}" for one, at in layout.api_addresses.items()}
+    environment = {
+        "HVLAB_API": ",".join(urls.values()),
+        TOKEN_VARIABLE: f"${{{TOKEN_VARIABLE}:-}}",
+        PROJECT_VARIABLE: "${COMPOSE_PROJECT_NAME:-hvlab}",
+    }
+    for name in urls:
+        services[name]["environment"] |= environment
+    services[CONSOLE] = _console(topology, environment, [*urls, *layout.nodes])
+    spec["volumes"][CONSOLE] = {}
+    if build_context is not None:
+        # One service builds: several would race for the tag. docker-compose 1.29 goes through them
+        # in order, so it must be the first.
+        first, *others = (one for one in services.values() if one["image"] == IMAGE)
+        context = {"context": build_context.replace("$", "$$"), "dockerfile": "compose/Dockerfile"}
+        first["build"] = {**context, "args": BUILD_ARGUMENTS}
+        for service in others:
+            service["pull_policy"] = "never"
+    settable: Document = _with_variables(spec, _prefix_variables(spec["networks"]))
+    return settable
+
+
+def _console(
+    topology: Topology, environment: Mapping[str, str], dependencies: Sequence[str]
+) -> Document:
+    address = str(auxiliary_subnets(topology)[0][CONSOLE_HOST_NUMBER])
+    published = f"127.0.0.1:${{HVLAB_CONSOLE_PORT:-{CONSOLE_PORT}}}"
+    command = (
+        *(CONSOLE_MODULE, "--no-browser", "--listen", address, "--port", str(CONSOLE_PORT)),
+        *("--public-url", f"http://{published}", "--token-file", str(STATE / "console-token")),
+        *("--faults", "docker"),
+    )
+    health_check = _port_health_check(CONSOLE_PORT)
+    spec = _service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
+    spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
+    spec["healthcheck"] |= {"interval": "1s", "start_period": "300s"}
+    text = dump_topology(topology).replace("$", "$$")
+    return {
+        **spec,
+        "working_dir": str(STATE),
+        "environment": {**environment, TOPOLOGY_VARIABLE: text},
+        "ports": [f"{published}:{CONSOLE_PORT}"],
+        "depends_on": {one: {"condition": "service_healthy"} for one in dependencies},
+    }
+
+
+def _prefix_variables(networks: Document) -> dict[str, str]:
+    """Map the first three numbers of each subnet to the variable that replaces them.
+
+    Compose cannot calculate addresses, so only subnets of /24 or smaller get one.
+    """
+    variables: dict[str, str] = {}
+    for name, network in networks.items():
+        subnet = IPv4Network(network["ipam"]["config"][0]["subnet"])
+        variable = f"HVLAB_{re.sub('[^A-Z0-9]', '_', name.upper())}_PREFIX"
+        if subnet.prefixlen >= 24 and variable not in variables.values():
+            variables.setdefault(str(subnet.network_address).rpartition(".")[0], variable)
+    return variables
+
+
+def _with_variables(value: Any, variables: Mapping[str, str]) -> Any:
+    """Replace the prefix of every address in `value` by its variable."""
+
+    def replace(found: re.Match[str]) -> str:
+        return f"${{{variables[found[0]]}:-{found[0]}}}" if found[0] in variables else found[0]
+
+    if isinstance(value, str):
+        return re.sub(r"(?<![\d.])\d+\.\d+\.\d+(?=\.\d)", replace, value)
+    if isinstance(value, list):
+        return [_with_variables(item, variables) for item in value]
+    if isinstance(value, dict):
+        return {key: _with_variables(item, variables) for key, item in value.items()}
+    return value
 
 
 def document_at(topology: Topology, folder: Path, owner: str) -> Document:
@@ -253,10 +355,27 @@ class _NoAliasDumper(yaml.SafeDumper):
     def ignore_aliases(self, data: Any) -> bool:
         return True
 
+    def represent_text(self, text: str) -> yaml.ScalarNode:
+        """Write text of several lines as a block."""
+        style = "|" if "\n" in text else None
+        return self.represent_scalar("tag:yaml.org,2002:str", text, style)
 
-def compose_text(topology: Topology, source: str) -> str:
+
+_NoAliasDumper.add_representer(str, _NoAliasDumper.represent_text)
+
+
+def compose_text(
+    topology: Topology, source: str, console: bool = False, build_context: str | None = None
+) -> str:
     """Return the compose file, headed by the command that regenerates it from `source`."""
-    return f"# Made by: hvlab topology compose {source}\n{dump_yaml(document(topology))}"
+    command = f"hvlab topology compose {source}"
+    if build_context is not None:
+        command += f" --build {build_context}"
+    elif console:
+        command += " --console"
+    else:
+        return f"# Made by: {command}\n{dump_yaml(document(topology))}"
+    return f"# Made by: {command}\n{dump_yaml(complete_document(topology, build_context))}"
 
 
 def dump_yaml(spec: Document) -> str:

@@ -1,4 +1,4 @@
-"""A minimal Debian base image, built with debootstrap when no registry is reachable."""
+"""What the Dockerfile needs when no registry is reachable: a base image and its downloads."""
 
 import contextlib
 import os
@@ -8,12 +8,17 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from lab.containers.docker import ROOT, run_command
+from lab.containers.docker import FOLDER, ROOT, run_command
+from lab.containers.machine_image import powershell_prefix
 
 BASE = "hvlab-base"
 SUITE = "bookworm"
 PACKAGES = "packages"
 """The folder in which the Dockerfile looks for pre-downloaded packages."""
+
+LOCK = ROOT / "requirements-runtime.lock"
+ENVIRONMENT = {"HVLAB_BASE": BASE, "PIP_NO_INDEX": "1"}
+"""The variables with which Compose builds from these parts."""
 
 
 def can_bootstrap() -> bool:
@@ -22,36 +27,43 @@ def can_bootstrap() -> bool:
 
 
 @contextlib.contextmanager
-def bootstrap_base() -> Iterator[tuple[str, Path]]:
-    """Import the base image into the engine and yield its name and a temporary build context."""
+def offline_checkout() -> Iterator[Path]:
+    """Import BASE into the engine, and yield a copy of the checkout with all downloads in it."""
     with tempfile.TemporaryDirectory(prefix="hvlab-debian-") as name:
-        root, tarball, context = (Path(name, part) for part in ("root", "root.tar", "context"))
+        root, tarball, checkout = (Path(name, part) for part in ("root", "root.tar", "checkout"))
         wanted = ["--variant=minbase", "--include=python3-venv"]
         run_command(["debootstrap", *wanted, SUITE, str(root)])
         version = (root / "usr/bin/python3").readlink().name.removeprefix("python")
         run_command(["tar", "--directory", str(root), "--create", "--file", str(tarball), "."])
         run_command(["docker", "import", str(tarball), BASE])
-        _create_context(context)
-        _download(version, context / PACKAGES)
-        yield BASE, context
+        _copy_checkout(checkout)
+        _download(version, checkout / PACKAGES)
+        yield checkout
 
 
-def _create_context(context: Path) -> None:
-    """Create a build context with the files that .dockerignore allows."""
-    context.mkdir()
+def _copy_checkout(target: Path) -> None:
+    """Copy the compose folder and the files that .dockerignore allows."""
+    target.mkdir()
     ignored = (ROOT / ".dockerignore").read_text(encoding="ascii").splitlines()
-    for name in (line[1:] for line in ignored if line.startswith("!")):
+    allowed = [line[1:] for line in ignored if line.startswith("!") and line[1:] != PACKAGES]
+    for name in (*allowed, FOLDER.name, ".dockerignore"):
         if (ROOT / name).is_dir():
             clean = shutil.ignore_patterns("__pycache__")
-            shutil.copytree(ROOT / name, context / name, ignore=clean)
-        elif (ROOT / name).exists():
-            shutil.copy(ROOT / name, context / name)
+            shutil.copytree(ROOT / name, target / name, ignore=clean)
+        else:
+            shutil.copy(ROOT / name, target / name)
 
 
 def _download(version: str, folder: Path) -> None:
-    """Download the locked packages for Python `version`; the build cannot reach an index."""
-    lock = ["--no-deps", "--require-hashes", "--requirement", str(ROOT / "requirements.lock")]
+    """Fetch PowerShell and the locked packages for Python `version`; the build has no network."""
+    lock = ["--no-deps", "--require-hashes", "--requirement", str(LOCK)]
     wheel_options = ["--only-binary", ":all:", "--python-version", version]
     run_command(
         [sys.executable, "-m", "pip", "download", "--dest", str(folder), *wheel_options, *lock]
     )
+    if prefix := powershell_prefix():
+        shutil.copytree(prefix, folder / "powershell", symlinks=True)
+    else:
+        from cli.pwsh.io.install import install
+
+        install(folder / "powershell")

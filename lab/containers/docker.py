@@ -21,12 +21,21 @@ ERROR_LINES = 5
 
 
 def run_command(
-    argv: Sequence[str], stdin: IO[bytes] | None = None, env: Mapping[str, str] | None = None
+    argv: Sequence[str],
+    stdin: IO[bytes] | None = None,
+    env: Mapping[str, str] | None = None,
+    cwd: Path | None = None,
 ) -> str:
     """Run a command and return its output. Raises LabError with its last lines if it fails."""
     try:
         done = subprocess.run(
-            argv, stdin=stdin, env=env, capture_output=True, text=True, check=False
+            argv,
+            stdin=stdin or subprocess.DEVNULL,
+            env=env,
+            cwd=cwd,
+            capture_output=True,
+            text=True,
+            check=False,
         )
     except FileNotFoundError as exc:
         raise LabError(
@@ -61,7 +70,7 @@ def check_engine() -> None:
 
 
 @functools.cache
-def _compose_argv() -> tuple[str, ...]:
+def compose_argv() -> tuple[str, ...]:
     """Return the argv of the compose plugin, or else of the legacy docker-compose."""
     check_engine()
     if succeeds("docker", "compose", "version"):
@@ -79,14 +88,17 @@ def compose(profiles: Sequence[str], *args: str) -> str:
 def compose_files(project: str, files: Sequence[Path], *args: str) -> str:
     """Run a compose command on the project that `files` define."""
     named = [arg for path in files for arg in ("--file", str(path))]
-    argv = [*_compose_argv(), "--project-name", project, *named, *args]
-    return run_command(argv, env={**_image_overrides(), **os.environ})
+    argv = [*compose_argv(), "--project-name", project, *named, *args]
+    return run_command(argv, env={**image_overrides(), **os.environ})
 
 
-def _image_overrides() -> dict[str, str]:
+def image_overrides() -> dict[str, str]:
     """Return variables that make compose use our image for the third-party programs it contains."""
     label = f'{{{{index .Config.Labels "{PROGRAMS_LABEL}"}}}}'
-    included = run_command(["docker", "image", "inspect", "--format", label, IMAGE]).split()
+    try:
+        included = run_command(["docker", "image", "inspect", "--format", label, IMAGE]).split()
+    except LabError:  # it is not built yet
+        return {}
     return {f"HVLAB_{name.upper()}_IMAGE": IMAGE for name in included}
 
 
@@ -99,7 +111,7 @@ def profile_files(profiles: Sequence[str]) -> tuple[Path, ...]:
     if unknown := sorted(set(profiles) - known):
         names = ", ".join(sorted(known))
         raise LabError(f"unknown profile {unknown[0]!r}: expected one of {names}")
-    labs = [profile for profile in profiles if topology_path(profile).exists()]
+    labs = [profile for profile in profiles if _is_lab(profile)]
     if len(labs) > 1:
         raise LabError(f"profiles {labs[0]} and {labs[1]} each define a lab: choose one")
     first = FOLDER / f"compose.{labs[0]}.yaml" if labs else FOLDER / "compose.yaml"
@@ -107,8 +119,14 @@ def profile_files(profiles: Sequence[str]) -> tuple[Path, ...]:
     return (first, *addons)
 
 
-def topology_path(profile: str = "") -> Path:
-    return FOLDER / (f"topology.{profile}.yaml" if profile else "topology.yaml")
+def _is_lab(profile: str) -> bool:
+    return (FOLDER / f"topology.{profile}.yaml").exists()
+
+
+def topology_path(*profiles: str) -> Path:
+    """Return the topology of the lab that `profiles` select."""
+    lab = next(filter(_is_lab, profiles), None)
+    return FOLDER / (f"topology.{lab}.yaml" if lab else "topology.yaml")
 
 
 def project_objects(kind: str, *filters: str, form: str = "") -> list[str]:
@@ -142,7 +160,7 @@ def container(service: str) -> str:
     """Return the id of a service's container, running or exited."""
     found = project_objects("container", f"service={service}")
     if not found:
-        raise LabError(f"{service} has no container: start the lab with make compose-up")
+        raise LabError(f"{service} has no container: start the lab with docker compose up")
     return found[0]
 
 

@@ -42,7 +42,7 @@ def ensure_image(note: Note) -> None:
         == source_hash()
     ):
         return
-    build(note)
+    build(note, powershell=has_base_image())  # no scenario needs it, so do not copy it
 
 
 def source_hash() -> str:
@@ -54,45 +54,48 @@ def source_hash() -> str:
     return found.hexdigest()
 
 
-def build(note: Note, *, as_shipped: bool = False) -> None:
+def has_base_image() -> bool:
+    """Return whether the Dockerfile's base image is present or can be pulled."""
+    return succeeds("docker", "image", "inspect", BASE_IMAGE) or succeeds(
+        "docker", "pull", BASE_IMAGE
+    )
+
+
+def build(note: Note, *, as_shipped: bool = False, powershell: bool = True) -> None:
     """Build the `hvlab` image from this checkout.
 
     Without a registry, `as_shipped` uses the Dockerfile on a debootstrap base if possible.
     """
     check_engine()
-    if succeeds("docker", "image", "inspect", BASE_IMAGE) or succeeds("docker", "pull", BASE_IMAGE):
+    wanted = [] if powershell else ["POWERSHELL=no"]
+    if has_base_image():
         note(f"building the image on {BASE_IMAGE}")
-        _build_from_dockerfile(ROOT, ["PIP_INDEX_URL"] if "PIP_INDEX_URL" in os.environ else [])
-        return
-    if as_shipped and debian.can_bootstrap():
+        _build_from_dockerfile(ROOT, [*wanted, "PIP_INDEX_URL"])
+    elif as_shipped and debian.can_bootstrap():
         note("no registry is reachable: building the image on a debootstrap base")
-        with debian.bootstrap_base() as (base, context):
-            _build_from_dockerfile(context, [f"BASE={base}", "PIP_NO_INDEX=1"])
-        return
+        with debian.offline_checkout() as context:
+            _build_from_dockerfile(context, [*wanted, f"BASE={debian.BASE}", "PIP_NO_INDEX=1"])
+    else:
+        build_from_machine(note, powershell=powershell)
+
+
+def build_from_machine(note: Note, *, powershell: bool) -> bool:
+    """Build the image from this machine's files. Return whether it has PowerShell."""
     note("no registry is reachable: building the image from this machine's Python")
+    prefix = machine_image.powershell_prefix() if powershell else None
+    if powershell and prefix is None:
+        note("the image has no PowerShell: run hvlab shell once on this machine to install it")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    machine_image.make(
-        IMAGE, resolve_dependencies(project["dependencies"]), {SOURCE_HASH_LABEL: source_hash()}
-    )
+    distributions = resolve_dependencies(project["dependencies"])
+    machine_image.make(IMAGE, distributions, {SOURCE_HASH_LABEL: source_hash()}, prefix)
+    return prefix is not None
 
 
 def _build_from_dockerfile(context: Path, arguments: list[str]) -> None:
-    build_args = [item for argument in arguments for item in ("--build-arg", argument)]
-    file, label = str(FOLDER / "Dockerfile"), f"{SOURCE_HASH_LABEL}={source_hash()}"
-    run_command(
-        [
-            "docker",
-            "build",
-            "--tag",
-            IMAGE,
-            "--file",
-            file,
-            "--label",
-            label,
-            *build_args,
-            str(context),
-        ]
-    )
+    options = ["--tag", IMAGE, "--file", str(FOLDER / "Dockerfile")]
+    options += ["--label", f"{SOURCE_HASH_LABEL}={source_hash()}"]
+    options += [item for argument in arguments for item in ("--build-arg", argument)]
+    run_command(["docker", "build", *options, str(context)])
 
 
 def _requirements(name: str) -> list[str] | None:

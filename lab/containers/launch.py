@@ -129,7 +129,7 @@ class ContainerLaunch:
 
 def project(record: LabRecord) -> str:
     """Return the lab's compose project name."""
-    return f"hvlab-{record.name}"
+    return f"hvlab-{record.name.lower()}"
 
 
 def owner_of(folder: Path) -> str:

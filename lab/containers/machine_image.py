@@ -25,11 +25,15 @@ HOME = Path("/opt/hvlab")
 """The same path as in the Dockerfile."""
 
 THIRD_PARTY_PROGRAMS = ("etcd", "prometheus")
-PROGRAMS = ("grep", "install", "openssl", *THIRD_PARTY_PROGRAMS)
+PROGRAMS = ("bash", "dirname", "grep", "install", "openssl", *THIRD_PARTY_PROGRAMS)
 """Programs that containers run besides Python; copied if installed."""
 
 BIN = Path("/usr/local/bin")
 """Where those programs go in the image."""
+
+POWERSHELL = Path("/opt/powershell")
+COMMAND = f"#!{HOME}/bin/python\nfrom hvlab._root import main\nmain()\n"
+"""The `hvlab` command."""
 
 SETTINGS = ("/etc/ld.so.cache", "/usr/lib/ssl/openssl.cnf", "/etc/ssl/openssl.cnf")
 EXCLUDED = re.compile("tests?|idlelib|tkinter|turtledemo|ensurepip|(site|dist)-packages|config-.*")
@@ -37,7 +41,7 @@ EXCLUDED = re.compile("tests?|idlelib|tkinter|turtledemo|ensurepip|(site|dist)-p
 
 USER_ID = 10001
 USERS = (
-    f"root:x:0:0::/root:/sbin/nologin\nhvlab:x:{USER_ID}:{USER_ID}::/nonexistent:/sbin/nologin\n"
+    f"root:x:0:0::/root:/sbin/nologin\nhvlab:x:{USER_ID}:{USER_ID}::/var/lib/hvlab:/sbin/nologin\n"
 )
 FOLDERS = {
     "tmp": (0o1777, 0),
@@ -48,20 +52,35 @@ FOLDERS = {
 """Mode and owner of each mount point; new volumes inherit them."""
 
 CHANGES = (
-    *("USER hvlab", "ENV PYTHONUNBUFFERED=1 PATH=/usr/local/bin"),
+    *("USER hvlab", f"ENV PYTHONUNBUFFERED=1 PATH={HOME}/bin:{BIN}:{POWERSHELL}/bin"),
     *('ENTRYPOINT ["/opt/hvlab/bin/python", "-m"]', 'CMD ["agent", "--help"]'),
 )
 
 
-def make(tag: str, distributions: Iterable[str], labels: Mapping[str, str]) -> None:
-    """Import an image `tag` that holds `distributions` and this checkout's packages."""
+def powershell_prefix() -> Path | None:
+    """Return the folder of this machine's PowerShell if it is conda-forge's, which can be moved."""
+    from cli.pwsh.io.install import find_pwsh
+
+    program = find_pwsh()
+    parents = program.resolve().parents[:2] if program else ()
+    return next((one for one in parents if (one / "powershell/pwsh").exists()), None)
+
+
+def make(
+    tag: str, distributions: Iterable[str], labels: Mapping[str, str], powershell: Path | None
+) -> None:
+    """Import an image `tag` that holds `distributions`, this checkout's packages and PowerShell."""
     python = Path(sys.executable).resolve()
     stdlib, site = Path(sysconfig.get_path("stdlib")), Path(sysconfig.get_path("purelib"))
     inside = HOME / "lib" / stdlib.name / "site-packages"
     files = {path: path for path in (python, *_walk_files(stdlib))}
     files |= {Path(at): BIN / name for name in PROGRAMS if (at := shutil.which(name))}
     files |= {path: inside / path.relative_to(site) for path in _installed(site, distributions)}
-    files |= {path: path for path in _libraries(files) if site not in path.resolve().parents}
+    if powershell is not None:
+        found = (path for path in _walk_files(powershell) if path.is_file())
+        files |= {path: POWERSHELL / path.relative_to(powershell) for path in found}
+    copied = {site, powershell}
+    files |= {path: path for path in _libraries(files) if copied.isdisjoint(path.resolve().parents)}
     files |= {path: path for path in map(Path, SETTINGS) if path.exists()}
     others = " ".join(name for name in THIRD_PARTY_PROGRAMS if shutil.which(name))
     label_changes = [
@@ -138,16 +157,19 @@ def _add_generated_files(tar: tarfile.TarFile, python: Path) -> None:
     """Add the virtual environment, the user database and the empty folders."""
     texts = {
         HOME / "pyvenv.cfg": f"home = {python.parent}\ninclude-system-site-packages = false\n",
+        HOME / "bin/hvlab": COMMAND,
         Path("/etc/passwd"): USERS,
         Path("/etc/group"): f"root:x:0:\nhvlab:x:{USER_ID}:\n",
     }
     for path, text in texts.items():
         info = tarfile.TarInfo(str(path))
-        info.size = len(text)
+        info.size, info.mode = len(text), 0o755 if text.startswith("#!") else 0o644
         tar.addfile(info, io.BytesIO(text.encode()))
-    link = tarfile.TarInfo(str(HOME / "bin/python"))
-    link.type, link.linkname = tarfile.SYMTYPE, str(python)
-    tar.addfile(link)
+    shell = BIN / "bash"
+    for at, target in ((HOME / "bin/python", python), ("/bin/bash", shell), ("/bin/sh", shell)):
+        link = tarfile.TarInfo(str(at))
+        link.type, link.linkname = tarfile.SYMTYPE, str(target)
+        tar.addfile(link)
     for name, (mode, owner) in FOLDERS.items():
         entry = tarfile.TarInfo(name)
         entry.type, entry.mode, entry.uid, entry.gid = tarfile.DIRTYPE, mode, owner, owner

@@ -1,0 +1,68 @@
+"""The `docker` commands that inject and heal a fault in a lab that `docker compose up` started.
+
+No container of such a lab can reach the engine, because that would give it control of the host. So
+the console and `hvlab fault` show these commands, for the user to type on the host.
+"""
+
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from cli.errors import CliError
+
+PROJECT_VARIABLE = "HVLAB_COMPOSE_PROJECT"
+"""Set in the containers that have the `hvlab` command."""
+
+PROCESS_COMMANDS = {
+    "kill": ("kill", "start"),
+    "pause": ("pause", "unpause"),
+    "restart": ("start", ""),
+    "unpause": ("unpause", ""),
+    "resume": ("unpause", ""),
+}
+"""For each action of `hvlab fault`, the Compose command and the one that undoes it."""
+
+
+class NeedsEngine(CliError):
+    """Only the host can do this. The message has the command to type there."""
+
+
+@dataclass(frozen=True, slots=True)
+class ManualFault:
+    """Command lines for a POSIX shell or PowerShell on the host."""
+
+    inject: tuple[str, ...]
+    heal: tuple[str, ...] = ()
+
+    def error(self) -> NeedsEngine:
+        undo = f" (undo with: {'; '.join(self.heal)})" if self.heal else ""
+        return NeedsEngine(
+            f"this lab runs in containers, so type this on the host: {'; '.join(self.inject)}{undo}"
+        )
+
+
+def compose_project(environ: Mapping[str, str]) -> str | None:
+    """Return the Compose project if this process runs in one of its containers."""
+    return environ.get(PROJECT_VARIABLE) or None
+
+
+def compose_command(project: str, *args: str) -> str:
+    """Return a command that works in any folder, whichever compose files the lab came from."""
+    return shlex.join(["docker", "compose", "-p", project, *args])
+
+
+def process_fault(project: str, action: str, service: str) -> ManualFault:
+    """Return the commands for one of PROCESS_COMMANDS on a node, a coordinator or the SAN."""
+    inject, heal = PROCESS_COMMANDS[action]
+    undo = (compose_command(project, heal, service),) if heal else ()
+    return ManualFault((compose_command(project, inject, service),), undo)
+
+
+def network_fault(project: str, node: str, addresses: Mapping[str, str]) -> ManualFault:
+    """Return the commands that unplug a node from networks, given its address on each."""
+    container = f"$({compose_command(project, 'ps', '-q', node)})"
+    plugs = [(shlex.quote(f"{project}_{name}"), shlex.quote(at)) for name, at in addresses.items()]
+    return ManualFault(
+        tuple(f"docker network disconnect {network} {container}" for network, _ in plugs),
+        tuple(f"docker network connect --ip {at} {network} {container}" for network, at in plugs),
+    )

@@ -1,0 +1,154 @@
+"""What `make compose-test` checks: the steps of compose/README.md, with Docker's own commands."""
+
+import http.cookiejar
+import json
+import os
+import re
+import subprocess
+import urllib.error
+import urllib.request
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Any
+
+from cli.io.client import Client
+from lab.containers.compose_file import CONSOLE
+from lab.containers.demo import run_demo
+from lab.containers.docker import (
+    compose_argv,
+    container,
+    image_overrides,
+    profile_files,
+    project_objects,
+    run_command,
+    topology_path,
+)
+from lab.errors import LabError
+from lab.fabric.layout import DEFAULT_PORTS
+from lab.polling import until
+from lab.topology.topology import load_topology
+from protocol.tokens import TOKEN_VARIABLE
+
+TIMEOUT_S = 180.0
+POLL_INTERVAL_S = 0.25
+LOGIN_URL = re.compile(r"^http://127\.0\.0\.1:\d+/\S*", re.MULTILINE)
+
+Note = Callable[[str], None]
+
+
+def api_urls() -> str:
+    """Return the comma-separated API URLs of the running lab's coordinators."""
+    ports = project_objects("container", form="{{.Ports}}")
+    found = re.findall(rf"(127\.0\.0\.1:\d+)->{DEFAULT_PORTS.api}/tcp", " ".join(ports))
+    if not found:
+        raise LabError("no coordinator container is running: see docker ps --all")
+    return ",".join(f"http://{at}" for at in sorted(found))
+
+
+async def console_url() -> str:
+    """Wait until the console's container has printed its address since it last started."""
+    found = container(CONSOLE)
+
+    async def printed() -> str | None:
+        template = "{{.State.Running}} {{.State.StartedAt}}"
+        is_running, since = run_command(["docker", "inspect", "--format", template, found]).split()
+        if is_running != "true":
+            raise LabError(f"the console's container exited: {_last_log_line(found)}")
+        url = LOGIN_URL.search(run_command(["docker", "logs", "--since", since, found]))
+        return url[0] if url else None
+
+    return await until("the console printed no address", printed, TIMEOUT_S, POLL_INTERVAL_S)
+
+
+def _last_log_line(found: str) -> str:
+    argv = ["docker", "logs", "--tail", "1", found]
+    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    return (done.stderr or done.stdout).strip()
+
+
+class Walkthrough:
+    """A user's session in the `compose` folder of a checkout."""
+
+    def __init__(self, folder: Path, profiles: Sequence[str], note: Note) -> None:
+        self._folder, self._note = folder, note
+        self._env = {**image_overrides(), **os.environ}
+        if profiles:
+            self._env["COMPOSE_FILE"] = ":".join(path.name for path in profile_files(profiles))
+        self._samples = list(load_topology(topology_path(*profiles)).vms)
+
+    async def run(self, *, build: bool, powershell: bool) -> None:
+        """Start the lab, use it, and restart it. Raises LabError at the first wrong result."""
+        url = await self._up(*(["--build"] if build else []))
+        await self._expect_vms(self._samples)
+        self._note(f"docker compose exec shows {' and '.join(self._samples)} running")
+        self._check_access(url)
+        if powershell:
+            self._check_powershell()
+        await run_demo(api_urls(), self._note)
+
+        before = self._hvlab("status")["cluster_id"]
+        deleted = self._samples[-1]
+        self._hvlab("vm", "stop", deleted)
+        self._hvlab("vm", "delete", deleted)
+        kept = [row["name"] for row in self._hvlab("vm", "list")]
+        self._compose("stop")
+        _expect("the console's address after a restart", await self._up(), url)
+        await self._expect_vms(kept)
+        _expect("the cluster's id after a restart", self._hvlab("status")["cluster_id"], before)
+        self._note(f"after stop and up, {' and '.join(kept)} run again and {deleted} stays deleted")
+
+    async def _up(self, *options: str) -> str:
+        self._note(" ".join(["docker compose up --detach", *options]))
+        self._compose("up", "--detach", *options)
+        return await console_url()
+
+    def _compose(self, *args: str) -> str:
+        return run_command([*compose_argv(), *args], env=self._env, cwd=self._folder)
+
+    def _hvlab(self, *args: str) -> Any:
+        return json.loads(self._compose("exec", "-T", CONSOLE, "hvlab", *args, "--json"))
+
+    async def _expect_vms(self, names: Sequence[str]) -> None:
+        api = Client(api_urls(), timeout_s=TIMEOUT_S)
+
+        async def are_online() -> bool | None:
+            return all(row["state"] == "Online" for row in await api.get("/vms")) or None
+
+        await until("the VMs did not start", are_online, TIMEOUT_S, POLL_INTERVAL_S)
+        found = [row["name"] for row in self._hvlab("vm", "list")]
+        _expect("the VMs", sorted(found), sorted(names))
+
+    def _check_access(self, url: str) -> None:
+        _expect("the console's answer", _http_status(url), 200)
+        _expect("the console's answer without a token", _http_status(url.partition("?")[0]), 401)
+        has_token = bool(os.environ.get(TOKEN_VARIABLE))
+        for api in api_urls().split(","):
+            status = _http_status(f"{api}/api/v1/status")
+            _expect("the API's answer without a token", status, 401 if has_token else 200)
+        ports = " ".join(project_objects("container", form="{{.Ports}}"))
+        _expect("the published addresses", set(re.findall(r"(\S+):\d+->", ports)), {"127.0.0.1"})
+        self._note(f"the console{' and the API need' if has_token else ' needs'} a token")
+
+    def _check_powershell(self) -> None:
+        answer = self._hvlab("shell", "-Command", "$PSVersionTable.PSEdition")
+        _expect("PowerShell's edition", answer["output"], ["Core"])
+        self._note("hvlab shell runs PowerShell")
+
+
+def _http_status(url: str) -> int:
+    """Open `url` as a browser would: with cookies, and without a proxy for loopback."""
+    cookies = urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
+    opener = urllib.request.build_opener(cookies, urllib.request.ProxyHandler({}))
+    try:
+        with opener.open(url, timeout=TIMEOUT_S) as response:
+            return int(response.status)
+    except urllib.error.HTTPError as refusal:
+        with refusal:
+            return refusal.code
+    except OSError as exc:
+        raise LabError(f"cannot open {url.partition('?')[0]}: {exc}") from exc
+
+
+def _expect(what: str, found: object, expected: object) -> None:
+    if found != expected:
+        raise LabError(f"{what}: expected {expected}, but found {found}")
