@@ -102,9 +102,7 @@ def down() -> None:
 def run_test(
     profiles: Profiles = None,
     as_shipped: AsShipped = False,
-    powershell: Annotated[
-        bool, typer.Option(help="Put PowerShell in the image and run it.")
-    ] = True,
+    powershell: Annotated[bool, typer.Option(help="Include PowerShell and run it.")] = True,
 ) -> None:
     """Start, use and restart the lab as a user does, and run two scenarios.
 

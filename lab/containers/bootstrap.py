@@ -34,12 +34,11 @@ async def form_at(url: str, topology: Topology, note: Note) -> bool:
 async def form_once(url: str, topology: Topology, note: Note, progress: Path) -> None:
     """Form the cluster on a lab's first start, and finish a start that was interrupted.
 
-    The folder `progress` gets a file for each step that is done. No step is repeated, so what the
+    The existing folder `progress` gets a file for each finished step. None is repeated, so what the
     user has since deleted, be it a VM or the cluster, stays deleted.
     """
     if (progress / FINISHED).exists():
         return
-    progress.mkdir(parents=True, exist_ok=True)
     api = Client(url, timeout_s=API_TIMEOUT_S)
     if await _has_cluster(api):
         is_ours = (progress / STARTED).exists()

@@ -17,11 +17,14 @@ from lab.containers.compose_file import CONSOLE, TOPOLOGY_VARIABLE
 from lab.errors import LabError
 from lab.topology.topology import parse_topology
 
+PROGRESS = STATE / "formed"
+
 
 def main(options: Sequence[str]) -> NoReturn:
+    PROGRESS.mkdir(exist_ok=True)
     try:
         topology = parse_topology(os.environ[TOPOLOGY_VARIABLE], TOPOLOGY_VARIABLE)
-        run(form_once(os.environ["HVLAB_API"], topology, print, STATE / "formed"))
+        run(form_once(os.environ["HVLAB_API"], topology, print, PROGRESS))
     except (CliError, LabError) as exc:
         sys.exit(f"hvlab: the lab was not set up: {exc}. docker compose up tries again.")
     print(f"The lab is up. For its command line: docker compose exec {CONSOLE} hvlab status")

@@ -1,9 +1,12 @@
 """hvlab shares a Python environment with a project that uses the same top-level package names.
 
-Each test installs hvlab offline into a new virtual environment. The environment borrows its
-third-party dependencies from the one that runs the tests.
+hvlab is installed offline into new virtual environments, which borrow their third-party
+dependencies from the one that runs the tests. Tests share an installation, so that Python compiles
+its modules once.
 """
 
+import contextlib
+import functools
 import json
 import os
 import shutil
@@ -96,13 +99,15 @@ def user_wheel(folder, kind):
 
 
 class Environment:
-    """A virtual environment with its own working directory and HVLAB_HOME."""
+    """A working directory and an HVLAB_HOME for the virtual environment `prefix`, or a new one."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, prefix=None):
         self.folder, self.cwd = folder, folder / "project"
         self.cwd.mkdir()
-        venv.create(folder / "venv", symlinks=True)
-        (self.site,) = folder.glob("venv/lib/*/site-packages")
+        self.prefix = prefix or folder / "venv"
+        if prefix is None:
+            venv.create(self.prefix, symlinks=True)
+        (self.site,) = self.prefix.glob("lib/*/site-packages")
         # Python does not read .pth files in a folder added this way, so our checkout stays hidden.
         (self.site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
         self.import_log = folder / "imports.log"
@@ -111,7 +116,7 @@ class Environment:
         self.env |= {"HVLAB_HOME": str(folder / "home"), "USER_IMPORT_LOG": str(self.import_log)}
 
     def run(self, program, *args):
-        return run(self.folder / "venv/bin" / program, *args, cwd=self.cwd, env=self.env)
+        return run(self.prefix / "bin" / program, *args, cwd=self.cwd, env=self.env)
 
     def install(self, wheel):
         options = ("--no-index", "--no-deps", "--no-compile", "--ignore-installed")
@@ -120,17 +125,24 @@ class Environment:
     def uninstall(self, name):
         self.run("python", "-m", "pip", "uninstall", "--yes", name)
 
-    def add_user_code(self, place, kind):
+    @contextlib.contextmanager
+    def user_code(self, place, kind):
+        """Add user code, and afterwards remove what would affect other tests."""
+        theirs, pth = self.folder / "theirs", self.site / "theirs.pth"
         if place == "site-packages":
-            self.install(user_wheel(self.folder / "theirs", kind))
-        elif place == "cwd":
-            write_user_code(self.cwd, kind)
+            self.install(user_wheel(theirs, kind))
         else:
-            write_user_code(self.folder / "theirs", kind)
-            if place == "PYTHONPATH":
-                self.env["PYTHONPATH"] = str(self.folder / "theirs")
-            else:
-                (self.site / "theirs.pth").write_text(str(self.folder / "theirs"))
+            write_user_code(self.cwd if place == "cwd" else theirs, kind)
+        if place == "PYTHONPATH":
+            self.env["PYTHONPATH"] = str(theirs)
+        elif place == "pth":
+            pth.write_text(str(theirs))
+        try:
+            yield
+        finally:
+            pth.unlink(missing_ok=True)
+            if place == "site-packages":
+                self.uninstall("theirs")
 
     def files(self):
         paths = (path for path in self.site.rglob("*") if "__pycache__" not in path.parts)
@@ -163,9 +175,22 @@ def editable(source):
     return build("editable", source)
 
 
+@pytest.fixture(scope="module")
+def installed(tmp_path_factory):
+    """Return a function that gives the virtual environment in which a wheel is installed."""
+
+    @functools.cache
+    def prefix(wheel):
+        environment = Environment(tmp_path_factory.mktemp("installed"))
+        environment.install(wheel)
+        return environment.prefix
+
+    return prefix
+
+
 @pytest.fixture
-def environment(tmp_path):
-    return Environment(tmp_path)
+def environment(installed, wheel, tmp_path):
+    return Environment(tmp_path, installed(wheel))
 
 
 def test_wheel_has_every_file_and_only_hvlab_at_the_top_level(wheel):
@@ -197,24 +222,22 @@ def test_mypy_finds_every_module():
     }
 
 
-def test_modules_run_and_import_without_user_packages(wheel, environment):
-    environment.install(wheel)
-
+def test_modules_run_and_import_without_user_packages(environment):
     for module in ("agent", "coordinator", "san", "cli", "lab", "lab.relay", "lab.containers"):
         assert "usage" in environment.run("python", "-m", module, "--help").lower()
     script = "from agent.policies import Policy; import agent; print(agent.__file__)"
     assert environment.run("python", "-c", script).startswith(str(environment.site / "hvlab"))
 
 
-def test_wheel_and_checkout_agree_on_the_container_image(wheel, environment):
-    environment.install(wheel)
+def test_wheel_and_checkout_agree_on_the_container_image(environment):
     script = "from lab.containers import image; print(image.source_hash())"
 
     assert environment.run("python", "-c", script) == run(sys.executable, "-c", script, cwd=ROOT)
 
 
 @pytest.mark.parametrize("first", ["hvlab", "theirs"])
-def test_install_and_uninstall_leave_the_other_project_intact(first, wheel, environment, tmp_path):
+def test_install_and_uninstall_leave_the_other_project_intact(first, wheel, tmp_path):
+    environment = Environment(tmp_path)
     wheels = {"hvlab": wheel, "theirs": user_wheel(tmp_path / "theirs", "package")}
     environment.install(wheels.pop(first))
     before = environment.files()
@@ -238,13 +261,20 @@ CLASHES = [
 ]
 
 
-@pytest.fixture(params=CLASHES, ids="-".join)
-def clashing(request, environment):
+@pytest.fixture(scope="module", params=CLASHES, ids="-".join)
+def clash(request, installed, wheel, editable, tmp_path_factory):
     """An environment with hvlab and with user code under all of our generic names."""
     install, place, kind = request.param
-    environment.install(request.getfixturevalue(install))
-    environment.add_user_code(place, kind)
-    return environment
+    prefix = installed(wheel if install == "wheel" else editable)
+    environment = Environment(tmp_path_factory.mktemp("clash"), prefix)
+    with environment.user_code(place, kind):
+        yield environment
+
+
+@pytest.fixture
+def clashing(clash):
+    clash.import_log.write_text("")
+    return clash
 
 
 def test_command_and_its_children_ignore_user_packages(clashing):
@@ -288,12 +318,10 @@ with guarded(Home(Path("home"))), initiators.run_san(Path()) as place:
 """
 
 
-def test_helper_processes_ignore_user_packages(wheel, environment):
+def test_helper_processes_ignore_user_packages(environment):
     """The reaper of `hvlab chaos`, the SAN of `hvlab bench` and the process pool of `hvlab sim`."""
-    environment.install(wheel)
-    environment.add_user_code("PYTHONPATH", "package")
-    environment.add_user_code("cwd", "module")
+    with environment.user_code("PYTHONPATH", "package"), environment.user_code("cwd", "module"):
+        assert int(environment.run("python", "-c", HELPERS)) > 0
+        environment.run("hvlab", "sim", "--seeds", "4")
 
-    assert int(environment.run("python", "-c", HELPERS)) > 0
-    environment.run("hvlab", "sim", "--seeds", "4")
     assert environment.import_log.read_text() == ""
