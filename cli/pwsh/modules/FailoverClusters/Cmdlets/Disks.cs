@@ -1,0 +1,113 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+[Cmdlet("Get", "ClusterAvailableDisk"), OutputType(typeof(ClusterDiskInfo))]
+[Help(
+    "Gets the disks that all nodes see and that are not in the cluster.",
+    Examples = ["Get-ClusterAvailableDisk | Add-ClusterDisk"])]
+public sealed class GetClusterAvailableDiskCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = ClusterHelp), ValidateNotNullOrEmpty]
+    public override string Cluster { get; set; }
+
+    [Parameter(HelpMessage = "Has no effect.")]
+    public SwitchParameter All { get; set; }
+
+    private protected override void Run()
+    {
+        RequireClusterInput();
+        Unmodelled.Parameters(this, nameof(All));
+        foreach (var row in Connection.Quorate.List($"/disks").Where(row => !row.Bool("clustered")))
+            WriteObject(new ClusterDiskInfo(Connection, row));
+    }
+}
+
+/// <summary>A cmdlet that takes disks as names, resources, shared volumes or available disks.</summary>
+public abstract class DiskCmdlet : WaitingCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The disks."), ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    /// <summary>Runs an action for the row of each disk.</summary>
+    private protected void EachDisk(Action<JsonNode> action, string[] fallback = null) => Each(
+        Input is ClusterResource or ClusterSharedVolume
+            ? [((ClusterObject)Input).Key]
+            : Targets<ClusterDiskInfo>(Name ?? fallback, "disk"),
+        name => action(Connection.Quorate.Get($"/disks/{name}")));
+
+    private protected static string NameOf(JsonNode disk) =>
+        disk.Str("name") is { Length: > 0 } name ? name : disk.Str("id");
+
+    private protected static bool IsVolume(JsonNode disk) => !string.IsNullOrEmpty(disk.Str("volume"));
+}
+
+[Cmdlet("Add", "ClusterDisk", SupportsShouldProcess = true), OutputType(typeof(ClusterResource))]
+[Help("Adds disks to Available Storage.", Examples = ["Get-ClusterAvailableDisk | Add-ClusterDisk"])]
+public sealed class AddClusterDiskCommand : DiskCmdlet
+{
+    private protected override void Run() => EachDisk(disk =>
+    {
+        if (!ShouldProcess(NameOf(disk), "Add the disk to the cluster"))
+            return;
+        var id = disk.Str("id");
+        Api.Post($"/disks", new { disk = id });
+        var name = Api.Get($"/disks/{id}").Str("name");
+        Await(Connection.Resources, name, $"Adding {name}", row => row.Str("state") == "Online");
+        WriteObject(new ClusterResource(Connection, name));
+    });
+}
+
+[Cmdlet("Remove", "ClusterResource", SupportsShouldProcess = true)]
+[Help(
+    "Removes disks of Available Storage from the cluster. Other resources cannot be removed.",
+    Examples = ["Remove-ClusterResource 'Cluster Disk 3' -Force"])]
+public sealed class RemoveClusterResourceCommand : ScopedCmdlet
+{
+    const double ReleaseTimeoutS = 60;
+
+    [Parameter(Position = 0, HelpMessage = "The disk resources."), ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    [Parameter(HelpMessage = "Does not ask for confirmation.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void Run() => Each(Targets<ClusterResource>(Name, "resource"), given =>
+    {
+        var row = Connection.Resources.Fetch(given);
+        var (name, id) = (row.Str("name"), row.Str("disk_id"));
+        if (row.Str("type") != ClusterResourceType.PhysicalDisk)
+        {
+            throw ClusterCmdletException.NotSupported(
+                $"{name} is not a disk and cannot be removed. Remove-ClusterGroup removes a VM's resources.");
+        }
+        if (!Confirm(name, "Remove the disk from the cluster", Force))
+            return;
+        Api.Delete($"/disks/{id}");
+        bool IsReleased() => !Api.List($"/disks").Any(disk => disk.Str("id") == id && disk.Bool("clustered"));
+        if (!WaitUntil(IsReleased, ReleaseTimeoutS))
+            WriteWarning($"{name} is still being released by its owner.");
+    });
+}
+
+[Cmdlet("Clear", "ClusterDiskReservation", SupportsShouldProcess = true)]
+[Help(
+    "Clears the persistent reservation of disks that no cluster uses.",
+    Examples = ["Clear-ClusterDiskReservation -Node node1 -Disk 3 -Force"])]
+public sealed class ClearClusterDiskReservationCommand : ClusterCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The nodes that do it. Default: the session's node.")]
+    [ValidateNotNullOrEmpty]
+    public string[] Node { get; set; }
+
+    [Parameter(Mandatory = true, HelpMessage = "The disk numbers, as in Get-ClusterAvailableDisk.")]
+    public uint[] Disk { get; set; }
+
+    [Parameter(HelpMessage = "Does not ask for confirmation.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void ProcessInput() =>
+        Each(ClusterNode.PlainNames(Node ?? ["."]), node => Each(Disk, disk =>
+        {
+            if (Confirm($"disk {disk} on {node}", "Clear the persistent reservation", Force))
+                Api.For(node).Post($"/disks/{disk}/clear-reservation", new { node });
+        }));
+}

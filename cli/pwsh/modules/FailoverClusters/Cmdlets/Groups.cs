@@ -1,0 +1,81 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+[Cmdlet("Get", "ClusterGroup"), OutputType(typeof(ClusterGroup))]
+[Help(
+    "Gets the groups of a cluster or of a node: the VMs and the two core groups.",
+    Examples = ["Get-ClusterNode node1 | Get-ClusterGroup | Where-Object GroupType -eq VirtualMachine"])]
+public sealed class GetClusterGroupCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The groups. Default: all.")]
+    [SupportsWildcards, ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    [Parameter(ValueFromPipelineByPropertyName = true, HelpMessage = VMIdHelp)]
+    public Guid VMId { get; set; }
+
+    private protected override void Run()
+    {
+        var groups = Connection.Groups;
+        if (GroupOfVm(VMId) is { } row)
+            WriteObject(Create(Connection, row.Str("name")));
+        else if (Input is ClusterResource { OwnerGroup: { } owner })
+            WriteObject(owner);
+        else if (Input is ClusterNode node)
+            WriteContained(groups, groups.FetchAll().FindAll(node.Owns), Name, Create);
+        else
+            WriteMatching(groups, Targets<ClusterGroup>(Name ?? ["*"], "group"), Create);
+    }
+
+    static ClusterGroup Create(Connection connection, string name) => new(connection, name);
+}
+
+/// <summary>A cmdlet that changes the state or the owner of groups.</summary>
+public abstract class GroupCmdlet : WaitingCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The groups."), ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    [Parameter(HelpMessage = NoLocksHelp)]
+    public SwitchParameter IgnoreLocked { get; set; }
+
+    /// <summary>Runs an action for the row of each group that -WhatIf and -Confirm let through.</summary>
+    private protected void EachGroup(string what, Action<string, JsonNode> action, Guid vmId = default) =>
+        Each(TargetGroups(Name, vmId), name =>
+        {
+            var row = Connection.Groups.Fetch(name);
+            if (ShouldProcess(row.Str("name"), what))
+                action(row.Str("name"), row);
+        });
+}
+
+[Cmdlet("Start", "ClusterGroup", SupportsShouldProcess = true), OutputType(typeof(ClusterGroup))]
+[Help("Brings groups online.", Examples = ["Start-ClusterGroup sql01"])]
+public sealed class StartClusterGroupCommand : GroupCmdlet
+{
+    [Parameter(HelpMessage = "Has no effect.")]
+    public SwitchParameter ChooseBestNode { get; set; }
+
+    private protected override void Run() => EachGroup("Bring the group online", (name, _) =>
+    {
+        Unmodelled.Parameters(this, nameof(ChooseBestNode));
+        PostUnless("vm-on", Api, $"/groups/{name}/start");
+        // An empty group, as Available Storage often is, stays Offline.
+        Await(Connection.Groups, name, $"Starting {name}",
+            row => row.Str("state") == "Online" || !row.Rows("resources").Any());
+        WriteObject(new ClusterGroup(Connection, name));
+    });
+}
+
+[Cmdlet("Stop", "ClusterGroup", SupportsShouldProcess = true), OutputType(typeof(ClusterGroup))]
+[Help(
+    "Takes groups offline. A VM is saved or turned off, as its OfflineAction says.",
+    Examples = ["Stop-ClusterGroup sql01 -Wait 0"])]
+public sealed class StopClusterGroupCommand : GroupCmdlet
+{
+    private protected override void Run() => EachGroup("Take the group offline", (name, _) =>
+    {
+        PostUnless("vm-off", Api, $"/groups/{name}/stop");
+        Await(Connection.Groups, name, $"Stopping {name}", row => row.Str("state") == "Offline");
+        WriteObject(new ClusterGroup(Connection, name));
+    });
+}

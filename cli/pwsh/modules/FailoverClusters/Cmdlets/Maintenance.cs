@@ -1,0 +1,99 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A cmdlet that turns maintenance mode or redirected access on or off.</summary>
+public abstract class MaintenanceCmdlet : DiskCmdlet
+{
+    [Parameter(HelpMessage = "The shared volume, by its path, instead of the disk's name.")]
+    [ValidateNotNullOrEmpty]
+    public string VolumeName { get; set; }
+
+    private protected string[] DiskOfVolume =>
+        VolumeName is null || Name is not null ? null : [Connection.Volumes.Fetch(VolumeName).Str("disk")];
+
+    /// <summary>Turns "maintenance" or "redirect" on or off, and outputs the disk.</summary>
+    private protected void Turn(JsonNode disk, string mode, bool on)
+    {
+        if (IsVolume(disk))
+        {
+            Api.Post($"/volumes/{disk.Str("volume")}/{mode}", new { on });
+            WriteObject(new ClusterSharedVolume(Connection, NameOf(disk)));
+            return;
+        }
+        if (mode == "redirect")
+            throw ClusterCmdletException.Usage($"{NameOf(disk)} is not a shared volume: it has no redirected access.");
+        Api.Post($"/disks/{disk.Str("id")}/maintenance", new { on });
+        WriteObject(new ClusterResource(Connection, NameOf(disk)));
+    }
+}
+
+[Cmdlet("Suspend", "ClusterResource", SupportsShouldProcess = true)]
+[OutputType(typeof(ClusterResource), typeof(ClusterSharedVolume))]
+[Help(
+    "Turns on maintenance mode for disks, or redirected access for shared volumes.",
+    Examples = ["Suspend-ClusterResource 'Cluster Disk 1' -RedirectedAccess"])]
+public sealed class SuspendClusterResourceCommand : MaintenanceCmdlet
+{
+    [Parameter(HelpMessage = "Sends all I/O through the volume's owner, instead of maintenance mode.")]
+    public SwitchParameter RedirectedAccess { get; set; }
+
+    [Parameter(HelpMessage = "Does not ask before the VMs on a shared volume are taken offline.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void Run() => EachDisk(
+        disk =>
+        {
+            var name = NameOf(disk);
+            var agreed = RedirectedAccess ? ShouldProcess(name, "Turn on redirected access")
+                : IsVolume(disk) ? Confirm(name, "Turn on maintenance mode and take its VMs offline", Force)
+                : ShouldProcess(name, "Turn on maintenance mode");
+            if (agreed)
+                Turn(disk, RedirectedAccess ? "redirect" : "maintenance", true);
+        },
+        DiskOfVolume);
+}
+
+[Cmdlet("Resume", "ClusterResource", SupportsShouldProcess = true)]
+[OutputType(typeof(ClusterResource), typeof(ClusterSharedVolume))]
+[Help("Turns off maintenance mode or redirected access.", Examples = ["Resume-ClusterResource 'Cluster Disk 1'"])]
+public sealed class ResumeClusterResourceCommand : MaintenanceCmdlet
+{
+    private protected override void Run() => EachDisk(
+        disk =>
+        {
+            var redirected = IsVolume(disk) && !disk.Bool("maintenance");
+            if (ShouldProcess(NameOf(disk), $"Turn off {(redirected ? "redirected access" : "maintenance mode")}"))
+                Turn(disk, redirected ? "redirect" : "maintenance", false);
+        },
+        DiskOfVolume);
+}
+
+[Cmdlet("Repair", "ClusterSharedVolume"), OutputType(typeof(ClusterSharedVolumeCheck))]
+[Help(
+    "Checks a shared volume for errors. It changes nothing.",
+    Examples = [@"Repair-ClusterSharedVolume C:\ClusterStorage\Volume1 -ChkDsk"])]
+public sealed class RepairClusterSharedVolumeCommand : ClusterCmdlet
+{
+    [Parameter(Position = 0, Mandatory = true, HelpMessage = "The volume's path, folder name or disk.")]
+    public string VolumeName { get; set; }
+
+    [Parameter(HelpMessage = "Checks the volume. This is the default.")]
+    public SwitchParameter ChkDsk { get; set; }
+
+    [Parameter(HelpMessage = "Not supported.")]
+    public SwitchParameter Defrag { get; set; }
+
+    [Parameter(HelpMessage = "Not supported.")]
+    public string Parameters { get; set; }
+
+    private protected override void ProcessInput()
+    {
+        if (Defrag)
+            throw ClusterCmdletException.NotSupported("hvlab cannot defragment a volume: -ChkDsk checks it.");
+        if (!string.IsNullOrEmpty(Parameters))
+            throw ClusterCmdletException.NotSupported("The check takes no -Parameters: it only reads the volume.");
+        var connection = Connection.To(null);
+        var volume = connection.Volumes.Fetch(VolumeName);
+        var result = connection.Api.Post($"/volumes/{volume.Str("name")}/check");
+        WriteObject(new ClusterSharedVolumeCheck(volume.Str("disk"), result.Bool("sound"), result.Strings("findings")));
+    }
+}

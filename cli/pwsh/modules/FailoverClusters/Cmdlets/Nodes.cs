@@ -1,0 +1,191 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+[Cmdlet("Get", "ClusterNode"), OutputType(typeof(ClusterNode))]
+[Help("Gets the nodes of a cluster.", Examples = ["Get-ClusterNode | Where-Object State -ne Up"])]
+public sealed class GetClusterNodeCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The nodes. Default: all.")]
+    [SupportsWildcards, ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    private protected override void Run() => WriteMatching(
+        Connection.Nodes,
+        ClusterNode.PlainNames(Targets<ClusterNode>(Name ?? ["*"], "node")),
+        ClusterNode.Named);
+}
+
+/// <summary>A cmdlet that acts on the given nodes, or else on the session's node.</summary>
+public abstract class NodeCmdlet : WaitingCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The nodes. Default: the session's node.")]
+    [ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    private protected string[] Nodes => ClusterNode.PlainNames(Targets<ClusterNode>(Name ?? ["."], "node"));
+
+    /// <summary>Waits for a node, with or without quorum, and outputs it.</summary>
+    private protected void WriteNodeWhen(string name, Func<JsonNode, bool> done)
+    {
+        var row = Connection.Nodes.Store(Poll(() => Api.Get($"/nodes/{name}"), done, Wait));
+        WriteObject(new ClusterNode(Connection, row.Str("name")));
+    }
+}
+
+[Cmdlet("Add", "ClusterNode", SupportsShouldProcess = true), OutputType(typeof(ClusterNode))]
+[Help("Adds nodes to a cluster.", Examples = ["Add-ClusterNode node5"])]
+public sealed class AddClusterNodeCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The nodes. Default: the session's node.")]
+    [ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    [Parameter(HelpMessage = "Accepted: adding a node never adds disks.")]
+    public SwitchParameter NoStorage { get; set; }
+
+    [Parameter(HelpMessage = "Accepts nodes whose last validation failed.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void Run() =>
+        Each(ClusterNode.PlainNames(Targets<ClusterNode>(Name ?? ["."], "node")), node =>
+        {
+            var joined = ShouldProcess(node, "Add the node to the cluster") && Admission.Request(
+                force => Api.Post($"/nodes", new { node, force }),
+                Force,
+                refusal => Confirm(node, refusal, false));
+            if (!joined)
+                return;
+            Admission.WarnIfNotValidated(this, Connection, [node]);
+            WriteObject(new ClusterNode(Connection, Connection.Nodes.Fetch(node).Str("name")));
+        });
+}
+
+[Cmdlet("Remove", "ClusterNode", SupportsShouldProcess = true)]
+[Help("Evicts nodes from a cluster.", Examples = ["Remove-ClusterNode node5 -Force"])]
+public sealed class RemoveClusterNodeCommand : NodeCmdlet
+{
+    [Parameter(HelpMessage = "Does not ask for confirmation.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void Run() => Each(Nodes, name =>
+    {
+        if (Confirm(Connection.Nodes.Fetch(name).Str("name"), "Evict the node from the cluster", Force))
+            Api.Delete($"/nodes/{name}");
+    });
+}
+
+[Cmdlet("Clear", "ClusterNode", SupportsShouldProcess = true)]
+[Help(
+    "Clears the cluster configuration from nodes that were evicted.",
+    Examples = ["Clear-ClusterNode node5 -Force"])]
+public sealed class ClearClusterNodeCommand : NodeCmdlet
+{
+    [Parameter(HelpMessage = "Does not ask for confirmation.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void Run() => Each(Nodes, name =>
+    {
+        if (!Confirm(name, "Clear the node's cluster configuration", Force))
+            return;
+        if (!Api.Post($"/nodes/{name}/clear").Bool("cleared"))
+            WriteVerbose($"{name} had no cluster configuration.");
+    });
+}
+
+[Cmdlet("Start", "ClusterNode", SupportsShouldProcess = true), OutputType(typeof(ClusterNode))]
+[Help(
+    "Starts the cluster service on nodes.",
+    Examples = ["Start-ClusterNode node1", "Start-ClusterNode node1 -ForceQuorum -Force"])]
+public sealed class StartClusterNodeCommand : NodeCmdlet
+{
+    [Parameter(HelpMessage = "Runs these nodes even without quorum."), Alias("fq", "FixQuorum")]
+    public SwitchParameter ForceQuorum { get; set; }
+
+    [Parameter(HelpMessage = "Does not bring groups online if this starts the cluster."), Alias("ips")]
+    public SwitchParameter IgnorePersistentState { get; set; }
+
+    [Parameter(HelpMessage = "Has no effect."), Alias("pq")]
+    public SwitchParameter PreventQuorum { get; set; }
+
+    [Parameter(HelpMessage = "Accepted: nodes are never quarantined."), Alias("cq")]
+    public SwitchParameter ClearQuarantine { get; set; }
+
+    [Parameter(HelpMessage = "With -ForceQuorum: confirms that no other node of the cluster runs.")]
+    public SwitchParameter Force { get; set; }
+
+    private protected override void Run()
+    {
+        Unmodelled.Parameters(this, nameof(PreventQuorum));
+        if (ForceQuorum && !Api.Get($"/quorum").Bool("has_quorum"))
+            StartWithoutQuorum(Nodes);
+        else
+            Start(Nodes);
+    }
+
+    void Start(string[] nodes)
+    {
+        // All are started before any is awaited, because together they may make the quorum.
+        var started = new List<string>();
+        Each(nodes.Where(name => ShouldProcess(name, "Start the cluster service")), name =>
+        {
+            var body = new { ignore_persistent_state = IgnorePersistentState.IsPresent };
+            Array.ForEach(Api.Post($"/nodes/{name}/start", body).Strings("warnings"), WriteWarning);
+            started.Add(name);
+        });
+        Each(started, name => WriteNodeWhen(name, row => row.Str("state") switch
+        {
+            "Up" or "Paused" => true,
+            "Joining" => !IsQuorumInReach(),
+            _ => row.Bool("connected") ? false : KeepWaitingFor(name),
+        }));
+    }
+
+    /// <summary>A node that restarts its service is disconnected only briefly.</summary>
+    bool KeepWaitingFor(string name)
+    {
+        const double timeoutS = 30;
+        if (Wait is null && !WaitUntil(() => Api.Get($"/nodes/{name}").Bool("connected"), timeoutS))
+        {
+            throw new HvlabException(
+                "node-unreachable", $"{name} does not answer: it joins once it is running.", target: name);
+        }
+        return false;
+    }
+
+    bool IsQuorumInReach()
+    {
+        var quorum = Api.Get($"/quorum");
+        var votes = quorum.Rows("nodes").Where(row => row.Str("state") != "Down").Sum(row => row.Long("votes"));
+        return quorum.Bool("has_quorum") || votes >= quorum.Long("needed");
+    }
+
+    void StartWithoutQuorum(string[] nodes)
+    {
+        const string action =
+            "Force quorum: any other node of the cluster that still runs would run VMs a second time";
+        if (!Confirm(string.Join(", ", nodes), action, Force))
+            return;
+        Api.Post(
+            $"/quorum/force",
+            new { nodes, oath = true, ignore_persistent_state = IgnorePersistentState.IsPresent });
+        Each(nodes, name => WriteNodeWhen(name, row => row.Str("state") is "Up" or "Paused"));
+    }
+}
+
+[Cmdlet("Stop", "ClusterNode", SupportsShouldProcess = true), OutputType(typeof(ClusterNode))]
+[Help(
+    "Moves the groups off nodes and stops their cluster service.",
+    Examples = ["Stop-ClusterNode node1"])]
+public sealed class StopClusterNodeCommand : NodeCmdlet
+{
+    [Parameter(HelpMessage = "Accepted: groups always move as their OfflineAction says, not live.")]
+    public SwitchParameter NoDrain { get; set; }
+
+    private protected override void Run() => Each(Nodes, name =>
+    {
+        if (!ShouldProcess(name, "Stop the cluster service"))
+            return;
+        Api.Post($"/nodes/{name}/stop");
+        Progress($"Stopping {name}", "Moving its groups");
+        WriteNodeWhen(name, row => row.Str("state") == "Down");
+    });
+}

@@ -1,0 +1,74 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+[Cmdlet("Get", "ClusterQuorum"), OutputType(typeof(ClusterQuorumSettings))]
+[Help("Gets the quorum mode and the witness.", Examples = ["(Get-ClusterQuorum).QuorumResource.State"])]
+public sealed class GetClusterQuorumCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = ClusterHelp), ValidateNotNullOrEmpty]
+    public override string Cluster { get; set; }
+
+    private protected override void Run()
+    {
+        RequireClusterInput();
+        WriteObject(new ClusterQuorumSettings(Connection, Connection.Quorum.Fetch("")));
+    }
+}
+
+[Cmdlet("Set", "ClusterQuorum", SupportsShouldProcess = true), OutputType(typeof(ClusterQuorumSettings))]
+[Help("Sets the quorum mode and the witness.", Examples = ["Set-ClusterQuorum -DiskWitness 'Cluster Disk 2'"])]
+public sealed class SetClusterQuorumCommand : ScopedCmdlet
+{
+    [Parameter(HelpMessage = "Only nodes vote."), Alias("NodeMajority")]
+    public SwitchParameter NoWitness { get; set; }
+
+    [Parameter(HelpMessage = "The nodes and this disk vote."), Alias("NodeAndDiskMajority")]
+    [ValidateNotNullOrEmpty]
+    public string DiskWitness { get; set; }
+
+    [Parameter(HelpMessage = "The nodes and this folder vote."), Alias("NodeAndFileShareMajority")]
+    [ValidateNotNullOrEmpty]
+    public string FileShareWitness { get; set; }
+
+    [Parameter(HelpMessage = "Only this disk votes."), ValidateNotNullOrEmpty]
+    public string DiskOnly { get; set; }
+
+    [Parameter(HelpMessage = "Has no effect: the witness folder needs no account.")]
+    public PSCredential Credential { get; set; }
+
+    [Parameter(HelpMessage = "Not supported.")]
+    public SwitchParameter CloudWitness { get; set; }
+
+    [Parameter(HelpMessage = "Not supported.")]
+    public string AccountName { get; set; }
+
+    [Parameter(HelpMessage = "Not supported.")]
+    public string AccessKey { get; set; }
+
+    [Parameter(HelpMessage = "Not supported.")]
+    public string Endpoint { get; set; }
+
+    private protected override void Run()
+    {
+        RequireClusterInput();
+        if (CloudWitness)
+            throw ClusterCmdletException.NotSupported("hvlab has no cloud witness: use -FileShareWitness FOLDER.");
+        (bool Given, string Mode, string Kind, string Path)[] modes =
+        [
+            (NoWitness, "NodeMajority", null, null),
+            (DiskWitness is not null, "NodeAndDiskMajority", "Disk", DiskWitness),
+            (FileShareWitness is not null, "NodeAndFileShareMajority", "FileShare", FileShareWitness),
+            (DiskOnly is not null, "DiskOnly", "Disk", DiskOnly),
+        ];
+        if (Array.FindAll(modes, choice => choice.Given) is not [var (_, mode, kind, path)])
+        {
+            throw ClusterCmdletException.Usage(
+                "Specify exactly one of -NoWitness, -DiskWitness, -FileShareWitness and -DiskOnly.");
+        }
+        if (!ShouldProcess(Connection.Identity.Str("name"), $"Set the quorum mode to {mode}"))
+            return;
+        Unmodelled.Parameters(this, nameof(Credential), nameof(AccountName), nameof(AccessKey), nameof(Endpoint));
+        Api.Put($"/quorum", new { mode, witness = kind is null ? null : new { kind, path } });
+        var quorum = Poll(() => Connection.Quorum.Fetch(""), row => !row.Bool("pending"), null);
+        WriteObject(new ClusterQuorumSettings(Connection, quorum));
+    }
+}

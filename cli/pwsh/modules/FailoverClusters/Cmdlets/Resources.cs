@@ -1,0 +1,121 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+[Cmdlet("Get", "ClusterResource"), OutputType(typeof(ClusterResource))]
+[Help(
+    "Gets the resources of a cluster, a node or a group. Shared volumes are not listed.",
+    Examples = ["Get-ClusterGroup sql01 | Get-ClusterResource"])]
+public sealed class GetClusterResourceCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The resources. Default: all.")]
+    [SupportsWildcards, ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    [Parameter(ValueFromPipelineByPropertyName = true, HelpMessage = VMIdHelp)]
+    public Guid VMId { get; set; }
+
+    private protected override void Run()
+    {
+        var resources = Connection.Resources;
+        var contained = GroupOfVm(VMId) is { } vm
+            ? vm.Rows("resources").Where(row => row.Str("type") == ClusterResourceType.VirtualMachine)
+            : Input switch
+            {
+                ClusterGroup group => group.CurrentRow.Rows("resources"),
+                ClusterNode node => resources.FetchAll().Where(node.Owns),
+                ClusterResourceType type => resources.FetchAll().Where(row => row.Str("type") == type.Key),
+                _ => null,
+            };
+        if (contained is null)
+            WriteMatching(resources, Targets<ClusterResource>(Name ?? ["*"], "resource"), Create);
+        else
+            WriteContained(resources, [.. contained.Select(resources.Store)], Name, Create);
+    }
+
+    static ClusterResource Create(Connection connection, string name) => new(connection, name);
+}
+
+[Cmdlet("Get", "ClusterResourceType"), OutputType(typeof(ClusterResourceType))]
+[Help("Gets the resource types.", Examples = ["Get-ClusterResourceType 'Virtual Machine'"])]
+public sealed class GetClusterResourceTypeCommand : ScopedCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The types. Default: all.")]
+    [SupportsWildcards, ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    private protected override void Run()
+    {
+        Connection.Identity = Connection.Quorate.Get($"/cluster");
+        Each(Targets<ClusterResourceType>(Name ?? ["*"], "resource type"), pattern =>
+        {
+            var names = HasWildcard(pattern) ? Like([.. ClusterResourceType.All], name => name, pattern) : [pattern];
+            names.ForEach(name => WriteObject(ClusterResourceType.Find(Connection, name)));
+        });
+    }
+}
+
+/// <summary>A cmdlet that changes the state of resources, or of the disks of shared volumes.</summary>
+public abstract class ResourceCmdlet : WaitingCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The resources or shared volumes."), ValidateNotNullOrEmpty]
+    public string[] Name { get; set; }
+
+    /// <summary>Posts a verb for each resource, waits for a state if one is given, and outputs it.</summary>
+    private protected void Change(string what, string verb, string state) => Each(
+        Input is ClusterSharedVolume volume ? [volume.Key] : Targets<ClusterResource>(Name, "resource"),
+        given =>
+        {
+            var before = Connection.Resources.Fetch(given);
+            var name = before.Str("name");
+            if (!ShouldProcess(name, what))
+                return;
+            Api.Post($"/resources/{name}/{verb}");
+            if (state is not null)
+                Await(Connection.Resources, name, $"{what}: {name}", row => row.Str("state") == state);
+            WriteObject(string.IsNullOrEmpty(before.Str("group"))
+                ? new ClusterSharedVolume(Connection, name)
+                : new ClusterResource(Connection, name));
+        });
+}
+
+[Cmdlet("Start", "ClusterResource", SupportsShouldProcess = true)]
+[OutputType(typeof(ClusterResource), typeof(ClusterSharedVolume))]
+[Help(
+    "Brings resources online, after those that they depend on.",
+    Examples = ["Start-ClusterResource 'Virtual Machine sql01'"])]
+public sealed class StartClusterResourceCommand : ResourceCmdlet
+{
+    [Parameter(HelpMessage = NoLocksHelp)]
+    public SwitchParameter IgnoreLocked { get; set; }
+
+    [Parameter(HelpMessage = "Has no effect.")]
+    public SwitchParameter ChooseBestNode { get; set; }
+
+    private protected override void Run()
+    {
+        Unmodelled.Parameters(this, nameof(ChooseBestNode));
+        Change("Bring the resource online", "start", "Online");
+    }
+}
+
+[Cmdlet("Stop", "ClusterResource", SupportsShouldProcess = true)]
+[OutputType(typeof(ClusterResource), typeof(ClusterSharedVolume))]
+[Help(
+    "Takes resources offline, after those that depend on them.",
+    Examples = ["Stop-ClusterResource 'Virtual Machine sql01'"])]
+public sealed class StopClusterResourceCommand : ResourceCmdlet
+{
+    [Parameter(HelpMessage = NoLocksHelp)]
+    public SwitchParameter IgnoreLocked { get; set; }
+
+    private protected override void Run() => Change("Take the resource offline", "stop", "Offline");
+}
+
+[Cmdlet("Test", "ClusterResourceFailure", SupportsShouldProcess = true)]
+[OutputType(typeof(ClusterResource))]
+[Help(
+    "Simulates one failure of resources. Their restart and failover rules apply.",
+    Examples = ["Test-ClusterResourceFailure 'Virtual Machine sql01'"])]
+public sealed class TestClusterResourceFailureCommand : ResourceCmdlet
+{
+    private protected override void Run() => Change("Simulate a failure", "fail", null);
+}

@@ -1,0 +1,103 @@
+using System.Diagnostics;
+using System.IO;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>The base of the module's cmdlets: error records, waiting, and report files.</summary>
+public abstract class ClusterCmdlet : HvlabCmdlet
+{
+    private protected const string WaitHelp =
+        "Seconds to wait at most; 0 returns at once. Default: wait until it is done.";
+
+    /// <summary>How long a wait outlasts a change of leader or a loss of quorum.</summary>
+    static readonly TimeSpan OutageTimeout = TimeSpan.FromSeconds(60);
+
+    protected override void BeginProcessing()
+    {
+        try
+        {
+            Hvlab.Node.RequireClusteringFeature();
+        }
+        catch (HvlabException error)
+        {
+            ThrowTerminatingError(new ClusterCmdletException(error).ToErrorRecord());
+        }
+    }
+
+    protected sealed override void Process() => Translate(ProcessInput);
+
+    private protected abstract void ProcessInput();
+
+    /// <summary>Runs an action for each item. A failure is an error record, and the rest go on.</summary>
+    private protected void Each<T>(IEnumerable<T> items, Action<T> action) =>
+        ForEach(items, item => Translate(() => action(item)));
+
+    /// <summary>Runs an action outside ProcessRecord. A failure is an error record.</summary>
+    private protected void Attempt(Action action) => Try(() => Translate(action));
+
+    /// <summary>Polls until `done` accepts a row or the time is up, and returns the last row.</summary>
+    private protected JsonNode Poll(Func<JsonNode> request, Func<JsonNode, bool> done, double? timeoutS)
+    {
+        JsonNode row = null;
+        var silence = Stopwatch.StartNew();
+        WaitUntil(
+            () =>
+            {
+                try
+                {
+                    row = request();
+                }
+                catch (HvlabException error) when (IsOutage(error) && silence.Elapsed < OutageTimeout)
+                {
+                    return false;
+                }
+                silence.Restart();
+                return done(row);
+            },
+            timeoutS);
+        return row ?? request();
+    }
+
+    /// <summary>Writes a file at a PowerShell path, and outputs it.</summary>
+    private protected void WriteFile(string path, string content)
+    {
+        try
+        {
+            var file = new FileInfo(GetUnresolvedProviderPathFromPSPath(path));
+            file.Directory.Create();
+            File.WriteAllText(file.FullName, content);
+            WriteObject(InvokeProvider.Item.Get([file.FullName], true, true), true);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException
+            or System.Management.Automation.DriveNotFoundException)
+        {
+            throw new HvlabException(
+                "cannot-write", $"Cannot write {path}: {error.Message}", ErrorCategory.WriteError, path);
+        }
+    }
+
+    /// <summary>Posts a request, and takes the refusal with the given code as success.</summary>
+    private protected static void PostUnless(string code, Api api, FormattableString path)
+    {
+        try
+        {
+            api.Post(path);
+        }
+        catch (HvlabException error) when (error.Code == code) { }
+    }
+
+    static bool IsOutage(HvlabException error) =>
+        error.Code is "no-api" or "no-leader" or "not-leader" or "no-quorum";
+
+    static void Translate(Action action)
+    {
+        try
+        {
+            action();
+        }
+        catch (HvlabException error) when (error is not ClusterCmdletException)
+        {
+            throw new ClusterCmdletException(error);
+        }
+    }
+}

@@ -1,0 +1,100 @@
+using System.Text.Json;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>Reads and writes the private properties of resources and of the VM resource type.</summary>
+static class PrivateProperties
+{
+    /// <summary>The properties of the VM resource type, and their fields in the API.</summary>
+    static readonly Dictionary<string, string> NetworkLists = new()
+    {
+        ["MigrationNetworkOrder"] = "order",
+        ["MigrationExcludeNetworks"] = "exclude",
+    };
+
+    /// <summary>The writable properties, with the values that -Delete restores.</summary>
+    static readonly Dictionary<string, object> Defaults = new(StringComparer.OrdinalIgnoreCase)
+    {
+        ["OfflineAction"] = 1u,
+        ["MigrationNetworkOrder"] = "",
+        ["MigrationExcludeNetworks"] = "",
+        ["Address"] = "",
+    };
+
+    /// <summary>The properties that a resource has on Windows and that hvlab does not model.</summary>
+    static readonly Dictionary<string, string[]> Missing = new()
+    {
+        [ClusterResourceType.VirtualMachine] =
+        [
+            "CheckApplicationHealth", "CheckHeartbeat", "DefaultMoveType", "ShutdownAction",
+            "StartMemory", "VirtualNumaCount",
+        ],
+        [ClusterResourceType.Configuration] = ["DependsOnSharedVolumes", "VmStoreRootPath"],
+        [ClusterResourceType.PhysicalDisk] =
+        [
+            "CsvEnableBlockCache", "CsvEnforceWriteThrough", "DiskArbInterval", "DiskIdType", "DiskPath",
+            "DiskReload", "DiskRunChkDsk", "DiskSignature", "DiskVolumeInfo", "EnableBlockCache",
+            "MaxIoLatency",
+        ],
+        [ClusterResourceType.NetworkName] =
+            ["HostRecordTTL", "PublishPTRRecords", "RegisterAllProvidersIP"],
+        [ClusterResourceType.IPAddress] = ["EnableNetBIOS", "OverrideAddressMatch", "ProbePort"],
+        [ClusterResourceType.FileShareWitness] = ["ArbitrationDelay"],
+    };
+
+    public static bool IsWritable(string name) => Defaults.ContainsKey(name);
+
+    public static bool ListsNetworks(string name) => NetworkLists.ContainsKey(name);
+
+    public static object DefaultOf(string name) => Defaults[name];
+
+    public static bool IsMissing(ClusterObject subject, string name) =>
+        ResourceOf(subject) is { } resource
+        && Missing[resource.CurrentRow.Str("type")].Any(known => Names.Same(known, name));
+
+    public static List<ClusterParameter> Read(ClusterObject subject)
+    {
+        if (ResourceOf(subject) is { } resource)
+        {
+            return [.. resource.CurrentRow["parameters"].AsObject()
+                .Select(pair => new ClusterParameter(subject, pair.Key, ValueOf(pair.Value)))];
+        }
+        if (subject is not ClusterResourceType { Name: ClusterResourceType.VirtualMachine })
+            return [];
+        var lists = subject.Connection.Quorate.Get($"/migration-networks");
+        return [.. NetworkLists.Select(
+            pair => new ClusterParameter(subject, pair.Key, string.Join(';', lists.Strings(pair.Value))))];
+    }
+
+    /// <summary>Writes values by their exact names. Returns the cluster's warning, if any.</summary>
+    public static string Write(ClusterObject subject, Dictionary<string, object> values)
+    {
+        if (ResourceOf(subject) is { } resource)
+        {
+            resource.Change(values);
+            return null;
+        }
+        var connection = subject.Connection;
+        var namesById = connection.Networks.FetchAll().ToDictionary(
+            row => row.Str("guid"), row => row.Str("name"), StringComparer.OrdinalIgnoreCase);
+        var body = Read(subject).ToDictionary(
+            current => NetworkLists[current.Name],
+            current => $"{values.GetValueOrDefault(current.Name, current.Value)}"
+                .Split(';', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries)
+                .Select(network => namesById.GetValueOrDefault(network, network))
+                .ToArray());
+        return connection.Api.Put($"/migration-networks", body).Str("warning");
+    }
+
+    static ClusterResource ResourceOf(ClusterObject subject) =>
+        subject is ClusterSharedVolume ? new(subject.Connection, subject.Key) : subject as ClusterResource;
+
+    static object ValueOf(JsonNode value) => value?.GetValueKind() switch
+    {
+        JsonValueKind.Number => (uint)value.GetValue<long>(),
+        JsonValueKind.True => 1u,
+        JsonValueKind.False => 0u,
+        JsonValueKind.Array => value.AsArray().Select(item => $"{item}").ToArray(),
+        _ => (object)$"{value}",
+    };
+}

@@ -1,0 +1,59 @@
+using System.Diagnostics;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A cmdlet that waits for its change to take effect, for at most -Wait seconds.</summary>
+public abstract class WaitingCmdlet : ScopedCmdlet
+{
+    private protected const string NoLocksHelp = "Accepted: hvlab never locks groups or resources.";
+
+    static readonly TimeSpan WarnAfter = TimeSpan.FromSeconds(5);
+    static readonly TimeSpan GiveUpAfter = TimeSpan.FromSeconds(120);
+
+    [Parameter(HelpMessage = WaitHelp), ValidateRange(0, int.MaxValue)]
+    public int? Wait { get; set; }
+
+    /// <summary>
+    /// Waits until `done` accepts an object's row, and returns the last row. Throws if the object
+    /// fails, or if it stays offline for a reason that does not go away.
+    /// </summary>
+    private protected JsonNode Await(
+        RowCache rows, string name, string activity, Func<JsonNode, bool> done)
+    {
+        var (blocked, warned) = (new Stopwatch(), false);
+        return Poll(
+            () => rows.Fetch(name),
+            row =>
+            {
+                if (done(row))
+                    return true;
+                var (state, reason) = (row.Str("state"), ReasonOf(row));
+                if (state == "Failed")
+                    throw Failure("resource-failed", row, "is Failed");
+                Progress(activity, reason == "" ? state : reason);
+                if (reason == "" || !Names.Same(state, "Offline"))
+                    blocked.Reset();
+                else
+                    blocked.Start();
+                if (blocked.Elapsed > GiveUpAfter && Wait is null)
+                    throw Failure("still-waiting", row, "is still Offline, and starts once it can");
+                if (blocked.Elapsed > WarnAfter && !warned)
+                {
+                    WriteWarning($"{name} is waiting: {reason}.");
+                    warned = true;
+                }
+                return false;
+            },
+            Wait);
+    }
+
+    /// <summary>Returns the error for an object that did not reach its state.</summary>
+    private protected static HvlabException Failure(string code, JsonNode row, string what)
+    {
+        var reason = ReasonOf(row) is { Length: > 0 } known ? known : "see hvlab events";
+        return new HvlabException(code, $"{row.Str("name")} {what}: {reason}.", target: row.Str("name"))
+            .WithHResult(ClusterCmdletException.ResourceFailed);
+    }
+
+    static string ReasonOf(JsonNode row) => (row.Str("reason") ?? "").TrimEnd('.');
+}

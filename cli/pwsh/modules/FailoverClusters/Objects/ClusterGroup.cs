@@ -1,0 +1,80 @@
+using System.Diagnostics;
+using Newtonsoft.Json;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A clustered role: a VM with its resources, or one of the two core groups.</summary>
+public sealed class ClusterGroup : SettingsObject
+{
+    static readonly TimeSpan MoveResultLifetime = TimeSpan.FromSeconds(0.2);
+
+    string movedTo;
+    long? movedToReadAt;
+
+    internal ClusterGroup(Connection connection, string name) : base(connection, name) { }
+
+    public override string Name
+    {
+        get => Key;
+        set => RefuseRename(value, "a group has the name of its VM, so use Rename-VM");
+    }
+
+    public override string Id => Row.Str("guid");
+    public Cluster Cluster => new(Connection);
+    public ClusterGroupState State => ReadState<ClusterGroupState>();
+    public ClusterNode OwnerNode => ClusterNode.Named(Connection, MoveResult() ?? Row.Str("owner"));
+    public GroupType GroupType => Enum.Parse<GroupType>(Row.Str("type"));
+    public bool IsCoreGroup => Row.Bool("core");
+    public string Description { get => Text(); set => Set(value ?? ""); }
+    public object AntiAffinityClassNames { get => Texts(); set => Set(ToStrings(value)); }
+    public uint AutoFailbackType { get => Number(); set => Set(value); }
+    public uint FailbackWindowEnd { get => Number(); set => Set(value); }
+    public uint FailbackWindowStart { get => Number(); set => Set(value); }
+    public uint FailoverPeriod { get => Number(); set => Set(value); }
+    public uint FailoverThreshold { get => Number(); set => Set(value); }
+    public uint PersistentState { get => Number(); set => Set(value); }
+    public uint Priority { get => Number(); set => Set(value); }
+
+    public ClusterApplicationStatusInformation StatusInformation =>
+        Row["migration"]?.Bool("queued") == true ? ClusterApplicationStatusInformation.Queued
+        : StatusReason != "" && State == ClusterGroupState.Offline && PersistentState == 1
+            ? ClusterApplicationStatusInformation.WaitingToStart
+        : 0;
+
+    [Extension] public string StatusReason => Row.Str("reason") ?? "";
+
+    [Extension]
+    public object PreferredOwners { get => Texts(); set => Set(ClusterNode.PlainNames(value)); }
+
+    [Constant] public string[] PreferredSite { get => []; set => Ignore(value); }
+    [Constant] public uint ColdStartSetting { get => 0; set => Ignore(value); }
+    [Constant] public uint FaultDomain { get => 0; set => Ignore(value); }
+    [Constant] public uint LockedFromMoving { get => 0; set => Ignore(value); }
+    [Constant] public uint PlacementOptions { get => 0; set => Ignore(value); }
+    [Constant] public uint ResiliencyPeriod { get => NotSet; set => Ignore(value); }
+    [Constant] public uint UpdateDomain { get => 0; set => Ignore(value); }
+
+    [Hidden, JsonIgnore] public object DefaultOwner { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+
+    internal override JsonNode CurrentRow => Connection.Groups.Read(Key);
+
+    /// <summary>Returns the output of a completed move, given the group's row after it.</summary>
+    internal static ClusterGroup AfterMove(Connection connection, JsonNode row) =>
+        new(connection, row.Str("name")) { movedTo = row.Str("owner") };
+
+    internal override void Change(Dictionary<string, object> settings) =>
+        Connection.Api.Patch($"/groups/{Key}", new { settings });
+
+    private protected override void KeepReleasedJson(Dictionary<string, object> fields) =>
+        fields[nameof(StatusInformation)] = StatusReason;
+
+    /// <summary>
+    /// The output of a move says where that move took the group, however late a script looks at it.
+    /// A script that looks again is polling, and gets the current owner.
+    /// </summary>
+    string MoveResult()
+    {
+        movedToReadAt ??= Stopwatch.GetTimestamp();
+        return Stopwatch.GetElapsedTime(movedToReadAt.Value) < MoveResultLifetime ? movedTo : null;
+    }
+}

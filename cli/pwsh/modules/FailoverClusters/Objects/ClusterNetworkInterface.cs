@@ -1,0 +1,40 @@
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A node's adapter on a network.</summary>
+public sealed class ClusterNetworkInterface : ClusterObject
+{
+    internal ClusterNetworkInterface(ClusterNetwork network, string node)
+        : base(network.Connection, $"{node} - {network.Name}")
+    {
+        Network = network;
+        Node = node;
+    }
+
+    public override string Name
+    {
+        get => Key;
+        set => RefuseRename(value, "an interface is named after its node and its network");
+    }
+
+    public override string Id => Row.Str("guid");
+    public Cluster Cluster => new(Connection);
+    public ClusterNetwork Network { get; }
+
+    /// <summary>The node's name: on Windows, too, this is no object.</summary>
+    public string Node { get; }
+
+    public ClusterNetworkInterfaceState State => ReadState<ClusterNetworkInterfaceState>();
+    public string Adapter => Network.Name;
+    public string AdapterId => Id;
+    public string Address => Row.Str("address");
+    public string[] Ipv4Addresses => ToStrings(Address);
+
+    [Constant] public string Description { get => ""; set => Ignore(value); }
+    [Constant] public uint DhcpEnabled => 0;
+    [Constant] public string[] Ipv6Addresses => [];
+
+    internal override JsonNode CurrentRow =>
+        Network.CurrentRow.Rows("interfaces").FirstOrDefault(row => row.Str("node") == Node)
+        ?? throw new HvlabException(
+            "unknown-interface", $"{Node} is no longer on {Network}.", ErrorCategory.ObjectNotFound);
+}

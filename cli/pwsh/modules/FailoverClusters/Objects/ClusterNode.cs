@@ -1,0 +1,81 @@
+using Newtonsoft.Json;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A member of a cluster.</summary>
+public sealed class ClusterNode : ClusterObject
+{
+    internal ClusterNode(Connection connection, string name) : base(connection, name) { }
+
+    public override string Name
+    {
+        get => Key;
+        set => RefuseRename(value, "a node has the name that its topology gives it");
+    }
+
+    public override string Id => $"{Row.Long("id")}";
+    public string NodeName => Key;
+    public string NodeInstanceID => Row.Str("guid");
+    public Cluster Cluster => new(Connection);
+    public ClusterNodeState State => ReadState<ClusterNodeState>();
+
+    public ClusterNodeDrainStatus DrainStatus =>
+        Enum.Parse<ClusterNodeDrainStatus>(Row.Str("drain_status"));
+
+    public uint DrainTarget =>
+        Named(Connection, Row.Str("drain_target")) is { } target ? uint.Parse(target.Id) : NotSet;
+
+    public ClusterNodeFailbackStatus FailbackStatus =>
+        Enum.Parse<ClusterNodeFailbackStatus>(Row.Str("failback_status"));
+
+    public ClusterNodeStatusInformation StatusInformation => DrainStatus switch
+    {
+        ClusterNodeDrainStatus.InProgress => ClusterNodeStatusInformation.DrainInProgress,
+        ClusterNodeDrainStatus.Completed => ClusterNodeStatusInformation.DrainCompleted,
+        ClusterNodeDrainStatus.Failed => ClusterNodeStatusInformation.DrainFailed,
+        _ => ClusterNodeStatusInformation.Normal,
+    };
+
+    public uint NodeWeight
+    {
+        get => (uint)Row.Long("weight");
+        set => Connection.Api.Patch($"/nodes/{Key}", new { weight = value });
+    }
+
+    public uint DynamicWeight => (uint)Row.Long("votes");
+    public uint MajorVersion => WindowsVersion.Major;
+    public uint MinorVersion => Connection.Windows.Minor;
+    public uint BuildNumber => Connection.Windows.Build;
+    public string CSDVersion => Connection.Windows.ServicePack;
+    public uint NodeHighestVersion => Connection.Windows.ClusterVersion;
+    public uint NodeLowestVersion => Connection.Windows.ClusterVersion;
+
+    [Extension] public string DrainFailureReason => Row.Str("drain_reason") ?? "";
+
+    [Constant] public NodeCloudType DetectedCloudPlatform => NodeCloudType.None;
+    [Constant] public NodeType Type => NodeType.Node;
+    [Constant] public string Description { get => ""; set => Ignore(value); }
+    [Constant] public uint NeedsPreventQuorum { get => 0; set => Ignore(value); }
+
+    [Hidden, JsonIgnore] public object DrainErrorCode { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object FaultDomain { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object HyperthreadingEnabled { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object Manufacturer { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object Model { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object SerialNumber { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object UniqueID { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+
+    internal override JsonNode CurrentRow => Connection.Nodes.Read(Key);
+
+    internal bool Owns(JsonNode row) => row.Str("owner") == Key;
+
+    /// <summary>Returns the node that a row refers to, or null if it refers to none.</summary>
+    internal static ClusterNode Named(Connection connection, string name) =>
+        string.IsNullOrEmpty(name) ? null : new(connection, name);
+
+    /// <summary>Converts "localhost", "." and a fully qualified name to a node's plain name.</summary>
+    internal static string PlainName(string name) =>
+        name is null ? null : Node.MeansLocal(name) ? Node.Current : Node.WithoutDomain(name);
+
+    internal static string[] PlainNames(object names) => [.. ToStrings(names).Select(PlainName)];
+}

@@ -1,0 +1,73 @@
+using Newtonsoft.Json;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A part of a group: a VM, its configuration, a disk, or a core resource.</summary>
+public sealed class ClusterResource : SettingsObject
+{
+    internal ClusterResource(Connection connection, string name) : base(connection, name) { }
+
+    public override string Name
+    {
+        get => Key;
+        set => RefuseRename(value, "hvlab names resources after their VM, disk number or role");
+    }
+
+    public override string Id => Row.Str("guid");
+    public Cluster Cluster => new(Connection);
+    public ClusterResourceState State => ReadState<ClusterResourceState>();
+    public ClusterGroup OwnerGroup => Row.Str("group") is { Length: > 0 } name ? new(Connection, name) : null;
+    public ClusterNode OwnerNode => ClusterNode.Named(Connection, Row.Str("owner"));
+    public ClusterResourceType ResourceType => new(Connection, Row.Str("type"));
+    public bool IsCoreResource => Row.Bool("core");
+    public bool IsNetworkClassResource => Row.Str("type") == ClusterResourceType.IPAddress;
+    public bool IsStorageClassResource => Row.Str("type") == ClusterResourceType.PhysicalDisk;
+    public bool MaintenanceMode => Row.Bool("maintenance");
+    public string ResourceSpecificStatus => Row.Str("reason") ?? "";
+    public string Description { get => Text(); set => Set(value ?? ""); }
+    public uint DeadlockTimeout { get => Number(); set => Set(value); }
+    public uint IsAlivePollInterval { get => Number(); set => Set(value); }
+    public uint LooksAlivePollInterval { get => Number(); set => Set(value); }
+    public uint PendingTimeout { get => Number(); set => Set(value); }
+    public uint RestartAction { get => Number(); set => Set(value); }
+    public uint RestartPeriod { get => Number(); set => Set(value); }
+    public uint RestartThreshold { get => Number(); set => Set(value); }
+    public uint RetryPeriodOnFailure { get => Number(); set => Set(value); }
+
+    public uint PersistentState
+    {
+        get => IsVirtualMachine ? OwnerGroup.PersistentState
+            : State is ClusterResourceState.Offline or ClusterResourceState.OfflinePending ? 0u : 1u;
+        set
+        {
+            if (IsVirtualMachine)
+                OwnerGroup.PersistentState = value;
+            else
+                Ignore(value);
+        }
+    }
+
+    [Extension] public ClusterGroup Group => OwnerGroup;
+    [Extension] public uint OfflineAction { get => Number(); set => Set(value); }
+
+    [Extension]
+    public object PossibleOwners { get => Texts(); set => Set(ClusterNode.PlainNames(value)); }
+
+    [Constant] public ulong ResourceSpecificData1 { get => 0; set => Ignore(value); }
+    [Constant] public ulong ResourceSpecificData2 { get => 0; set => Ignore(value); }
+    [Constant] public bool SeparateMonitor { get => false; set => Ignore(value); }
+
+    [Hidden, JsonIgnore] public object Characteristics { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object EmbeddedFailureAction { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object LastOperationStatusCode { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object MonitorProcessId { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object RestartDelay { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object StatusInformation { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+
+    internal override JsonNode CurrentRow => Connection.Resources.Read(Key);
+
+    bool IsVirtualMachine => Row.Str("type") == ClusterResourceType.VirtualMachine;
+
+    internal override void Change(Dictionary<string, object> settings) =>
+        Connection.Api.Patch($"/resources/{Key}", new { settings });
+}

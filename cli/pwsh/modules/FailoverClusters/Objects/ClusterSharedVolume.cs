@@ -1,0 +1,135 @@
+using Newtonsoft.Json;
+
+namespace Microsoft.FailoverClusters.PowerShell;
+
+/// <summary>A Cluster Shared Volume. It has the name of its disk, not of its folder.</summary>
+public sealed class ClusterSharedVolume : ClusterObject
+{
+    internal ClusterSharedVolume(Connection connection, string disk) : base(connection, disk) { }
+
+    public override string Name
+    {
+        get => Key;
+        set => RefuseRename(value, "disks keep their numbers; hvlab csv rename renames its folder");
+    }
+
+    public override string Id => Row.Str("guid");
+    public ClusterResourceState State => ReadState<ClusterResourceState>("resource_state");
+    public ClusterNode OwnerNode => ClusterNode.Named(Connection, Row.Str("owner"));
+    public ClusterSharedVolumeInfo[] SharedVolumeInfo => [new(Row, Connection.Windows)];
+
+    [Extension] public ClusterNode Node => OwnerNode;
+
+    internal override JsonNode CurrentRow => Connection.Volumes.Read(Key);
+
+    /// <summary>Returns a volume's folder as nodes see it.</summary>
+    internal static string PathOf(JsonNode row) => @"C:\" + row.Str("path").Replace('/', '\\');
+
+    /// <summary>Returns a volume's GUID path.</summary>
+    internal static string DeviceOf(JsonNode row) => @"\\?\Volume{" + row.Str("guid") + @"}\";
+
+    private protected override void KeepReleasedJson(Dictionary<string, object> fields)
+    {
+        var info = SharedVolumeInfo[0];
+        fields[nameof(SharedVolumeInfo)] = info;
+        if (info.MaintenanceMode)
+            fields[nameof(State)] = "Online(Maintenance)";
+    }
+}
+
+/// <summary>The volume on a shared disk, as it was when SharedVolumeInfo was read.</summary>
+public sealed class ClusterSharedVolumeInfo
+{
+    readonly JsonNode row;
+
+    internal ClusterSharedVolumeInfo(JsonNode row, WindowsVersion windows)
+    {
+        this.row = row;
+        Partition = new(row, windows);
+    }
+
+    public ClusterSharedVolumeFaultState FaultState =>
+        Enum.Parse<ClusterSharedVolumeFaultState>(row.Str("fault_state"));
+
+    public string FriendlyVolumeName => ClusterSharedVolume.PathOf(row);
+    public bool MaintenanceMode => row.Bool("maintenance");
+    public ClusterDiskPartitionInfo Partition { get; }
+    public bool RedirectedAccess => row.Bool("redirected");
+
+    [Constant] public uint PartitionNumber => 1;
+
+    [Extension] public string VolumeName => row.Str("name");
+    [Extension] public ulong Size => Partition.Size;
+    [Extension] public ulong? FreeSpace => (ulong?)row["free_bytes"]?.GetValue<long>();
+
+    [Hidden, JsonIgnore] public object VolumeOffset => Unmodelled.Read(this);
+}
+
+/// <summary>The file system of a shared volume. Its usage is known only while a node serves it.</summary>
+public sealed class ClusterDiskPartitionInfo
+{
+    readonly JsonNode row;
+
+    internal ClusterDiskPartitionInfo(JsonNode row, WindowsVersion windows)
+    {
+        this.row = row;
+        FileSystem = windows.VolumeFileSystem;
+    }
+
+    public string Name => ClusterSharedVolume.DeviceOf(row);
+    public string FileSystem { get; }
+    public bool IsNtfs => FileSystem == "NTFS";
+    public ulong Size => (ulong)row.Long("size_bytes");
+
+    public ulong? FreeSpace
+    {
+        get
+        {
+            if (row["free_bytes"] is not null)
+                return (ulong)row.Long("free_bytes");
+            Unmodelled.Warn($"The free space of {row.Str("disk")} is unknown: no node serves it.");
+            return null;
+        }
+    }
+
+    public ulong? UsedSpace => Size - FreeSpace;
+    public float? PercentFree => 100f * FreeSpace / Size;
+
+    [Constant] public string DriveLetter => "";
+    [Constant] public uint DriveLetterMask => 0;
+    [Constant] public bool HasDriveLetter => false;
+    [Constant] public bool IsCompressed => false;
+    [Constant] public bool IsFormatted => true;
+    [Constant] public bool IsPartitionNumberValid => true;
+    [Constant] public bool IsPartitionSizeValid => true;
+    [Constant] public uint PartitionNumber => 1;
+
+    [Hidden, JsonIgnore] public object IsDirty => Unmodelled.Read(this);
+}
+
+/// <summary>How one node reaches one shared volume.</summary>
+public sealed class ClusterSharedVolumeStateInfo
+{
+    readonly JsonNode volume, access;
+
+    internal ClusterSharedVolumeStateInfo(JsonNode volume, JsonNode access)
+    {
+        this.volume = volume;
+        this.access = access;
+    }
+
+    public string Name => volume.Str("disk");
+    public string VolumeName => ClusterSharedVolume.DeviceOf(volume);
+    public string Node => access.Str("node");
+
+    public ClusterSharedVolumeState StateInfo =>
+        Enum.Parse<ClusterSharedVolumeState>(access.Str("state_info"));
+
+    public string VolumeFriendlyName => volume.Str("name");
+
+    public ClusterSharedVolumeFileSystemRedirectedIOReasons FileSystemRedirectedIOReason =>
+        Enum.Parse<ClusterSharedVolumeFileSystemRedirectedIOReasons>(access.Str("file_system_reason"));
+
+    public ClusterSharedVolumeBlockRedirectedIOReason BlockRedirectedIOReason =>
+        Enum.Parse<ClusterSharedVolumeBlockRedirectedIOReason>(access.Str("block_reason"));
+}
