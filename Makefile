@@ -7,15 +7,16 @@ PYTHON ?=
 INSTALLED := .venv/.installed
 RUNTIME := .venv/.installed-runtime
 PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
+COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
-.PHONY: help setup demo test test-fast check docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help bytecode setup demo test test-fast check docs sim chaos chaos-storage explore fuzz bench \
 	bench-setup clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s%s\n", $$1, $$2}' Makefile
 
-setup: $(INSTALLED) ## create .venv from requirements.lock; as root, install system-packages.txt
+setup: $(INSTALLED) bytecode ## create .venv from requirements.lock; as root, install system-packages.txt
 	@names=$$(sed 's/#.*//' system-packages.txt | xargs); missing=; \
 	if [ -z "$$names" ]; then echo "setup: no system packages are needed"; exit 0; fi; \
 	for name in $$names; do \
@@ -31,6 +32,10 @@ setup: $(INSTALLED) ## create .venv from requirements.lock; as root, install sys
 	@if [ "$$(id -u)" = 0 ] && [ "$$(dpkg --print-architecture 2>/dev/null)" = amd64 ]; then \
 		$(MAKE) -s $(LINUX) || echo "setup: could not fetch a kernel for the QEMU guest; one test needs it"; \
 	fi
+
+# Where PYTHONDONTWRITEBYTECODE is set, every process of every lab would compile its modules again.
+bytecode: $(INSTALLED)
+	@$(COMPILE) $(dir $(wildcard */__init__.py)) || true  # `make check` reports syntax errors
 
 # The QEMU guest's kernel. It is unpacked, not installed, so the host's boot setup is unchanged.
 LINUX := /usr/local/lib/hvlab/vmlinuz
@@ -49,7 +54,7 @@ test: setup ## run all tests; as root, install system-packages.txt first
 	@echo "test: running all tests in two processes"
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder tests
 
-test-fast: $(INSTALLED) ## run the pure and simulated tests: no processes, sockets or long seed runs
+test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile -m "not live and not slow" \
 		--ignore=tests/live --ignore-glob="tests/*/io/*" tests
 
@@ -113,7 +118,7 @@ compose-up: $(INSTALLED) ## start the container lab of compose/ and form its clu
 compose-demo: $(INSTALLED) ## in the container lab: migrate a VM, cut a network, kill a node
 	@.venv/bin/python -m lab.containers demo
 
-compose-test: $(INSTALLED) ## build, test and remove the container lab; installs Docker as root on Debian
+compose-test: $(INSTALLED) ## run docker compose up as a user does, test the lab, remove it; installs Docker as root on Debian
 	@PATH="$$PATH:/usr/sbin:/sbin" .venv/bin/python -m lab.containers test --as-shipped $(PROFILES)
 
 compose-down: $(INSTALLED) ## stop the containers and remove their networks and volumes
@@ -133,6 +138,7 @@ $(RUNTIME): requirements-runtime.lock pyproject.toml
 	@touch $@
 
 # Create .venv if needed, and install the lock file $(1) and hvlab into it.
+# pip would compile every file on one core. Most of them are Ansible's, and are never imported.
 # Run each candidate interpreter, because version managers leave stubs on PATH that do not work.
 # Prefer the system Python: distributions build it with profile-guided optimisation.
 define install
@@ -155,6 +161,7 @@ define install
 		"$$python" -m venv --clear .venv; \
 	fi
 	@echo "setup: installing the packages of $(1) into .venv (once, up to a minute)"
-	@$(PIP) install --require-hashes -r $(1)
+	@$(PIP) install --no-compile --require-hashes -r $(1)
+	@$(COMPILE) -x '/(ansible_collections|ansible_test|tests)/' .venv/lib || true
 	@$(PIP) install --no-deps --no-build-isolation --editable .
 endef

@@ -26,6 +26,8 @@ PROCESS_COMMANDS = {
 class NeedsEngine(CliError):
     """Only the host can do this. The message has the command to type there."""
 
+    code = "needs-engine"
+
 
 @dataclass(frozen=True, slots=True)
 class ManualFault:

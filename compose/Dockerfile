@@ -24,7 +24,7 @@ FROM dependencies AS powershell
 ARG POWERSHELL=yes
 WORKDIR /source
 COPY cli/errors.py cli/
-COPY cli/pwsh/io/install.py cli/pwsh/io/
+COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
 RUN if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \
     else /opt/hvlab/bin/python -m cli.pwsh.io.install /opt/powershell; fi \

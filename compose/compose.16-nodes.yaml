@@ -1310,6 +1310,8 @@ services:
     - http://127.0.0.1:${HVLAB_CONSOLE_PORT:-8490}
     - --token-file
     - /var/lib/hvlab/console-token
+    - --faults
+    - docker
     init: true
     cap_drop:
     - ALL

@@ -4,9 +4,12 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.io.runner import run
-from cli.session import Json, examples
-from lab.commands.labs import LabName, as_in_lab, enter_lab, print_json
+from cli import docker_commands
+from cli.io.client import Client
+from cli.io.runner import LiveRunner, run
+from cli.paths import path
+from cli.session import CommonOptions, Json, examples
+from lab.commands.labs import LabName, as_in_lab, enclosing_compose_project, enter_lab, print_json
 from lab.home import LabRecord
 from lab.process.procfs import Process
 from protocol.naming import same_name
@@ -75,12 +78,17 @@ PROCESS_RESULTS = {
     "restart": "was restarted",
 }
 
+NO_CLUSTER_TRAFFIC = 0
+"""The role of a storage network."""
+
 LINK_RESULTS = {"cut": "Cut", "lose": "Lossy", "slow": "Slow", "heal": "Healed"}
 
 
 def process_fault(
     word: str, target: str, name: str | None, as_json: bool, agent_only: bool = False
 ) -> None:
+    if project := enclosing_compose_project():
+        raise docker_commands.process_fault(project, word, target).error()
     record = enter_lab(name)
     from lab.containers.process_ops import operations_for  # deferred: slow to import
     from lab.faults.process_ops import resolve_name
@@ -278,6 +286,8 @@ def link_fault(
     """
     from lab.wires import faults as network_faults
 
+    if word in ("cut", "heal") and way == "both" and not (peer or kind or port):
+        refuse_in_container(word, target, network, storage=False)
     record = enter_lab(name)
     target = as_in_lab(record, target)
     network, peer = network and as_in_lab(record, network), peer and as_in_lab(record, peer)
@@ -372,6 +382,8 @@ def san_path_fault(
 ) -> None:
     from lab.faults import san_admin
 
+    if node is not None:
+        refuse_in_container(word, node, network, storage=True)
     record = _lab_with_san(target, name)
     node, network = node and as_in_lab(record, node), network and as_in_lab(record, network)
     sources = san_admin.source_addresses(record, node, network)
@@ -390,6 +402,20 @@ def san_path_fault(
         )
     else:
         typer.echo(f"Restored {plural(len(sources), 'path')} to the SAN.")
+
+
+def refuse_in_container(word: str, node: str, network: str | None, *, storage: bool) -> None:
+    """In a Compose lab, raise NeedsEngine with the commands that cut or heal a node's networks."""
+    if not (project := enclosing_compose_project()):
+        return
+    api = Client(LiveRunner().api_for(CommonOptions()))
+    row = run(api.get(path("nodes", node)))
+    rows = [run(api.get(path("networks", network)))] if network else run(api.get("/networks"))
+    wanted = {one["name"] for one in rows if not storage or one["role"] == NO_CLUSTER_TRAFFIC}
+    addresses = {name: at for name, at in row["addresses"].items() if name in wanted}
+    if addresses:
+        cut = docker_commands.network_fault(project, row["name"], addresses)
+        raise (cut if word == "cut" else docker_commands.ManualFault(cut.heal)).error()
 
 
 def _lab_with_san(target: str, name: str | None) -> LabRecord:

@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from cli.session import Json, examples
-from lab.commands.labs import LabName, home, print_json
+from lab.commands.labs import LabName, find_lab, print_json
 from lab.errors import LabError
 from lab.home import WINRM_HOST, WINRM_USER
 from lab.winrm.inventory import Connection, build_inventory
@@ -43,7 +43,7 @@ def inventory(
                 f"invalid group {group!r}: use letters, digits and _, no digit first, and neither "
                 "all nor ungrouped"
             )
-    record = home().lab(name)
+    record = find_lab(name)
     if not record.endpoints:
         raise LabError(
             f"lab {record.name!r} has no WinRM endpoints: add them with hvlab up --name "

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import rich.console
 import typer
 
+from cli.docker_commands import NeedsEngine, compose_command, compose_project
 from cli.io.runner import LiveRunner, run
 from cli.session import Json, examples
 from hvlab._root import child_environment
@@ -43,9 +44,25 @@ def home() -> Home:
     return Home.from_env(os.environ)
 
 
+def enclosing_compose_project() -> str | None:
+    """Return the Compose project, if this runs in its containers and has no lab of its own."""
+    project = compose_project(os.environ)
+    return project if project and not home().labs() else None
+
+
+def find_lab(name: str | None) -> LabRecord:
+    """Return the record of the named lab, or of the only running one."""
+    if project := enclosing_compose_project():
+        raise NeedsEngine(
+            "this command needs a lab that hvlab up started, but this one runs in containers: on "
+            f"the host, use {compose_command(project)} with logs, stop, down, kill or pause"
+        )
+    return home().lab(name)
+
+
 def enter_lab(name: str | None) -> LabRecord:
     """Return the lab's record. For a rootless lab, also move this process into its namespaces."""
-    record = home().lab(name)
+    record = find_lab(name)
     if record.boot_id != boot_id():
         return record.without_processes()
     if record.fabric == "netns":
@@ -452,7 +469,7 @@ def logs(
     as_json: Json = False,
 ) -> None:
     """Print the logs of a lab's processes."""
-    record = home().lab(name)
+    record = find_lab(name)
     others = (*record.endpoints, *record.stores, *record.sans, *record.relays)
     programs = (*record.coordinators, *record.nodes, *others)
     names = [one.name for one in programs]

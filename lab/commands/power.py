@@ -10,10 +10,18 @@ from typing import Annotated
 
 import typer
 
+from cli.docker_commands import ManualFault, compose_command
 from cli.errors import CliError, error_json
 from cli.io.runner import run
 from cli.session import Json, examples
-from lab.commands.labs import LabName, as_in_lab, enter_lab, lab_at, print_json
+from lab.commands.labs import (
+    LabName,
+    as_in_lab,
+    enclosing_compose_project,
+    enter_lab,
+    lab_at,
+    print_json,
+)
 from lab.errors import LabError
 from lab.home import LabRecord, locked
 from lab.process.procfs import is_running
@@ -54,6 +62,9 @@ def power(
     A shutdown first stops the node's cluster service, which moves its groups away. For a power
     failure, use hvlab fault kill.
     """
+    if project := enclosing_compose_project():
+        verb = {Operation.OFF: "stop", Operation.ON: "start"}.get(operation, "restart")
+        raise ManualFault((compose_command(project, verb, node),)).error()
     record = enter_lab(name if api is None else _local_lab(api).name)
     node = record.node(as_in_lab(record, node)).name
     if is_running(record.node(node).process) == (operation is Operation.ON):

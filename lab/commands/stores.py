@@ -7,7 +7,7 @@ import typer
 
 from cli.commands.cluster import cluster
 from cli.session import Json, examples
-from lab.commands.labs import LabName, home, print_json, progress_printer
+from lab.commands.labs import LabName, find_lab, home, print_json, progress_printer
 from lab.errors import LabError
 from protocol.errors import ClusterError
 
@@ -16,7 +16,7 @@ File = Annotated[Path, typer.Argument(help="Path of the backup file.")]
 
 def state_dir(name: str | None) -> Path:
     """Return the coordinator's state folder. Raises LabError if the lab uses etcd."""
-    record = home().lab(name)
+    record = find_lab(name)
     if record.stores:
         url = record.stores[0].url
         raise LabError(

@@ -5,7 +5,7 @@ from typing import Annotated
 import typer
 
 from cli.session import Json, examples
-from lab.commands.labs import LabName, home, print_json
+from lab.commands.labs import LabName, find_lab, print_json
 from lab.deploy.tokens import token_path
 from lab.errors import LabError
 from lab.fabric.layout import COMPOSE
@@ -22,7 +22,7 @@ def token(
 
     Clients read it from HVLAB_TOKEN. The lab's owner needs none.
     """
-    record = home().lab(name)
+    record = find_lab(name)
     path = token_path(record.state_dir, read_only=read_only)
     try:
         value = path.read_text(encoding="utf-8-sig", errors="replace").strip()

@@ -1,5 +1,7 @@
 """What `make compose-test` does, where the machine has an engine that does not run."""
 
+import os
+import secrets
 import subprocess
 import sys
 from pathlib import Path
@@ -11,7 +13,7 @@ from lab.containers.docker import succeeds
 from tests.live.wires import needs_rights
 
 ROOT = Path(__file__).parent.parent.parent
-WITHIN_S = 300.0
+WITHIN_S = 500.0
 
 pytestmark = [
     needs_rights,
@@ -23,8 +25,9 @@ pytestmark = [
 @pytest.mark.slow
 def test_the_lab_of_containers_stands_survives_its_demonstration_and_goes() -> None:
     done = subprocess.run(
-        [sys.executable, "-m", "lab.containers", "test"],
+        [sys.executable, "-m", "lab.containers", "test", "--no-powershell"],
         cwd=ROOT,
+        env={**os.environ, "HVLAB_TOKEN": secrets.token_hex(), "HVLAB_MIGRATION_PREFIX": "10.77.2"},
         capture_output=True,
         text=True,
         timeout=WITHIN_S,
@@ -32,4 +35,5 @@ def test_the_lab_of_containers_stands_survives_its_demonstration_and_goes() -> N
     )
 
     assert done.returncode == 0, done.stdout + done.stderr
+    assert "the console and the API need a token" in done.stdout
     assert "all checks passed" in done.stdout

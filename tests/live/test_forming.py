@@ -1,12 +1,14 @@
 """A cluster is made of programs that nobody here has a record of: only their API is known."""
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
 from cli.io.client import Client
 from lab.cluster import ANY_PORT
-from lab.containers.bootstrap import form_at
+from lab.containers.bootstrap import form_at, form_once
+from lab.containers.demo import hvlab
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
 from lab.home import Home
@@ -33,7 +35,8 @@ async def test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms(tmp_pat
     record = await start_lab(topology, Home(tmp_path), ANY_PORT, Programs())
     try:
         notes: list[str] = []
-        assert await form_at(record.api, topology, notes.append)
+        racing = (form_at(record.api, topology, notes.append) for _ in range(2))
+        assert sorted(await asyncio.gather(*racing)) == [False, True]
 
         api = Client(record.api)
         status = await api.get("/status")
@@ -44,5 +47,41 @@ async def test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms(tmp_pat
         ]
 
         assert not await form_at(record.api, topology, notes.append), "it had formed before"
+    finally:
+        await stop_lab(record)
+
+
+class Interrupted(Exception):
+    pass
+
+
+async def test_first_start_is_resumed_and_never_restores_what_was_deleted(tmp_path: Path) -> None:
+    vms = "{first: {memory: 1MiB}, second: {memory: 1MiB}}"
+    topology = parse_topology(LAB.replace("{idler: {memory: 16MiB}}", vms))
+    record = await start_lab(topology, Home(tmp_path), ANY_PORT, Programs())
+    api, progress = Client(record.api), tmp_path / "progress"
+    progress.mkdir()
+
+    async def start(interrupt_at="never"):
+        def note(line):
+            if interrupt_at in line:
+                raise Interrupted
+
+        await form_once(record.api, topology, note, progress)
+        return [row["name"] for row in await api.get("/vms")]
+
+    async def delete(vm):
+        for words in (("stop", vm), ("delete", vm)):
+            await hvlab(record.api, "vm", *words)
+
+    try:
+        for step in ("adding data1", "creating second"):
+            with pytest.raises(Interrupted):
+                await start(step)
+        await delete("first")
+        assert await start() == ["second"]
+        assert [row["name"] for row in await api.get("/volumes")] == ["Volume1"]
+        await delete("second")
+        assert await start() == []
     finally:
         await stop_lab(record)

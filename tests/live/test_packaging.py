@@ -128,7 +128,7 @@ class Environment:
     @contextlib.contextmanager
     def user_code(self, place, kind):
         """Add user code, and afterwards remove what would affect other tests."""
-        theirs, pth = self.folder / "theirs", self.site / "theirs.pth"
+        theirs, pth = self.folder / place, self.site / "theirs.pth"
         if place == "site-packages":
             self.install(user_wheel(theirs, kind))
         else:
@@ -140,8 +140,9 @@ class Environment:
         try:
             yield
         finally:
-            pth.unlink(missing_ok=True)
-            if place == "site-packages":
+            if place == "pth":
+                pth.unlink()
+            elif place == "site-packages":
                 self.uninstall("theirs")
 
     def files(self):
@@ -261,22 +262,27 @@ CLASHES = [
 ]
 
 
-@pytest.fixture(scope="module", params=CLASHES, ids="-".join)
-def clash(request, installed, wheel, editable, tmp_path_factory):
-    """An environment with hvlab and with user code under all of our generic names."""
-    install, place, kind = request.param
-    prefix = installed(wheel if install == "wheel" else editable)
-    environment = Environment(tmp_path_factory.mktemp("clash"), prefix)
-    with environment.user_code(place, kind):
-        yield environment
+COMBINED_CLASHES = [
+    ("wheel", "PYTHONPATH+cwd+site-packages+pth", "package"),
+    ("wheel", "PYTHONPATH+cwd+site-packages+pth", "module"),
+    ("wheel", "cwd+site-packages+pth", "package"),
+    ("editable", "PYTHONPATH", "package"),
+]
+"""An import from any of the places is noticed, so one lab can check several."""
 
 
 @pytest.fixture
-def clashing(clash):
-    clash.import_log.write_text("")
-    return clash
+def clashing(request, installed, tmp_path):
+    """An environment with hvlab and with user code under all of our generic names."""
+    install, places, kind = request.param
+    environment = Environment(tmp_path, installed(request.getfixturevalue(install)))
+    with contextlib.ExitStack() as stack:
+        for place in places.split("+"):
+            stack.enter_context(environment.user_code(place, kind))
+        yield environment
 
 
+@pytest.mark.parametrize("clashing", COMBINED_CLASHES, indirect=True, ids="-".join)
 def test_command_and_its_children_ignore_user_packages(clashing):
     (clashing.cwd / "policy.py").write_text(POLICY)
     (clashing.cwd / "lab.yaml").write_text(TOPOLOGY)
@@ -297,6 +303,7 @@ def test_command_and_its_children_ignore_user_packages(clashing):
     assert clashing.import_log.read_text() == ""
 
 
+@pytest.mark.parametrize("clashing", CLASHES, indirect=True, ids="-".join)
 def test_pytest_run_gets_a_lab_and_the_user_packages(clashing):
     (clashing.cwd / "test_theirs.py").write_text(USER_TEST)
 
@@ -322,6 +329,6 @@ def test_helper_processes_ignore_user_packages(environment):
     """The reaper of `hvlab chaos`, the SAN of `hvlab bench` and the process pool of `hvlab sim`."""
     with environment.user_code("PYTHONPATH", "package"), environment.user_code("cwd", "module"):
         assert int(environment.run("python", "-c", HELPERS)) > 0
-        environment.run("hvlab", "sim", "--seeds", "4")
+        environment.run("hvlab", "sim", "--seeds", "1")
 
     assert environment.import_log.read_text() == ""

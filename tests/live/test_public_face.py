@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from hvlab import Lab, NotSeen, Refused
+from hvlab._root import PACKAGES
 from lab.home import Home
 from lab.polling import until
 from lab.process.procfs import all_processes
 
 ROOT = Path(__file__).parent.parent.parent
-WHEEL_OF = ("agent", "coordinator", "hvlab", "lab", "protocol", "san", "cli", "shell")
 WITHIN_S = 180.0
 HOLDER = """
 from hvlab import Lab
@@ -111,8 +111,8 @@ def test_an_example_project_passes_with_packages_of_its_own_by_our_names(
 def install(where: Path, tmp_path: Path) -> None:
     """A wheel of this checkout, made apart from it so that nothing is left in it."""
     source = tmp_path / "source"
-    for package in WHEEL_OF:
-        shutil.copytree(ROOT / package, source / package)
+    for package in PACKAGES:
+        shutil.copytree(ROOT / package, source / package, ignore=shutil.ignore_patterns("*.pyc"))
     for file in ("pyproject.toml", "setup.py", "README.md", "LICENSE"):
         shutil.copy(ROOT / file, source)
     build = "from setuptools.build_meta import build_wheel; print(build_wheel('.'))"

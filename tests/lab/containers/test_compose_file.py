@@ -34,9 +34,9 @@ nodes: {one: , two: {networks: [lan]}}
 def test_a_shipped_compose_file_is_what_its_topology_comes_to(name: str) -> None:
     source, file = f"compose/{name}", f"compose/{name.replace('topology', 'compose')}"
 
-    made = compose_text(load_topology(ROOT / source), source)
+    made = compose_text(load_topology(ROOT / source), source, build_context="..")
 
-    again = f"run: hvlab topology compose {source} > {file}"
+    again = f"run: hvlab topology compose {source} --build .. > {file}"
     assert (ROOT / file).read_text() == made, again
 
 

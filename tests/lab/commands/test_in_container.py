@@ -1,0 +1,50 @@
+"""Commands that need the engine, typed in a container of the compose lab."""
+
+import io
+import json
+
+import pytest
+import rich.console
+
+from cli.errors import CliError
+from cli.io.runner import LiveRunner, invoke
+from lab.__main__ import program
+from lab.errors import LabError
+from tests.cli.calling import PROGRAM  # noqa: F401 - opens the pipe that all event loops share
+from tests.cli.fake_api import FakeApi, serving
+
+NETWORKS = [{"name": "csv", "role": 1}, {"name": "storage", "role": 0}]
+NODE = {"name": "node1", "addresses": {"csv": "10.0.3.1", "storage": "10.0.8.1"}}
+CONTAINER = "$(docker compose -p lab ps -q node1)"
+
+
+@pytest.mark.live
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("fault kill node1", "-p lab kill node1 (undo with: docker compose -p lab start node1)"),
+        ("fault unpause node1", "host: docker compose -p lab unpause node1"),
+        ("power restart node1", "host: docker compose -p lab restart node1"),
+        ("fault cut node1 --network csv", f"host: docker network disconnect lab_csv {CONTAINER} ("),
+        ("fault isolate node1", f"; docker network disconnect lab_storage {CONTAINER} ("),
+        ("fault heal san --node node1", "host: docker network connect --ip 10.0.8.1 lab_storage"),
+        ("fault drop-inbound node1", "needs a lab that hvlab up started"),
+        ("logs", "docker compose -p lab with logs"),
+    ],
+)
+def test_error_has_the_docker_command(words, expected, tmp_path, monkeypatch):
+    out = io.StringIO()
+    with serving(FakeApi()) as api:
+        api.say("GET /nodes/node1", (200, NODE))
+        api.say("GET /networks", (200, NETWORKS))
+        api.say("GET /networks/csv", (200, NETWORKS[0]))
+        monkeypatch.setenv("HVLAB_API", api.url)
+        monkeypatch.setenv("HVLAB_HOME", str(tmp_path))
+        monkeypatch.setenv("HVLAB_COMPOSE_PROJECT", "lab")
+        runner = LiveRunner(out=rich.console.Console(file=out))
+
+        code = invoke(program, [*words.split(), "--json"], runner, (CliError, LabError))
+
+    error = json.loads(out.getvalue())["error"]
+    assert (code, error["code"]) == (1, "needs-engine")
+    assert expected in error["message"]

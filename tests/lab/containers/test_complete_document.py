@@ -1,0 +1,84 @@
+"""The compose files for which `docker compose up` is the whole set-up."""
+
+import re
+
+import pytest
+import yaml
+
+from hvlab._root import ROOT
+from lab.containers.compose_file import IMAGE, complete_document, compose_text, document
+from lab.errors import LabError
+from lab.topology.topology import load_topology, parse_topology
+
+SHIPPED = load_topology(ROOT / "compose/topology.yaml")
+VARIABLE = re.compile(r"\$\$|\$\{(\w+):-([^}]*)\}")
+
+
+def interpolated(topology, **variables):
+    """Return the compose document as Compose reads it."""
+    text = compose_text(topology, "lab.yaml", build_context="..")
+    return yaml.safe_load(VARIABLE.sub(lambda at: variables.get(at[1], at[2] or ""), text))
+
+
+def test_console_gets_the_topology_with_two_sample_vms():
+    console = interpolated(SHIPPED)["services"]["console"]
+
+    assert parse_topology(console["environment"]["HVLAB_TOPOLOGY"]) == SHIPPED
+    assert len(SHIPPED.vms) == 2
+
+
+def test_ports_are_on_loopback_and_nothing_of_the_host_is_mounted():
+    spec = interpolated(SHIPPED, HVLAB_CONSOLE_PORT="9000")
+    services = spec["services"].values()
+
+    ports = [port for one in services for port in one.get("ports", ())]
+    assert ports == ["127.0.0.1:8480:8480", "127.0.0.1:9000:8490"]
+    assert "http://127.0.0.1:9000" in spec["services"]["console"]["command"]
+    assert {at.partition(":")[0] for one in services for at in one["volumes"]} <= {*spec["volumes"]}
+    assert not any("cap_add" in one or "privileged" in one for one in services)
+
+
+@pytest.mark.parametrize("name", ["topology.yaml", "topology.etcd.yaml"])
+def test_first_service_builds_the_image_and_no_other_pulls_it(name):
+    services = complete_document(load_topology(ROOT / "compose" / name), "..")["services"]
+
+    first, *others = (one for one in services.values() if one["image"] == IMAGE)
+    assert (ROOT / "compose" / first["build"]["context"] / first["build"]["dockerfile"]).is_file()
+    assert "depends_on" not in first
+    assert {one["pull_policy"] for one in others} == {"never"}
+
+
+def test_every_subnet_has_a_variable_that_replaces_all_of_its_addresses():
+    defaults = dict(re.findall(r"^#(\w+_PREFIX)=(.*)", (ROOT / "compose/.env").read_text(), re.M))
+    moved = {name: f"172.30.{number}" for number, name in enumerate(defaults)}
+
+    assert interpolated(SHIPPED, **defaults) == interpolated(SHIPPED)
+    assert not re.findall(r"\b10\.\d+\.\d+\.\d+", str(interpolated(SHIPPED, **moved)))
+
+
+def test_similar_and_large_subnets_and_capitals():
+    topology = parse_topology("""
+        name: Lab
+        networks:
+          Live-Net: {subnet: 10.0.2.0/24}
+          other: {subnet: 10.0.20.0/24}
+          large: {subnet: 10.9.0.0/16}
+        nodes: {HV-01: , HV-02: }
+    """)
+
+    spec = interpolated(topology, HVLAB_LIVE_NET_PREFIX="10.7.7", HVLAB_LARGE_PREFIX="10.8.8")
+
+    addresses = {
+        net: at["ipv4_address"] for net, at in spec["services"]["HV-01"]["networks"].items()
+    }
+    assert addresses == {"Live-Net": "10.7.7.1", "other": "10.0.20.1", "large": "10.9.0.1"}
+    for part in ("services", "networks", "volumes"):  # the pattern of the Compose specification
+        assert all(re.fullmatch(r"[a-zA-Z0-9._-]+", name) for name in spec[part])
+
+
+def test_node_named_console_is_refused_only_with_the_console():
+    topology = parse_topology("name: a\nnetworks: {lan: {subnet: 10.0.1.0/24}}\nnodes: {console: }")
+
+    assert "console" in document(topology)["services"]
+    with pytest.raises(LabError, match="rename"):
+        complete_document(topology)
