@@ -1,12 +1,18 @@
 """Plans that pause a node, resume it and end its drain."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.requests import Declined
-from coordinator.store.rows import node_key
+from coordinator.groups import vm_checks
+from coordinator.groups.ownership import group_puts
+from coordinator.groups.placement import best_node, eligible_nodes
+from coordinator.groups.saving import offline_row
+from coordinator.requests import Declined, FailbackMode
+from coordinator.resources import core_groups
+from coordinator.store import ids
+from coordinator.store.rows import Drain, NodeRow, VmRow, node_key, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import NodeName, NodeState, VmName
@@ -14,11 +20,16 @@ from protocol.names import NodeName, NodeState, VmName
 
 @dataclass(frozen=True, slots=True)
 class Pause(RequestPlan):
-    """Suspend-ClusterNode: stop placing groups on a node. `drain` also migrates its VMs away."""
+    """Suspend-ClusterNode: stop placing groups on a node. `drain` also moves its groups away.
+
+    They go to `target` if it is set. With `force`, VMs that cannot move are taken offline.
+    """
 
     request: RequestId
     node: NodeName
     drain: bool
+    target: NodeName | None = None
+    force: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = core_state.cache.nodes.get(self.node)
@@ -31,17 +42,49 @@ class Pause(RequestPlan):
         if row.paused and (row.draining or not self.drain):
             message = f"Node {self.node} is already paused: resume it first."
             return Declined(409, "node-paused", message)
-        paused = replace(row, paused=True, draining=self.drain)
-        log_entry = entries.node_paused(self.node, self.drain)
-        return WriteSet(puts=((node_key(self.node), paused.data()),), log_entries=(log_entry,))
+        if refusal := self._check_options(core_state):
+            return refusal
+        drain = self._new_drain(core_state, row) if self.drain else None
+        paused = replace(row, paused=True, draining=self.drain, drain=drain, failback_result="")
+        core, cluster = WriteSet(), core_state.cache.cluster
+        if self.drain and cluster is not None:
+            moved = core_groups.moved_off(core_state, cluster, self.node, self.target)
+            core = core_groups.changes(core_state, moved, f"node {self.node} is being drained")
+        return WriteSet(
+            puts=((node_key(self.node), paused.data()), *core.puts),
+            log_entries=(entries.node_paused(self.node, self.drain), *core.log_entries),
+        )
+
+    def _check_options(self, state: CoreState) -> Declined | None:
+        if not self.drain and (self.target is not None or self.force):
+            message = "A target node and force apply only to a drain: ask for one, or omit them."
+            return Declined(422, "bad-request", message)
+        if self.target == self.node:
+            message = f"Node {self.node} cannot be drained to itself: choose another target."
+            return Declined(409, "same-node", message)
+        return None if self.target is None else vm_checks.check_accepts_vms(state, self.target)
+
+    def _new_drain(self, state: CoreState, row: NodeRow) -> Drain:
+        """Record what the node owns, and what an earlier drain of this pause has moved."""
+        cache = state.cache
+        groups = set(row.drain.groups if row.paused and row.drain is not None else ())
+        groups |= {ids.vm_guid(cache, vm) for vm in _groups_on(state, self.node)}
+        if cache.cluster is not None:
+            owner = core_groups.owner_of(state, cache.cluster, core_groups.CLUSTER_GROUP)
+            groups |= {core_groups.CLUSTER_GROUP} if owner == self.node else set()
+        return Drain(tuple(sorted(groups)), self.target, self.force)
 
 
 @dataclass(frozen=True, slots=True)
 class Resume(RequestPlan):
-    """Resume-ClusterNode: let the node accept groups again, and end any drain."""
+    """Resume-ClusterNode: let the node accept groups again, and end any drain.
+
+    Unless `failback` is NoFailback, `ResumeFailback` then returns the groups that were drained.
+    """
 
     request: RequestId
     node: NodeName
+    failback: FailbackMode = FailbackMode.NONE
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = core_state.cache.nodes.get(self.node)
@@ -50,27 +93,97 @@ class Resume(RequestPlan):
         if not row.paused:
             message = f"Node {self.node} is not paused: there is nothing to resume."
             return Declined(409, "node-not-paused", message)
-        resumed = replace(row, paused=False, draining=False)
-        log_entry = entries.node_resumed(self.node)
-        return WriteSet(puts=((node_key(self.node), resumed.data()),), log_entries=(log_entry,))
+        drain = None
+        if self.failback is not FailbackMode.NONE and row.drain is not None:
+            drain = Drain(row.drain.groups, failback=self.failback.value)
+        resumed = replace(row, paused=False, draining=False, drain=drain)
+        core = self._return_cluster_group(core_state, drain)
+        return WriteSet(
+            puts=((node_key(self.node), resumed.data()), *core.puts),
+            log_entries=(entries.node_resumed(self.node), *core.log_entries),
+        )
+
+    def _return_cluster_group(self, state: CoreState, drain: Drain | None) -> WriteSet:
+        cluster, group = state.cache.cluster, core_groups.CLUSTER_GROUP
+        is_wanted = self.failback is FailbackMode.IMMEDIATE and drain and group in drain.groups
+        is_up = state.node_state(self.node) is NodeState.PAUSED
+        if cluster is None or not (is_wanted and is_up):
+            return WriteSet()
+        moved = core_groups.with_changes(cluster, group, owner=self.node)
+        return core_groups.changes(state, moved, f"node {self.node} was resumed with failback")
 
 
 @dataclass(frozen=True, slots=True)
 class EndDrain(InternalPlan):
-    """End a drain that has no movable VMs left. The node stays paused."""
+    """End a drain that has no VMs left to migrate. The node stays paused.
+
+    Before that, in parts, a forced drain takes the remaining VMs offline, and the groups that are
+    not running get another owner. `obstacles` says why VMs could not migrate.
+    """
 
     node: NodeName
+    obstacles: tuple[str, ...] = field(default=(), compare=False)
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         row = core_state.cache.nodes.get(self.node)
         if row is None or not row.draining:
             return None
-        ended = replace(row, draining=False)
-        log_entry = entries.drain_ended(self.node, remaining_vms(core_state, self.node))
+        drain, left = row.drain or Drain(), remaining_vms(core_state, self.node)
+        if drain.force and (part := _take_next_offline(core_state, left)):
+            return part
+        if has_stopping_vms(core_state, self.node):
+            return None
+        if part := _move_next_idle_group(core_state, self.node, drain.target):
+            return part
+        log_entry = entries.drain_ended(self.node, left)
+        failure = " ".join((log_entry.text, *self.obstacles)) if left else ""
+        ended = replace(row, draining=False, drain=replace(drain, failure=failure))
         return WriteSet(puts=((node_key(self.node), ended.data()),), log_entries=(log_entry,))
 
 
+def _take_next_offline(state: CoreState, left: tuple[VmName, ...]) -> WriteSet | None:
+    for vm in (state.cache.vms[name] for name in left):
+        if preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+            continue
+        group = replace(state.cache.group(vm.name), move_to=None, retry_at=None)
+        return WriteSet(
+            puts=((vm_key(vm.name), offline_row(state, vm).data()), *group_puts(state, group)),
+            log_entries=(entries.group_going_offline(vm.name, vm.owner, vm.epoch),),
+            is_partial=True,
+        )
+    return None
+
+
+def _move_next_idle_group(
+    state: CoreState, node: NodeName, target: NodeName | None
+) -> WriteSet | None:
+    """Give one group that is not running to another node, which must have room for it."""
+    for vm in _groups_on(state, node):
+        if vm.live or preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+            continue
+        group, size = state.cache.group(vm.name), vm.spec.memory_bytes
+        fits = target is not None and target in eligible_nodes(state, size, group)
+        other = target if fits else best_node(state, size, {node}, None, group)
+        if other is not None:
+            return WriteSet(
+                puts=((vm_key(vm.name), replace(vm, owner=other).data()),),
+                log_entries=(entries.group_moved(vm.name, node, other, "it was not running"),),
+                is_partial=True,
+            )
+    return None
+
+
+def _groups_on(state: CoreState, node: NodeName) -> list[VmRow]:
+    """Return the node's clustered VMs, highest priority first. A drain ignores all others."""
+    names = state.by_priority(state.cache.ownership.owned_by(node).groups)
+    return [vm for name in names if (vm := state.cache.vms[name]).clustered]
+
+
 def remaining_vms(state: CoreState, node: NodeName) -> tuple[VmName, ...]:
-    """Return the VMs that are running or starting on `node`."""
-    rows = state.cache.vms.values()
-    return tuple(sorted(vm.name for vm in rows if vm.owner == node and vm.on and vm.live))
+    """Return the groups that are running or starting on `node`, highest priority first."""
+    return tuple(vm.name for vm in _groups_on(state, node) if vm.on and vm.live)
+
+
+def has_stopping_vms(state: CoreState, node: NodeName) -> bool:
+    """Return whether a group on `node` is still being saved or turned off."""
+    return any(vm.live and not vm.on for vm in _groups_on(state, node))

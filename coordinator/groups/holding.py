@@ -1,0 +1,17 @@
+"""Which VMs a stopped cluster keeps from running, although their desired state is on."""
+
+from coordinator.store.rows import VmRow
+from coordinator.txn.state import CoreState
+
+
+def is_stopped_with_cluster(state: CoreState, vm: VmRow) -> bool:
+    """Return whether the cluster is stopped and the VM needs it, for its role or its files."""
+    cluster = state.cache.cluster
+    return cluster is not None and cluster.stopped and (vm.clustered or bool(vm.spec.volumes))
+
+
+def may_not_start(state: CoreState, vm: VmRow) -> bool:
+    """Return whether the VM waits for the cluster to start, or is about to be left offline."""
+    cluster = state.cache.cluster
+    is_kept_offline = cluster is not None and cluster.keeps_offline and vm.clustered
+    return is_kept_offline or is_stopped_with_cluster(state, vm)

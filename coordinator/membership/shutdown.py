@@ -1,0 +1,207 @@
+"""Stop-Cluster and Start-Cluster.
+
+A stop marks the cluster's row. The reconcilers then take every VM offline by its OfflineAction,
+keeping its desired state, and release the disks. Views and leases continue underneath, so the rules
+that keep a VM from running twice are the same as ever; the API shows all nodes as Down.
+"""
+
+import enum
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups.holding import is_stopped_with_cluster
+from coordinator.quorum import arbitration
+from coordinator.requests import (
+    ClearNode,
+    ClearReservation,
+    Declined,
+    Request,
+    SetInstallation,
+    StartCluster,
+    StartNode,
+    StopCluster,
+    ValidationRequest,
+)
+from coordinator.store.rows import CLUSTER, ClusterRow, VmRow, node_key, vm_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import PART_ROWS, InternalPlan, RequestPlan, WriteSet
+from protocol.names import NodeName
+
+STOPPED_MESSAGE = "The cluster is stopped: start it with `hvlab cluster start` or Start-Cluster."
+IGNORED = "the cluster was started with IgnorePersistentState"
+
+
+class RunState(enum.Enum):
+    RUNNING = "Running"
+    STOPPING = "Stopping"
+    STOPPED = "Stopped"
+
+
+def run_state(state: CoreState) -> RunState:
+    """Return Stopped once no VM that needs the cluster is running and no disk has an owner."""
+    cache = state.cache
+    if cache.cluster is None or not cache.cluster.stopped:
+        return RunState.RUNNING
+    is_busy = any(row.is_served for row in cache.disks.values()) or any(
+        vm.live and is_stopped_with_cluster(state, vm) for vm in cache.vms.values()
+    )
+    return RunState.STOPPING if is_busy else RunState.STOPPED
+
+
+def check_running(state: CoreState, body: Request) -> Declined | None:
+    """Decline a request that needs the cluster service while the cluster is stopped."""
+    cluster = state.cache.cluster
+    if cluster is None or not cluster.stopped:
+        return None
+    starts = isinstance(body, StartCluster | StopCluster | StartNode)
+    on_nodes = isinstance(body, SetInstallation | ClearNode | ClearReservation | ValidationRequest)
+    return None if starts or on_nodes else Declined(503, "cluster-stopped", STOPPED_MESSAGE)
+
+
+@dataclass(frozen=True, slots=True)
+class ShutDown(RequestPlan):
+    request: RequestId
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        cluster = core_state.cache.cluster
+        if cluster is None:
+            return preconditions.NO_CLUSTER
+        if cluster.stopped and not cluster.started:
+            return WriteSet()
+        if activity := _activity(core_state):
+            message = f"The cluster cannot stop during {activity}: cancel it or wait for it to end."
+            return Declined(409, "cluster-busy", message)
+        stopped = replace(cluster, stopped=True, started=())
+        return WriteSet(
+            puts=((CLUSTER, stopped.data()),), log_entries=(entries.cluster_stopped(cluster.name),)
+        )
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"state": run_state(state).value}
+
+
+def _activity(state: CoreState) -> str:
+    """Name an operation in progress that a stop would interrupt, or return an empty string."""
+    cache = state.cache
+    for attempt in (*cache.unclosed.values(), *cache.queued.values()):
+        return f"migration attempt {attempt.id} of VM {attempt.vm}"
+    for node in cache.nodes.values():
+        if node.draining:
+            return f"the drain of node {node.name}"
+    for vm in cache.vms.values():
+        if preconditions.check_no_transfer(vm) or vm.is_moving_storage:
+            return f"the copy of the files of VM {vm.name}"
+    return ""
+
+
+def _left_offline(state: CoreState, reason_for: Callable[[VmRow], str]) -> WriteSet | None:
+    """Return the next part of the writes that turn off each group for which there is a reason."""
+    groups = (vm for _, vm in sorted(state.cache.vms.items()) if vm.on and vm.clustered)
+    found = [(vm, reason) for vm in groups if (reason := reason_for(vm))][:PART_ROWS]
+    if not found:
+        return None
+    return WriteSet(
+        puts=tuple(
+            (vm_key(vm.name), replace(vm, on=False, failed="", waiting="").data())
+            for vm, _ in found
+        ),
+        log_entries=tuple(entries.group_left_offline(vm.name, vm.owner, why) for vm, why in found),
+        is_partial=True,
+    )
+
+
+def _start_up(
+    state: CoreState, cluster: ClusterRow, nodes: set[NodeName], ignores_state: bool
+) -> WriteSet:
+    """Return the writes that start a stopped cluster on `nodes`. The other nodes stay stopped."""
+
+    def reason_for(vm: VmRow) -> str:
+        group = state.cache.group(vm.name)
+        if ignores_state:
+            return IGNORED
+        if not group.number("PersistentState"):
+            return "its PersistentState is 0"
+        return "" if group.number("Priority") else "its Priority is 0 (no auto start)"
+
+    if (part := _left_offline(state, reason_for)) is not None:
+        return part
+    running = replace(cluster, stopped=False, started=(), started_at=state.wall)
+    return WriteSet(
+        puts=((CLUSTER, running.data()), *_node_puts(state, nodes)),
+        log_entries=(entries.cluster_started(cluster.name, tuple(sorted(nodes))),),
+    )
+
+
+def _node_puts(state: CoreState, running: set[NodeName]) -> list[tuple[str, dict[str, object]]]:
+    return [
+        (node_key(name), replace(row, stopped=name not in running).data())
+        for name, row in sorted(state.cache.nodes.items())
+        if row.stopped == (name in running)
+    ]
+
+
+@dataclass(frozen=True, slots=True)
+class StartUp(RequestPlan):
+    """Start the cluster service on all nodes. With `ignores_state`, all groups stay offline."""
+
+    request: RequestId
+    ignores_state: bool = False
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        cluster, nodes = core_state.cache.cluster, core_state.cache.nodes
+        if cluster is None:
+            return preconditions.NO_CLUSTER
+        if not cluster.stopped:
+            stopped = sorted(name for name, row in nodes.items() if row.stopped)
+            return WriteSet(
+                puts=tuple(_node_puts(core_state, set(nodes))),
+                log_entries=tuple(map(entries.node_started, stopped)),
+            )
+        return check_stopped(core_state) or _start_up(
+            core_state, cluster, set(nodes), self.ignores_state
+        )
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"state": run_state(state).value}
+
+
+def check_stopped(state: CoreState) -> Declined | None:
+    """Decline a start while guests are being saved, because it could turn one off unsaved."""
+    for vm in state.cache.vms.values():
+        if vm.live and is_stopped_with_cluster(state, vm):
+            message = f"The cluster is still stopping VM {vm.name}: wait until it is Stopped."
+            return Declined(409, "cluster-busy", message)
+    return None
+
+
+def start_one_node(
+    state: CoreState, cluster: ClusterRow, node: NodeName, ignores_state: bool
+) -> WriteSet | Declined:
+    """Start a node of a stopped cluster. The cluster starts once such nodes have a quorum."""
+    nodes = {*cluster.started, node}
+    if arbitration.have_quorum_with_witness(state, nodes):
+        return check_stopped(state) or _start_up(state, cluster, nodes, ignores_state)
+    waiting = replace(cluster, started=tuple(sorted(nodes)))
+    return WriteSet(puts=((CLUSTER, waiting.data()),), log_entries=(entries.node_started(node),))
+
+
+@dataclass(frozen=True, slots=True)
+class KeepOffline(InternalPlan):
+    """After quorum was forced with IgnorePersistentState, turn off what is not running."""
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        cluster, view = core_state.cache.cluster, core_state.cache.view
+        if cluster is None or view is None or not cluster.keeps_offline:
+            return None
+
+        def reason_for(vm: VmRow) -> str:
+            owner = core_state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
+            is_member = view.view.incarnation_of(vm.owner) == vm.owner_incarnation
+            runs = vm.live and is_member and owner is not None and owner.has_vm(vm.name, vm.epoch)
+            return "" if runs else IGNORED
+
+        done = WriteSet(puts=((CLUSTER, replace(cluster, keeps_offline=False).data()),))
+        return _left_offline(core_state, reason_for) or done

@@ -1,0 +1,112 @@
+"""Resume-ClusterNode -Failback: return the groups that a drain moved away."""
+
+from dataclasses import dataclass, replace
+
+from coordinator.eventlog import entries
+from coordinator.groups import vm_checks
+from coordinator.groups.placement import eligible_nodes
+from coordinator.migration import admission, queue
+from coordinator.migration.attempts import Open
+from coordinator.migration.failback import FailBackOffline, in_window, local_hour
+from coordinator.requests import Declined, FailbackMode
+from coordinator.store import ids
+from coordinator.store.rows import Drain, NodeRow, VmRow, node_key
+from coordinator.txn.context import CoreContext
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import InternalPlan, WriteSet
+from protocol.names import NodeName, Verify, VmName
+
+PATIENCE_S = 10.0
+"""How long a refusal must last to be final. A node that just rejoined may lack its volumes."""
+
+
+def groups_to_return(state: CoreState, node: NodeName, drain: Drain) -> list[VmRow]:
+    """Return the drained groups that are still elsewhere, highest priority first."""
+    cache, drained = state.cache, set(drain.groups)
+    away = (
+        vm.name
+        for vm in cache.vms.values()
+        if vm.owner != node and vm.clustered and ids.vm_guid(cache, vm) in drained
+    )
+    by_policy = drain.failback == FailbackMode.POLICY.value
+    return [
+        cache.vms[name]
+        for name in state.by_priority(away)
+        if not by_policy or cache.group(name).number("AutoFailbackType")
+    ]
+
+
+def _is_due(state: CoreState, vm: VmRow, drain: Drain) -> bool:
+    group = state.cache.group(vm.name)
+    window = group.number("FailbackWindowStart"), group.number("FailbackWindowEnd")
+    return drain.failback != FailbackMode.POLICY.value or in_window(*window, local_hour(state))
+
+
+@dataclass(frozen=True, slots=True)
+class EndFailback(InternalPlan):
+    node: NodeName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        row = core_state.cache.nodes.get(self.node)
+        if row is None or row.drain is None or not row.drain.failback:
+            return None
+        away = tuple(vm.name for vm in groups_to_return(core_state, self.node, row.drain))
+        ended = replace(row, drain=None, failback_result="Failed" if away else "Completed")
+        return WriteSet(
+            puts=((node_key(self.node), ended.data()),),
+            log_entries=(entries.failback_ended(self.node, away),),
+        )
+
+
+class ResumeFailback:
+    """Advances the failbacks. Tries are not stored, so a new leader starts again from zero."""
+
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
+        self._tried: dict[NodeName, dict[VmName, set[int]]] = {}
+        """The epochs at which a migration was requested. A failed one raises the epoch."""
+
+        self._refused_since: dict[NodeName, dict[VmName, float]] = {}
+
+    def tick(self) -> None:
+        state = self._context.state
+        if state.cache.cluster is None or state.cache.cluster.stopped:
+            return
+        for name, row in sorted(state.cache.nodes.items()):
+            if row.drain is None or not row.drain.failback:
+                self._tried.pop(name, None)
+                self._refused_since.pop(name, None)
+            elif vm_checks.check_accepts_vms(state, name) is None:
+                self._advance(row, row.drain)
+
+    def _advance(self, row: NodeRow, drain: Drain) -> None:
+        state, is_waiting = self._context.state, False
+        for vm in groups_to_return(state, row.name, drain):
+            if not _is_due(state, vm, drain) or self._try(vm, row.name):
+                is_waiting = True
+        if not is_waiting and not any(a.target == row.name for a in state.cache.unclosed.values()):
+            self._context.writer.put(EndFailback(row.name))
+
+    def _try(self, vm: VmRow, node: NodeName) -> bool:
+        """Start the group's return if possible. Return False if it is not going to happen."""
+        state, writer = self._context.state, self._context.writer
+        tried = self._tried.setdefault(node, {}).setdefault(vm.name, set())
+        refused = self._refused_since.setdefault(node, {})
+        if vm.attempt is not None:
+            return True
+        if len(tried - {vm.epoch}) >= state.config.drain_tries:
+            return False
+        if vm.live:
+            checked = admission.migration_target(state, vm.name, node)
+            if not isinstance(checked, Declined):
+                tried.add(vm.epoch)
+                because = f"node {node} was resumed with failback"
+                writer.put(
+                    Open(None, vm.name, node, state.config.policy, Verify.OFF, because=because)
+                )
+            if not isinstance(checked, Declined) or checked.code in queue.TEMPORARY_REFUSALS:
+                refused.pop(vm.name, None)
+                return True
+        elif node in eligible_nodes(state, vm.spec.memory_bytes, state.cache.group(vm.name)):
+            writer.put(FailBackOffline(vm.name, node, f"node {node} was resumed with failback"))
+        return state.now - refused.setdefault(vm.name, state.now) < PATIENCE_S

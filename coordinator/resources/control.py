@@ -1,0 +1,237 @@
+"""Start-ClusterResource, Stop-ClusterResource and Update-ClusterVirtualMachineConfiguration.
+
+A start brings the resource's providers online first, and a stop takes its dependents offline first.
+Both succeed if there is nothing to do.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from coordinator import preconditions
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.groups import operations, processors
+from coordinator.groups.lifecycle import TurnOn
+from coordinator.groups.ownership import group_puts
+from coordinator.groups.saving import TakeOffline, offline_row
+from coordinator.networks import switches
+from coordinator.requests import Declined
+from coordinator.resources import core_groups
+from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
+from coordinator.storage.disks import queries
+from coordinator.storage.vm import group_disks, requirements
+from coordinator.store.disk_rows import DiskRow, disk_key
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, group_key
+from coordinator.store.rows import CLUSTER, VmRow, vm_key
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import PART_ROWS, RequestPlan, WriteSet
+from protocol.disks import DiskRole
+from protocol.names import NodeName, VmName, WitnessKind
+from protocol.naming import resolve
+
+WITNESS_STAYS_ONLINE = Declined(
+    409,
+    "quorum-resource",
+    "The witness is the quorum resource and cannot be taken offline (5068): choose a quorum mode "
+    "without it.",
+)
+
+
+def _has_file_share_witness(state: CoreState) -> bool:
+    witness = None if state.committed_view is None else state.committed_view.votes.witness
+    return witness is not None and witness.kind is WitnessKind.FILE_SHARE
+
+
+def _core_resource(state: CoreState, name: str) -> str | None:
+    names = [ADDRESS, NETWORK_NAME]
+    if _has_file_share_witness(state):
+        names.append(core_groups.FILE_SHARE_WITNESS)
+    found = resolve(name, names)
+    return found if found in names else None
+
+
+@dataclass(frozen=True, slots=True)
+class SetResourceState(RequestPlan):
+    """Bring one resource online, or take it offline."""
+
+    request: RequestId
+    resource: str
+    online: bool
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if (named := operations.find_resource(core_state, self.resource)) is not None:
+            return self._vm_resource(core_state, *named)
+        if (disk := queries.by_name(core_state, self.resource)) is not None:
+            return _set_disks(core_state, [disk], self.online)
+        name = _core_resource(core_state, self.resource)
+        if name is None:
+            return operations.unknown_resource(core_state, self.resource)
+        if name == core_groups.FILE_SHARE_WITNESS:
+            return WriteSet() if self.online else WITNESS_STAYS_ONLINE
+        return _set_access_point(core_state, name, self.online)
+
+    def _vm_resource(self, state: CoreState, vm: VmRow, part: str) -> WriteSet | Declined:
+        writes: WriteSet | Declined = WriteSet()
+        if part == MACHINE and self.online:
+            is_on = vm.on and not vm.failed
+            return writes if is_on else TurnOn(self.request, vm.name).prepare(state)
+        if vm.on and not self.online:
+            writes = TakeOffline(self.request, vm.name).prepare(state)
+        if isinstance(writes, Declined) or (part == MACHINE and not vm.on):
+            return writes
+        # The configuration stays online unless it is the resource that is stopped.
+        puts, key = dict(writes.puts), group_key(vm.name)
+        group = state.cache.group(vm.name)
+        group = group.read(puts[key]) if key in puts else group
+        is_online = self.online or part != CONFIGURATION
+        group = replace(group, configuration_online_at=vm.epoch if is_online else None)
+        puts |= group_puts(state, group)
+        if self.online:
+            providers = (row for row in group_disks.rows_of(state, vm.spec) if row.offline)
+            puts |= {disk_key(row.id): replace(row, offline=False).data() for row in providers}
+        return replace(writes, read_set=(vm_key(vm.name),), puts=tuple(puts.items()))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"resource": self.resource}
+
+
+def _set_access_point(state: CoreState, name: str, online: bool) -> WriteSet | Declined:
+    """Change the state of the cluster's name or address, and of the other if it must follow."""
+    cluster = state.cache.cluster
+    if cluster is None:
+        return preconditions.NO_CLUSTER
+    offline = set(cluster.cluster_group.offline)
+    offline = offline - {name, ADDRESS} if online else offline | {name, NETWORK_NAME}
+    changed = core_groups.with_changes(cluster, CLUSTER_GROUP, offline=tuple(sorted(offline)))
+    if changed == cluster:
+        return WriteSet()
+    log_entry = entries.core_changed(f"Resource {name}", _describe(online))
+    return WriteSet(puts=((CLUSTER, changed.data()),), log_entries=(log_entry,))
+
+
+def _describe(online: bool) -> str:
+    return "brought online by an operator" if online else "taken offline by an operator"
+
+
+def _set_disks(state: CoreState, disks: Sequence[DiskRow], online: bool) -> WriteSet | Declined:
+    """Mark disks as online or offline. The VMs that have files on them go offline first.
+
+    The disk reconciler releases a disk once those VMs have stopped.
+    """
+    if any(row.role is DiskRole.WITNESS for row in disks):
+        return WriteSet() if online else WITNESS_STAYS_ONLINE
+    users = [] if online else [vm for row in disks for vm in queries.vms_using(state, row)]
+    for vm in users:
+        if refusal := preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
+            return refusal
+    if running := [vm for vm in users if vm.on][: PART_ROWS // 2]:
+        return WriteSet(
+            puts=tuple(put for vm in running for put in _offline_puts(state, vm)),
+            log_entries=tuple(
+                entries.group_going_offline(vm.name, vm.owner, vm.epoch) for vm in running
+            ),
+            is_partial=True,
+        )
+    changing = [row for row in disks if row.offline == online]
+    part = changing[:PART_ROWS]
+    return WriteSet(
+        puts=tuple((disk_key(row.id), replace(row, offline=not online).data()) for row in part),
+        log_entries=tuple(entries.core_changed(row.name, _describe(online)) for row in part),
+        is_partial=len(changing) > len(part),
+    )
+
+
+def _offline_puts(state: CoreState, vm: VmRow) -> list[tuple[str, dict[str, Any]]]:
+    group = replace(state.cache.group(vm.name), move_to=None, retry_at=None)
+    return [(vm_key(vm.name), offline_row(state, vm).data()), *group_puts(state, group)]
+
+
+@dataclass(frozen=True, slots=True)
+class SetCoreGroupState(RequestPlan):
+    """Start-ClusterGroup and Stop-ClusterGroup for a core group. The witness stays online."""
+
+    request: RequestId
+    group: str
+    online: bool
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        if self.group != CLUSTER_GROUP:
+            return _set_disks(core_state, core_groups.available_disks(core_state), self.online)
+        return _set_access_point(core_state, NETWORK_NAME if self.online else ADDRESS, self.online)
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return {"group": self.group}
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigureAnyResource(RequestPlan):
+    """Change a resource's settings, or say why a resource of its kind has none."""
+
+    request: RequestId
+    resource: str
+    settings: tuple[tuple[str, Any], ...]
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        name = _core_resource(core_state, self.resource)
+        if name == ADDRESS:
+            return core_groups.SetAddress(self.request, self.settings).prepare(core_state)
+        if name is None and queries.by_name(core_state, self.resource) is None:
+            return self._of_vm.prepare(core_state)
+        message = (
+            f"Resource {self.resource} has no settings that can be changed: hvlab has restart "
+            "policies and possible owners only for the resources of VMs."
+        )
+        return Declined(409, "read-only", message)
+
+    @property
+    def _of_vm(self) -> operations.ConfigureResource:
+        return operations.ConfigureResource(self.request, self.resource, self.settings)
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        return self._of_vm.answer(state)
+
+
+@dataclass(frozen=True, slots=True)
+class RefreshConfiguration(RequestPlan):
+    """Check a VM's configuration against its possible owners, and log the result.
+
+    The store is the only copy of the configuration, so there is nothing to read again.
+    """
+
+    request: RequestId
+    group: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = operations.find_group(core_state, self.group)
+        if isinstance(vm, Declined):
+            return vm
+        result = " ".join(configuration_warnings(core_state, vm)[:8])
+        log_entry = entries.configuration_refreshed(vm.name, vm.owner, result)
+        return WriteSet(read_set=(vm_key(vm.name),), log_entries=(log_entry,))
+
+    def answer(self, state: CoreState) -> dict[str, Any]:
+        vm = state.cache.vms[self.group]
+        return {"group": vm.name, "warnings": configuration_warnings(state, vm)}
+
+
+def configuration_warnings(state: CoreState, vm: VmRow) -> list[str]:
+    """Return a sentence for each reason why a connected possible owner could not run the VM."""
+    if refusal := requirements.check_may_leave(state, vm):
+        return [refusal.message]
+    if blocker := requirements.start_blocker(state, vm.spec):
+        return [f"VM {vm.name} cannot start: {blocker}."]
+    group = state.cache.group(vm.name)
+    nodes = sorted(a.node for a in queries.members(state) if group.is_possible_owner(a.node))
+    return [warning for node in nodes for warning in _obstacles(state, vm, node)]
+
+
+def _obstacles(state: CoreState, vm: VmRow, node: NodeName) -> list[str]:
+    refusals = [switches.check(state, node, vm.name, vm.spec)]
+    if vm.live or vm.spec.saved is not None:
+        refusals.append(processors.check(state, node, vm))
+    found = [refusal.message for refusal in refusals if refusal is not None]
+    if not requirements.has_access(state, node, vm.spec):
+        volumes = ", ".join(vm.spec.volumes)
+        found.append(f"Node {node} cannot reach {volumes}, where VM {vm.name} has files.")
+    return found

@@ -1,0 +1,293 @@
+"""Status data of groups and resources as Windows presents them, including the core groups."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from ipaddress import IPv4Network
+from typing import Any
+
+from coordinator.groups import groups
+from coordinator.groups.stops import KINDS
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.migration.records import failure_hresult
+from coordinator.resources import core_groups
+from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
+from coordinator.status.quorum import quorum_data
+from coordinator.status.storage import disk_resource_state
+from coordinator.storage.disks import queries
+from coordinator.store import ids
+from coordinator.store.disk_rows import DiskRow
+from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
+from coordinator.store.rows import AttemptRow, ClusterRow, VmRow
+from coordinator.txn.state import CoreState
+from protocol.disks import DiskRole
+from protocol.names import AttemptId, NodeName, Outcome, ResourceState, Step, VmName, WitnessKind
+
+Data = dict[str, Any]
+
+DISK = "Physical Disk"
+CORE_TYPES = {CLUSTER_GROUP: "Cluster", core_groups.AVAILABLE_STORAGE: "AvailableStorage"}
+CORE_PRIORITIES = {CLUSTER_GROUP: 13000, core_groups.AVAILABLE_STORAGE: 1000}
+
+NO_MIGRATION, SETUP, TRANSFER, MOVE, CANCELLED, FAILED = range(6)
+"""Values of the private property MigrationState."""
+
+SETUP_STEPS = (Step.REQUEST, Step.ADMISSION, Step.RESERVE, Step.CONNECT)
+TRANSFER_STEPS = (Step.FIRST_ROUND, Step.ROUND, Step.STOP_DECISION)
+
+RUNNING, OFF, SAVED, STARTING, SAVING, STOPPING, UNKNOWN = 2, 3, 32769, 32770, 32773, 32774, 0
+"""Values of the private property VmState."""
+
+WITNESS_STATES = {"Unreachable": ResourceState.FAILED, "Unknown": ResourceState.UNKNOWN}
+"""The resource state of a witness that is not Online, by its state in the quorum's status."""
+
+
+@dataclass(frozen=True, slots=True)
+class GroupStatus:
+    """Builds the details on demand, because most readers of a snapshot do not need them."""
+
+    state: CoreState
+    active: Mapping[AttemptId, ActiveAttempt]
+    leads: bool
+
+    def of_vms(self, only: str | None) -> tuple[Data, ...]:
+        """Return the group of one VM, or of all VMs for None."""
+        cache = self.state.cache
+        names = sorted(cache.vms) if only is None else [VmName(only)]
+        rows = [row for name in names if (row := cache.vms.get(name)) and row.clustered]
+        latest = {row.vm: row for _, row in sorted(cache.attempts.items())} if rows else {}
+        queued = {row.vm: row.id for row in cache.queued.values()}
+        return tuple(self._of_vm(row, latest.get(row.name), queued.get(row.name)) for row in rows)
+
+    def _of_vm(self, row: VmRow, latest: AttemptRow | None, queued: AttemptId | None) -> Data:
+        cache, data = self.state.cache, groups.group_data(self.state, row)
+        group, vm_guid = cache.group(row.name), ids.vm_guid(cache, row)
+        attempt = row.attempt or queued
+        for resource in data["resources"]:
+            if resource["type"] == DISK:
+                disk = queries.by_name(self.state, resource["name"])
+                assert disk is not None, resource["name"]
+                resource |= _disk_fields(self.state, disk)
+                continue
+            parameters: Data = {"VmId": vm_guid}
+            if resource["type"] == KINDS[MACHINE]:
+                parameters |= {
+                    "VmState": _vm_state_number(row, group, ResourceState(resource["state"])),
+                    "OfflineAction": int(group.machine.number("OfflineAction")),
+                    **self._migration_parameters(row, latest),
+                }
+            elif _is_configuration_kept_online(self.state, row, group, resource):
+                resource["state"] = ResourceState.ONLINE.value
+            guid = ids.guid(cache, resource["type"], vm_guid)
+            resource |= _resource_fields(guid, parameters)
+        return {
+            **data,
+            "guid": ids.guid(cache, "group", vm_guid),
+            "type": "VirtualMachine",
+            "core": False,
+            "vm_guid": vm_guid,
+            "migration": attempt and {"attempt": attempt, "queued": row.attempt is None},
+        }
+
+    def _migration_parameters(self, row: VmRow, latest: AttemptRow | None) -> dict[str, int]:
+        number, progress, reason = NO_MIGRATION, 0, 0
+        current = None if row.attempt is None else self.state.cache.attempts.get(row.attempt)
+        if current is not None and current.outcome in (None, Outcome.COMPLETED):
+            number, progress = _progress(current, self.active.get(current.id))
+        elif latest is not None and _is_of_this_run(latest, row):
+            reason = failure_hresult(latest) or 0
+            if reason:
+                number = CANCELLED if latest.outcome is Outcome.CANCELLED else FAILED
+        return {
+            "MigrationState": number,
+            "MigrationProgress": progress,
+            "MigrationFailureReason": reason,
+        }
+
+    def core(self) -> tuple[Data, ...]:
+        cluster = self.state.cache.cluster
+        if cluster is None:
+            return ()
+        return tuple(self._core_group(cluster, name) for name in core_groups.NAMES)
+
+    def shared_volumes(self) -> tuple[Data, ...]:
+        """Return the resources of the shared volumes, which are in no group."""
+        rows = filter(queries.is_csv, queries.sorted_disks(self.state))
+        return tuple(_disk_resource(self.state, row, "", row.owner or NodeName("")) for row in rows)
+
+    def _core_group(self, cluster: ClusterRow, name: str) -> Data:
+        state, row = self.state, core_groups.row_of(cluster, name)
+        owner, moving_to = core_groups.owner_of(state, cluster, name), None
+        if name == CLUSTER_GROUP:
+            resources = [*_access_point(state, cluster, owner), *self._witness(cluster, owner)]
+        else:
+            disks = core_groups.available_disks(state)
+            resources = [_disk_resource(state, disk, name, owner) for disk in disks]
+            moving_to = next((d.move_to for d in disks if d.move_to and not d.offline), None)
+        states = [ResourceState(resource["state"]) for resource in resources]
+        return {
+            "name": name,
+            "state": groups.group_state(states).value,
+            "owner": owner,
+            "epoch": 0,
+            "resources": resources,
+            "settings": {
+                **GroupRow(VmName(name)).effective_settings(),
+                "Description": row.description,
+                "PreferredOwners": list(row.preferred),
+                "PersistentState": int(ADDRESS not in row.offline),
+                "Priority": CORE_PRIORITIES[name],
+            },
+            "preferred_owners": list(row.preferred),
+            "reason": "",
+            "moving_to": moving_to,
+            "failovers": 0,
+            "failover_limit": max(1, len(state.cache.nodes) - 1),
+            "retry_at": None,
+            "guid": ids.guid(state.cache, "group", name),
+            "type": CORE_TYPES[name],
+            "core": True,
+            "vm_guid": None,
+            "migration": None,
+        }
+
+    def _witness(self, cluster: ClusterRow, owner: NodeName) -> list[Data]:
+        """Return the witness's resource, if any. Its owner is the node that holds the vote."""
+        witness = quorum_data(self.state, self.leads)["witness"]
+        if witness is None:
+            return []
+        shown = WITNESS_STATES.get(witness["state"], ResourceState.ONLINE)
+        if self.state.resigned_at is None and not any(a.witness for a in self.state.agents):
+            shown = ResourceState.ONLINE if not self.leads else shown  # a follower has no reports
+        shown = ResourceState.OFFLINE if cluster.stopped else shown
+        holder, name = witness["holder"] or owner, witness["resource"]
+        disk = queries.by_name(self.state, name)
+        if disk is not None and disk.role is DiskRole.WITNESS:
+            resource = _disk_resource(self.state, disk, CLUSTER_GROUP, holder)
+            return [{**resource, "state": shown.value, "owner": holder, "core": True}]
+        is_share = witness["kind"] == WitnessKind.FILE_SHARE.value
+        kind = core_groups.FILE_SHARE_WITNESS if is_share else DISK
+        parameters = {"SharePath" if is_share else "DiskPath": witness["path"]}
+        return [_core_resource(self.state, name, kind, shown, holder, parameters)]
+
+
+def _vm_state_number(row: VmRow, group: GroupRow, shown: ResourceState) -> int:
+    match shown:
+        case ResourceState.ONLINE:
+            return RUNNING
+        case ResourceState.ONLINE_PENDING:
+            return STARTING
+        case ResourceState.OFFLINE_PENDING:
+            return SAVING if groups.saves_on_stop(row, group) else STOPPING
+        case ResourceState.UNKNOWN:
+            return UNKNOWN
+        case _:
+            return OFF if row.spec.saved is None else SAVED
+
+
+def _is_configuration_kept_online(
+    state: CoreState, row: VmRow, group: GroupRow, resource: Data
+) -> bool:
+    """Return whether an operator left the configuration online since the VM last ran."""
+    is_offline = resource["state"] == ResourceState.OFFLINE.value
+    return (
+        resource["type"] == KINDS[CONFIGURATION]
+        and is_offline
+        and group.configuration_online_at == row.epoch
+        and not (state.cache.cluster is not None and state.cache.cluster.stopped)
+    )
+
+
+def _is_of_this_run(attempt: AttemptRow, row: VmRow) -> bool:
+    """Return whether the VM has not restarted since the attempt. An abort raises the epoch."""
+    return row.epoch == attempt.epoch + (attempt.source_incarnation is not None)
+
+
+def _progress(row: AttemptRow, active: ActiveAttempt | None) -> tuple[int, int]:
+    """Return MigrationState and MigrationProgress. The first round counts for 90 %."""
+    step = Step.RESERVE if active is None else active.step
+    if row.outcome is Outcome.COMPLETED or step not in (*SETUP_STEPS, *TRANSFER_STEPS):
+        return MOVE, 99
+    if active is None or step in SETUP_STEPS:
+        return SETUP, 0
+    if step is not Step.FIRST_ROUND:
+        return TRANSFER, 90
+    return TRANSFER, min(90, 90 * active.pages_sent // max(1, active.pages_total))
+
+
+def _resource_fields(guid: str, parameters: Data) -> Data:
+    more = {"core": False, "maintenance": False, "disk_id": None}
+    return {"guid": guid, **more, "parameters": parameters}
+
+
+def _disk_fields(state: CoreState, row: DiskRow) -> Data:
+    guid = ids.guid(state.cache, "disk", row.id)
+    parameters = {
+        "DiskIdGuid": f"{{{guid}}}",
+        "DiskUniqueIds": row.id,
+        "MaintenanceMode": int(row.maintenance),
+    }
+    return {
+        **_resource_fields(guid, parameters),
+        "state": disk_resource_state(state, row).value,
+        "maintenance": row.maintenance,
+        "disk_id": row.id,
+    }
+
+
+def _plain_resource(state: CoreState, name: str, kind: str, group: str, owner: NodeName) -> Data:
+    return {
+        "name": name,
+        "type": kind,
+        "depends_on": [ADDRESS] if name == NETWORK_NAME else [],
+        "group": group,
+        "owner": owner,
+        "settings": {},
+        "possible_owners": sorted(state.cache.nodes),
+        "restarts": 0,
+        "reason": "",
+    }
+
+
+def _disk_resource(state: CoreState, row: DiskRow, group: str, group_owner: NodeName) -> Data:
+    owner = row.owner if row.is_served and row.owner else group_owner
+    resource = _plain_resource(state, row.name, DISK, group, owner)
+    return {**resource, "reason": row.reason, **_disk_fields(state, row)}
+
+
+def _core_resource(
+    state: CoreState, name: str, kind: str, shown: ResourceState, owner: NodeName, parameters: Data
+) -> Data:
+    return {
+        **_plain_resource(state, name, kind, CLUSTER_GROUP, owner),
+        **_resource_fields(ids.guid(state.cache, kind, name), parameters),
+        "state": shown.value,
+        "core": True,
+    }
+
+
+def _access_point(state: CoreState, cluster: ClusterRow, owner: NodeName) -> list[Data]:
+    """Return the address and name resources, in the order in which they come online."""
+    view, shown = state.committed_view, ResourceState.ONLINE
+    incarnation = None if view is None else view.incarnation_of(owner)
+    if incarnation is None or state.is_split:
+        shown = ResourceState.ONLINE_PENDING
+    elif state.is_out_of_contact(owner, incarnation):
+        shown = ResourceState.UNKNOWN
+    address, network = core_groups.address_of(state, cluster)
+    of_address = {
+        "Address": address,
+        "SubnetMask": "" if network is None else str(IPv4Network(network.subnet).netmask),
+        "Network": "" if network is None else network.name,
+        "EnableDhcp": 0,
+    }
+    of_name = {"Name": cluster.name.upper(), "DnsName": cluster.name}
+    offline = (ADDRESS, NETWORK_NAME) if cluster.stopped else cluster.cluster_group.offline
+    return [
+        _core_resource(
+            state, name, kind, ResourceState.OFFLINE if name in offline else shown, owner, found
+        )
+        for name, kind, found in (
+            (ADDRESS, "IP Address", of_address),
+            (NETWORK_NAME, "Network Name", of_name),
+        )
+    ]

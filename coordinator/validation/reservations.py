@@ -1,0 +1,151 @@
+"""Clear-ClusterDiskReservation: remove all keys and the reservation from a disk in no cluster.
+
+The node does it over the session that validation uses, so it need not be in a cluster. A clustered
+disk is refused, because its keys are what fences the nodes.
+"""
+
+from dataclasses import dataclass
+
+from coordinator.connectivity.agents import Agent
+from coordinator.eventlog import entries
+from coordinator.events import RequestId
+from coordinator.requests import Accepted, ClearReservation, Declined, Response, Unknown
+from coordinator.storage.disks import queries
+from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.state import CoreState
+from coordinator.txn.writer import RequestPlan, WriteSet
+from coordinator.validation.gathering import disks_in_use
+from protocol.disks import DiskId
+from protocol.messages import Measure, Measured
+from protocol.messages.validations import (
+    CollectInventory,
+    DiskTest,
+    DiskTestOp,
+    DiskTestOutcome,
+    DiskTestResults,
+    HostInventory,
+    RunDiskTests,
+    ValidationTask,
+)
+from protocol.names import ClusterId, Incarnation, NodeName
+from protocol.suggestions import unknown_name_message
+
+TIMEOUT_S = 25.0
+FIRST_TASK = 1 << 30
+"""Task numbers start far above those of validations, whose replies arrive the same way."""
+
+
+def _check_unused(state: CoreState, disk: str) -> Declined | None:
+    if state.validating is not None:
+        message = "A validation is running and needs the disks to itself: wait for it to end."
+        return Declined(409, "validation-runs", message)
+    row = queries.by_name(state, disk)
+    use = disks_in_use(state).get(DiskId(disk) if row is None else row.id)
+    if use is None:
+        return None
+    message = (
+        f"The disk is {use}, and its reservation protects its data: remove it from the cluster "
+        "first. To take it from nodes that are off, use `hvlab disk force`."
+    )
+    return Declined(409, "disk-in-use", message)
+
+
+def _choose_agent(state: CoreState, node: NodeName | None) -> Agent | Declined:
+    agents = (agent for agent in state.agents if node in (None, agent.node))
+    if (found := min(agents, key=lambda agent: agent.node, default=None)) is not None:
+        return found
+    subject = "No node is" if node is None else f"Node {node} is not"
+    return Declined(409, "node-unreachable", f"{subject} connected: start its agent.")
+
+
+@dataclass(frozen=True, slots=True)
+class RequestClear(RequestPlan):
+    """An empty transaction that confirms leadership."""
+
+    request: RequestId
+    body: ClearReservation
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        return _check_unused(core_state, self.body.disk) or WriteSet()
+
+
+@dataclass(frozen=True, slots=True)
+class _Pending:
+    request: RequestId
+    disk: str
+    incarnation: Incarnation
+    deadline: float
+
+
+class ReservationClearer:
+    """Asks the node for its disks, to resolve a disk number, and then has it clear the disk."""
+
+    def __init__(self, context: CoreContext) -> None:
+        self._context = context
+        self._pending: dict[int, _Pending] = {}
+        self._last_task = FIRST_TASK
+
+    def begin(self, plan: RequestClear) -> None:
+        agent = _choose_agent(self._context.state, plan.body.node)
+        if isinstance(agent, Declined):
+            self._context.answer(plan.request, agent)
+        else:
+            self._send(agent, plan.request, plan.body.disk, CollectInventory())
+
+    def _send(self, agent: Agent, request: RequestId, disk: str, task: ValidationTask) -> None:
+        context, state = self._context, self._context.state
+        self._last_task += 1
+        deadline = state.now + TIMEOUT_S
+        self._pending[self._last_task] = _Pending(request, disk, agent.incarnation, deadline)
+        cluster = context.cluster if agent.welcomed else ClusterId("")
+        context.send(agent, Measure(cluster, state.term, agent.incarnation, self._last_task, task))
+
+    def on_measured(self, agent: Agent, message: Measured) -> None:
+        pending = self._pending.get(message.request)
+        if pending is None or pending.incarnation != agent.incarnation:
+            return
+        del self._pending[message.request]
+        if isinstance(message.result, HostInventory):
+            self._on_inventory(agent, pending, message.result)
+        else:
+            results = message.result if isinstance(message.result, DiskTestResults) else None
+            self._context.answer(pending.request, self._outcome(agent, pending, results))
+
+    def _on_inventory(self, agent: Agent, pending: _Pending, inventory: HostInventory) -> None:
+        ids = [seen.disk for seen in inventory.disks]
+        by_number = {str(number): disk for disk, number in queries.disk_numbers(ids).items()}
+        disk = DiskId(pending.disk) if pending.disk in ids else by_number.get(pending.disk)
+        if disk is None:
+            hint = f"node {agent.node} sees the disk numbers {', '.join(by_number) or '(none)'}"
+            message = unknown_name_message("disk", pending.disk, ids, hint)
+            self._context.answer(pending.request, Declined(404, "unknown-disk", message))
+        elif refusal := _check_unused(self._context.state, disk):
+            self._context.answer(pending.request, refusal)
+        else:
+            task = RunDiskTests((DiskTest(disk, DiskTestOp.CLEAR),))
+            self._send(agent, pending.request, disk, task)
+
+    def _outcome(self, agent: Agent, pending: _Pending, found: DiskTestResults | None) -> Response:
+        result = None if found is None else next(iter(found.results), None)
+        if result is None or result.outcome is not DiskTestOutcome.DONE:
+            cause = (result and result.reason) or "The disk refused the command."
+            message = f"Node {agent.node} could not clear disk {pending.disk}: {cause}"
+            return Declined(409, "disk-not-reached", message)
+        log_entry = entries.reservation_cleared(pending.disk, agent.node)
+        self._context.writer.put(LogEvents((log_entry,)))
+        return Accepted({"disk": pending.disk, "node": agent.node})
+
+    def tick(self) -> None:
+        state = self._context.state
+        for number, pending in list(self._pending.items()):
+            is_connected = any(agent.incarnation == pending.incarnation for agent in state.agents)
+            if state.now >= pending.deadline or not is_connected:
+                self._give_up(number, "The node did not respond")
+
+    def abandon_requests(self) -> None:
+        for number in list(self._pending):
+            self._give_up(number, "The coordinator lost leadership")
+
+    def _give_up(self, number: int, cause: str) -> None:
+        message = f"{cause}, but the reservation may have been cleared: retry."
+        self._context.answer(self._pending.pop(number).request, Unknown(message))
