@@ -34,12 +34,13 @@ from coordinator.leadership.db_copy import DbReplicator
 from coordinator.leadership.db_restore import DbRestore
 from coordinator.leadership.leading import Leadership, Phase
 from coordinator.leadership.quorum_loss import SPLIT_REFUSAL, QuorumMonitor
-from coordinator.membership import removing, views
+from coordinator.membership import removing, shutdown, views
 from coordinator.membership.forming import Form
 from coordinator.migration.draining import DrainController
 from coordinator.migration.failback import Failback
 from coordinator.migration.memory_maps import MemoryMaps
 from coordinator.migration.orchestrator import Orchestrator
+from coordinator.migration.returning import ResumeFailback
 from coordinator.networks.network_monitor import NetworkMonitor
 from coordinator.on_commit import CommitHooks, NodeReply
 from coordinator.properties import Configure
@@ -96,7 +97,8 @@ class CoordinatorCore:
         self._db_copies = DbReplicator()
         self._space = SpaceMonitor(self._context)
         vm_tasks = self._orchestrator.tick, self._reconciler.reconcile_all, self._hooks.waiting.tick
-        move_tasks = self._draining.tick, self._failback.tick
+        returning = ResumeFailback(self._context)
+        move_tasks = self._draining.tick, self._failback.tick, returning.tick, self._tick_cluster
         self._periodic_tasks = (*vm_tasks, *move_tasks, self._networks.tick, self._storage.tick)
         self._ping_at = float("inf")
         self._ping_seq = 0
@@ -341,6 +343,8 @@ class CoordinatorCore:
         elif self._context.state.is_split and not isinstance(body, SetNetwork):
             self._on_request_while_split(request, body)
         elif self._leadership.leads:
+            if stopped := shutdown.check_running(self._context.state, body):
+                return self._context.answer(request, stopped)
             plan = dispatch.plan_for(request, body)
             try:
                 self._context.writer.put(plan)
@@ -397,6 +401,11 @@ class CoordinatorCore:
         self._db_copies.tick(context)
         for task in self._periodic_tasks:
             task()
+
+    def _tick_cluster(self) -> None:
+        cluster = self._context.state.cache.cluster
+        if cluster is not None and cluster.keeps_offline:
+            self._context.writer.put(shutdown.KeepOffline())
 
     def _reconcile_membership(self) -> None:
         """Queue a plan to commit the pending view, propose a new one or adjust the votes."""

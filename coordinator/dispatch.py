@@ -6,20 +6,22 @@ from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
 from coordinator.groups.operations import (
     ConfigureGroup,
-    ConfigureResource,
     InjectFailure,
     Relocate,
+    StartVmGroup,
     hashable,
 )
 from coordinator.groups.reconfigure import Reconfigure, Rename
 from coordinator.groups.roles import AddRole, RemoveRole
 from coordinator.groups.saving import Discard, Save, TakeOffline
 from coordinator.groups.transfers import EndTransfer, Export, Import
+from coordinator.membership.clearing import Clear
 from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
 from coordinator.membership.installations import Install
 from coordinator.membership.pauses import Pause, Resume
 from coordinator.membership.removing import DestroyCluster
+from coordinator.membership.shutdown import ShutDown, StartUp
 from coordinator.membership.stopping import Start, Stop
 from coordinator.migration.attempts import Abort, Open
 from coordinator.migration.estimates import Estimate
@@ -36,6 +38,8 @@ from coordinator.requests import (
     CancelStorageMove,
     CancelTransfer,
     CheckSharedVolume,
+    ClearNode,
+    ClearReservation,
     CreateVhd,
     CreateVm,
     Declined,
@@ -60,6 +64,7 @@ from coordinator.requests import (
     MoveVmStorage,
     PauseNode,
     RedirectVolume,
+    RefreshGroup,
     RemoveCluster,
     RemoveClusterDisk,
     RemoveSharedVolume,
@@ -80,12 +85,17 @@ from coordinator.requests import (
     SetVm,
     SetVmRole,
     SetWeight,
+    StartCluster,
+    StartGroup,
     StartNode,
     StartVm,
+    StopCluster,
     StopGroup,
     StopNode,
     StopVm,
+    SwitchResource,
 )
+from coordinator.resources import control, core_groups
 from coordinator.storage.disks.fence_override import OverrideFence
 from coordinator.storage.disks.plans import AddDisk, MoveDisk, RemoveDisk, SetMaintenance
 from coordinator.storage.vm.moves import AbortMove, OpenMove
@@ -94,6 +104,7 @@ from coordinator.storage.volumes.checks import RequestVolumeCheck
 from coordinator.storage.volumes.plans import AddVolume, RemoveVolume, RenameVolume, SetRedirected
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, RequestPlan
+from coordinator.validation.reservations import RequestClear
 from coordinator.validation.runner import validation_plan
 
 CANCELLED = "an operator cancelled it"
@@ -116,20 +127,16 @@ def plan_for(request: RequestId, body: Request) -> Plan:
             return Estimate(request, body)
         case CancelAttempt(attempt):
             return Abort(attempt, CANCELLED, cancelled=True, request=request)
-        case PauseNode(node, drain):
-            return Pause(request, node, drain)
-        case ResumeNode(node):
-            return Resume(request, node)
+        case PauseNode(node, drain, target, force):
+            return Pause(request, node, drain, target, force)
+        case ResumeNode(node, failback):
+            return Resume(request, node, failback)
         case SetProperty(name, value):
             return Configure(request, ((name, value),))
-        case SetProperties(settings):
-            return Configure(request, settings)
+        case SetProperties(settings, skips_later):
+            return Configure(request, settings, skips_later)
         case EvictNode(node):
             return Evict(request, node)
-        case StopNode(node):
-            return Stop(request, node)
-        case StartNode(node):
-            return Start(request, node)
         case SetNetwork():
             return ChangeNetwork(request, body)
         case SetMigrationNetworks():
@@ -142,21 +149,61 @@ def plan_for(request: RequestId, body: Request) -> Plan:
             return SetLimit(request, node, rate)
         case ForceQuorum():
             return DeclineForce(request)
-        case SetGroup(group, settings):
-            return ConfigureGroup(request, group, hashable(settings))
-        case SetResource(resource, settings):
-            return ConfigureResource(request, resource, hashable(settings))
-        case MoveGroup(group, node):
-            return Relocate(request, group, node)
-        case FailResource(resource):
-            return InjectFailure(request, resource)
         case _:
             return (
-                _vm_plan(request, body)
+                _service_plan(request, body)
+                or _group_plan(request, body)
+                or _vm_plan(request, body)
                 or validation_plan(request, body)
                 or _storage_plan(request, body)
                 or Unsupported(request)
             )
+
+
+def _service_plan(request: RequestId, body: Request) -> Plan | None:
+    """Return the plan that starts, stops or clears the cluster service, or None."""
+    match body:
+        case StopCluster():
+            return ShutDown(request)
+        case StartCluster(ignores_state):
+            return StartUp(request, ignores_state)
+        case StopNode(node):
+            return Stop(request, node)
+        case StartNode(node, ignores_state):
+            return Start(request, node, ignores_state)
+        case ClearNode(node):
+            return Clear(request, node)
+        case ClearReservation():
+            return RequestClear(request, body)
+        case _:
+            return None
+
+
+def _group_plan(request: RequestId, body: Request) -> Plan | None:
+    """Return the plan for a request about a group or a resource, or None."""
+    match body:
+        case SetGroup(group, settings) if group in core_groups.NAMES:
+            return core_groups.ConfigureCoreGroup(request, group, hashable(settings))
+        case SetGroup(group, settings):
+            return ConfigureGroup(request, group, hashable(settings))
+        case MoveGroup(group, node) if group in core_groups.NAMES:
+            return core_groups.MoveCoreGroup(request, group, node)
+        case MoveGroup(group, node, move_type):
+            return Relocate(request, group, node, move_type)
+        case StartGroup(group) | StopGroup(group) if group in core_groups.NAMES:
+            return control.SetCoreGroupState(request, group, isinstance(body, StartGroup))
+        case StartGroup(group):
+            return StartVmGroup(request, group)
+        case RefreshGroup(group):
+            return control.RefreshConfiguration(request, group)
+        case SetResource(resource, settings):
+            return control.ConfigureAnyResource(request, resource, hashable(settings))
+        case SwitchResource(resource, online):
+            return control.SetResourceState(request, resource, online)
+        case FailResource(resource):
+            return InjectFailure(request, resource)
+        case _:
+            return None
 
 
 def _vm_plan(request: RequestId, body: Request) -> Plan | None:

@@ -4,7 +4,7 @@ from coordinator.actions import PublishProgress
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Create, Remove, TurnOff, TurnOn
-from coordinator.groups.operations import InjectFailure, Relocate, find_resource
+from coordinator.groups.operations import InjectFailure, Relocate, StartVmGroup, find_resource
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.reconciler import VmReconciler
 from coordinator.groups.saving import (
@@ -16,11 +16,14 @@ from coordinator.groups.saving import (
 )
 from coordinator.groups.stops import RecordStopped
 from coordinator.groups.transfers import Export, Import
+from coordinator.membership.clearing import Clear, NodeClearer
 from coordinator.membership.evicting import Evict
 from coordinator.membership.forming import Form, Join
 from coordinator.membership.installations import Install, Installations
 from coordinator.membership.pauses import EndDrain, Pause, Resume
 from coordinator.membership.removing import DestroyCluster, last_removed
+from coordinator.membership.shutdown import KeepOffline, ShutDown, StartUp
+from coordinator.membership.stopping import Start
 from coordinator.membership.views import CommitView
 from coordinator.migration.attempts import Abort, Close, Commit, Open
 from coordinator.migration.draining import DrainController
@@ -30,14 +33,19 @@ from coordinator.migration.scheduler import QueueScheduler, StartQueued
 from coordinator.properties import Configure
 from coordinator.quorum.force import Force
 from coordinator.requests import Accepted, Declined, Unknown
+from coordinator.resources.control import SetResourceState
 from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.context import CoreContext
 from coordinator.txn.plan_errors import PlanErrors
 from coordinator.txn.writer import Plan, WriteSet
 from coordinator.validation import runner
+from coordinator.validation.reservations import RequestClear, ReservationClearer
 from protocol.messages import Evicted, InstallationChanged, Measured, ProposeView, Welcome
 from protocol.names import AttemptId, Decision, NodeName, ViewNumber, VmName
 
+NodePlan = (
+    Install | Clear | RequestClear | runner.StartValidation | runner.Cancel | runner.SaveResults
+)
 NodeReply = Measured | InstallationChanged
 """Replies that any connected node may send, whether or not it is a member."""
 
@@ -61,6 +69,8 @@ class CommitHooks:
         self.waiting = QueueScheduler(context)
         self.validations = runner.ValidationRunner(context)
         self.installations = Installations(context)
+        self.clearer = NodeClearer(context)
+        self.reservations = ReservationClearer(context)
         self.plan_errors = PlanErrors(context)
         self._deferred_responses: list[tuple[RequestId, dict[str, object]]] = []
         """Responses that are deferred until the newest view is committed."""
@@ -87,7 +97,13 @@ class CommitHooks:
                     request, Accepted({"vm": body.vm, **self._owner_fields(body.vm)})
                 )
                 self._reconciler.reconcile_vm(body.vm)
-            case TurnOn(_, vm) | TurnOff(_, vm) | Save(_, vm) | TakeOffline(_, vm):
+            case (
+                StartVmGroup(_, vm)
+                | TurnOn(_, vm)
+                | TurnOff(_, vm)
+                | Save(_, vm)
+                | TakeOffline(_, vm)
+            ):
                 self._context.answer(request, Accepted({"vm": vm, **self._owner_fields(vm)}))
                 self._reconciler.reconcile_vm(vm)
             case Import(body=body):
@@ -123,7 +139,10 @@ class CommitHooks:
                 self._on_attempt_closed(attempt)
             case Estimate():
                 self._orchestrator.estimates.begin(plan)
-            case Install() | runner.StartValidation() | runner.Cancel() | runner.SaveResults():
+            case ShutDown() | StartUp() | Start() | KeepOffline() | SetResourceState():
+                self._reconciler.reconcile_all()
+                self._context.membership_dirty = True
+            case _ if isinstance(plan, NodePlan):
                 self._on_node_plan(plan)
             case Pause(_, node) | Resume(_, node):
                 self._draining.reset_tries(node)
@@ -133,13 +152,15 @@ class CommitHooks:
                 if any(key == VIEW for key, _ in write_set.puts):
                     self._propose_to_all()
 
-    def _on_node_plan(
-        self, plan: Install | runner.StartValidation | runner.Cancel | runner.SaveResults
-    ) -> None:
+    def _on_node_plan(self, plan: NodePlan) -> None:
         """Follow up on plans that address nodes directly, whether or not they are members."""
         match plan:
             case Install():
                 self.installations.begin(plan)
+            case Clear():
+                self.clearer.begin(plan)
+            case RequestClear():
+                self.reservations.begin(plan)
             case runner.StartValidation():
                 self.validations.begin(plan)
             case runner.Cancel():
@@ -166,6 +187,7 @@ class CommitHooks:
     def on_node_reply(self, agent: Agent, message: NodeReply) -> None:
         if isinstance(message, Measured):
             self.validations.on_measured(agent, message)
+            self.reservations.on_measured(agent, message)
         else:
             self.installations.on_changed(agent, message)
 
@@ -173,6 +195,8 @@ class CommitHooks:
         """Time out nodes that have not replied."""
         self.validations.tick()
         self.installations.tick()
+        self.clearer.tick()
+        self.reservations.tick()
 
     def on_dropped(self, plan: Plan, refusal: Declined | None) -> None:
         """Handle a plan that wrote nothing: send its refusal, and let its migration proceed."""
@@ -191,6 +215,8 @@ class CommitHooks:
         self._orchestrator.estimates.on_leadership_lost()
         self.validations.on_leadership_lost()
         self.installations.abandon_requests()
+        self.clearer.abandon_requests()
+        self.reservations.abandon_requests()
         for request, _ in self._deferred_responses:
             message = (
                 "The change was stored, but the coordinator lost leadership before it took effect."

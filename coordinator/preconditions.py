@@ -11,6 +11,8 @@ from protocol.migration_options import MigrationOptions
 from protocol.names import NodeName, VmName
 from protocol.suggestions import unknown_name_message
 
+NO_CLUSTER = Declined(409, "no-cluster", "There is no cluster yet: form one first.")
+
 
 def unknown_vm(state: CoreState, vm: VmName) -> Declined:
     return Declined(

@@ -107,6 +107,8 @@ _TABLE = (
         "",
         "folder in which nodes mount shared volumes",
     ),
+    Property("ClusterLogLevel", 3, 0, 5, "", "detail of Get-ClusterLog; 3 or more is everything"),
+    Property("ClusterLogSize", 100, 8, 1024, "MB", "no effect: the event log is never truncated"),
     _read_only("FixQuorum", 0, "1 while quorum is forced"),
     _read_only("PreventQuorum", 0, "per node: whether it may only join a running cluster"),
     _read_only("BackupInProgress", 0, "1 while the store is being backed up"),
@@ -171,6 +173,9 @@ VOLUME_PROPERTIES = ("EnableSharedVolumes", "SharedVolumesRoot")
 
 PROPERTIES = {entry.name: entry for entry in _TABLE}
 
+EARLIER_VALUES = {"DynamicQuorum": 0}
+"""Where a personality that lacks a property does not behave like its default."""
+
 
 def value(cache: StoreCache, name: str) -> Value:
     """Return the current value of a property, or its default if it was never set."""
@@ -204,21 +209,28 @@ def number(cache: StoreCache, name: str) -> int:
     return found
 
 
-def list_properties(cache: StoreCache) -> tuple[dict[str, Any], ...]:
-    """Return the properties of this cluster's personality as plain data, in table order."""
+def list_properties(cache: StoreCache, later: bool = False) -> tuple[dict[str, Any], ...]:
+    """Return the properties of this cluster's personality as plain data, in table order.
+
+    With `later`, return those of later personalities instead, with the value that describes how
+    this one behaves.
+    """
     return tuple(
         {
             "name": entry.name,
-            "value": value(cache, entry.name),
+            "value": EARLIER_VALUES.get(entry.name, entry.default)
+            if later
+            else value(cache, entry.name),
             "default": entry.default,
             "least": None if entry.is_text else entry.minimum,
             "most": None if entry.is_text else entry.maximum,
             "unit": entry.unit,
             "writable": entry.writable,
             "meaning": entry.description,
+            "in_effect": not later and "no effect" not in entry.description,
         }
         for entry in _TABLE
-        if _is_supported(cache, entry)
+        if _is_supported(cache, entry) != later
     )
 
 
@@ -233,6 +245,8 @@ class Configure(RequestPlan):
 
     request: RequestId
     settings: tuple[tuple[str, Value], ...]
+    skips_later: bool = False
+    """Accept the properties of later personalities, and leave them as they are."""
 
     @property
     def changes_timing(self) -> bool:
@@ -251,7 +265,10 @@ class Configure(RequestPlan):
         if cluster is None:
             message = "There is no cluster to set properties on: form one first."
             return Declined(409, "no-cluster", message)
+        later = {one["name"].lower() for one in list_properties(core_state.cache, later=True)}
         for name, new_value in self.settings:
+            if self.skips_later and name.lower() in later:
+                continue
             checked = validate_setting(core_state.cache, name, new_value)
             if isinstance(checked, Declined):
                 return checked

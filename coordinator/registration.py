@@ -78,9 +78,9 @@ class Registration:
                 self._reconciler.on_report(agent, report)
 
     def reject(self, link: LinkId, hello: Hello, reason: str) -> None:
-        self._context.actions.append(
-            Send(link, hello_checks.rejection_message(self._context.state, hello, reason))
-        )
+        eviction = self._hooks.clearer.eviction_for(hello)
+        message = eviction or hello_checks.rejection_message(self._context.state, hello, reason)
+        self._context.actions.append(Send(link, message))
         self._context.close_link(link, reason)
 
     def on_vm_reports(self, agent: Agent, reports: Iterable[VmReport]) -> None:

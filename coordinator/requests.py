@@ -1,5 +1,6 @@
 """Operator requests and their responses. The API translates between these and HTTP."""
 
+import enum
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -35,6 +36,36 @@ class FormCluster:
     personality: Personality = Personality.R2008
     force: bool = False
     """Proceed even if the last validation of these nodes failed."""
+
+    address: str = ""
+    """The cluster's static address. If empty, one is derived from the networks."""
+
+
+@dataclass(frozen=True, slots=True)
+class StopCluster:
+    """Take all groups offline and stop the cluster service on all nodes (Stop-Cluster)."""
+
+
+@dataclass(frozen=True, slots=True)
+class StartCluster:
+    """Start the cluster service on all nodes. With `ignores_state`, groups stay offline."""
+
+    ignores_state: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ClearNode:
+    """Make a node forget a cluster that it is no longer in (Clear-ClusterNode)."""
+
+    node: NodeName
+
+
+@dataclass(frozen=True, slots=True)
+class ClearReservation:
+    """Have `node`, or any node, remove all keys from a disk. `disk` is its id or its number."""
+
+    disk: str
+    node: NodeName | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,11 +121,23 @@ class PauseNode:
 
     node: NodeName
     drain: bool
+    target: NodeName | None = None
+    force: bool = False
+    """Take VMs offline if they cannot be moved."""
+
+
+class FailbackMode(enum.Enum):
+    """Which drained groups return to a resumed node: none, all, or those that allow failback."""
+
+    NONE = "NoFailback"
+    IMMEDIATE = "Immediate"
+    POLICY = "Policy"
 
 
 @dataclass(frozen=True, slots=True)
 class ResumeNode:
     node: NodeName
+    failback: FailbackMode = FailbackMode.NONE
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +153,8 @@ class SetProperties:
     """Set several cluster properties atomically."""
 
     settings: tuple[tuple[str, int | str], ...]
+    skips_later: bool = False
+    """Accept properties of later personalities, without effect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +191,8 @@ class ForceQuorum:
 
     nodes: tuple[NodeName, ...]
     confirmed: bool
+    ignores_state: bool = False
+    """Leave the groups offline that are not running (IgnorePersistentState)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,6 +214,7 @@ class StartNode:
     """Start a node's cluster service (Start-ClusterNode). The node rejoins when it can."""
 
     node: NodeName
+    ignores_state: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +255,15 @@ class SetResource:
     settings: tuple[tuple[str, Any], ...]
 
 
+class MoveType(enum.Enum):
+    """How a running VM goes offline for a move. Guests cannot be shut down, only turned off."""
+
+    QUICK = "Quick"
+    TURN_OFF = "TurnOff"
+    SHUTDOWN = "Shutdown"
+    SHUTDOWN_FORCE = "ShutdownForce"
+
+
 @dataclass(frozen=True, slots=True)
 class MoveGroup:
     """Take a group offline and bring it online on `node` (Move-ClusterGroup).
@@ -216,6 +273,29 @@ class MoveGroup:
 
     group: VmName
     node: NodeName | None
+    type: MoveType | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class StartGroup:
+    """Bring a VM's group or a core group online (Start-ClusterGroup)."""
+
+    group: VmName
+
+
+@dataclass(frozen=True, slots=True)
+class SwitchResource:
+    """Start-ClusterResource or Stop-ClusterResource."""
+
+    resource: str
+    online: bool
+
+
+@dataclass(frozen=True, slots=True)
+class RefreshGroup:
+    """Update-ClusterVirtualMachineConfiguration."""
+
+    group: VmName
 
 
 @dataclass(frozen=True, slots=True)
@@ -572,7 +652,15 @@ StorageRequest = (
     | RedirectVolume
     | CheckSharedVolume
 )
-ClusterRequest = FormCluster | RemoveCluster | JoinNode | SetInstallation
+ClusterRequest = (
+    FormCluster
+    | RemoveCluster
+    | StartCluster
+    | StopCluster
+    | JoinNode
+    | ClearNode
+    | SetInstallation
+)
 Request = (
     ClusterRequest
     | VmRequest
@@ -594,7 +682,11 @@ Request = (
     | SetGroup
     | SetResource
     | MoveGroup
+    | StartGroup
+    | RefreshGroup
+    | SwitchResource
     | FailResource
+    | ClearReservation
     | StorageRequest
     | EstimateRequest
     | ReadMemoryMap

@@ -43,6 +43,8 @@ def build_exchange(
     match operation:
         case DiskTestOp.CLEAN:
             return clean(key)
+        case DiskTestOp.CLEAR:
+            return clear(key)
         case DiskTestOp.REGISTER:
             return _reserve_out(commands.register_ignore_existing(key, persists=False))
         case DiskTestOp.RESERVE:
@@ -66,6 +68,11 @@ def clean(key: int) -> Exchange[OperationResult]:
         return DONE
     if any(not is_validation_key(other_key) for other_key in registered):
         return CONFLICT
+    return (yield from clear(key))
+
+
+def clear(key: int) -> Exchange[OperationResult]:
+    """Remove all keys and the reservation. Only a registered initiator may do that."""
     yield from _reserve_out(commands.register_ignore_existing(key, persists=False))
     return (yield from _reserve_out(commands.clear(key)))
 

@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from cli.commands import clusters
+from cli.commands import clusters, service
 from cli.errors import EXIT_OK, UsageError
 from cli.render import cluster as views
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
@@ -98,4 +98,5 @@ def set_properties(
 
 def add_to(app: typer.Typer) -> None:
     clusters.add_to(cluster)
+    service.add_to(cluster)
     app.add_typer(cluster, name="cluster")

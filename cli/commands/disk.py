@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from cli.confirmation import DISK_PHRASE, UNFENCED_WARNING, confirm_phrase
+from cli.confirmation import DISK_PHRASE, UNFENCED_WARNING, confirm, confirm_phrase
 from cli.errors import EXIT_OK
 from cli.paths import path
 from cli.render import storage as views
@@ -183,6 +183,35 @@ def force(
     async def command(session: Session) -> int:
         row = await session.api.post(path("disks", name, "force"), {"oath": True})
         session.show(row, lambda: views.disk(row))
+        return EXIT_OK
+
+    get_runner(ctx).run(options, command)
+
+
+@disk.command(epilog=examples("hvlab disk clear-reservation 3 --yes"))
+def clear_reservation(
+    ctx: typer.Context,
+    name: Annotated[str, typer.Argument(metavar="DISK", help="Id or number of the disk.")],
+    node: Annotated[
+        str | None, typer.Option("--node", metavar="NODE", help="Node that does it. Default: any.")
+    ] = None,
+    yes: Annotated[
+        bool,
+        typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
+    ] = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Remove the persistent reservation and all keys from a disk that is in no cluster."""
+    options = CommonOptions(as_json, lab, api)
+    url_path = path("disks", name, "clear-reservation")
+    consequence = f"Afterwards any initiator can write to disk {name}."
+    confirm(get_runner(ctx), options, yes, consequence, name)
+
+    async def command(session: Session) -> int:
+        data = await session.api.post(url_path, None if node is None else {"node": node})
+        session.show(data, lambda: [f"{data['node']} cleared the reservation of {data['disk']}."])
         return EXIT_OK
 
     get_runner(ctx).run(options, command)

@@ -1,5 +1,6 @@
 """`hvlab drain` and `hvlab resume`: take a node out of service and bring it back."""
 
+import enum
 from typing import Annotated, Any
 
 import typer
@@ -9,25 +10,33 @@ from cli.paths import path
 from cli.render import forecasts
 from cli.render.progress import MigrationProgress
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
-from cli.waiting import get_during_outage
+from cli.waiting import get_during_outage, wait_for_row
 from protocol.naming import resolve
 from protocol.units import plural
 
 Node = Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")]
 STOPPED_STATES = {"Offline", "Failed"}
+FAILBACK_TIMEOUT_S = 3600.0
+
+
+class Failback(enum.Enum):
+    NONE = "NoFailback"
+    IMMEDIATE = "Immediate"
+    POLICY = "Policy"
 
 
 def vms_on(vms: list[Data], node: str) -> list[str]:
-    """Return the VMs that are running or starting on `node`."""
-    return [
-        vm["name"] for vm in vms if vm.get("node") == node and vm["state"] not in STOPPED_STATES
-    ]
+    """Return the clustered VMs that are running or starting on `node`."""
+    groups = (vm for vm in vms if vm.get("node") == node and vm.get("clustered", True))
+    return [vm["name"] for vm in groups if vm["state"] not in STOPPED_STATES]
 
 
 def drain_is_over(left: list[str], rows: list[Data], node: str) -> bool:
     """Return whether no VMs remain, or the cluster has stopped trying to move them."""
-    draining = next((row.get("draining", True) for row in rows if row["name"] == node), True)
-    return not left or not draining
+    row = next((row for row in rows if row["name"] == node), {})
+    if "drain_status" in row:
+        return bool(row["drain_status"] != "InProgress")
+    return not left or not row.get("draining", True)
 
 
 async def try_estimate(session: Session, node: str) -> Data | None:
@@ -42,7 +51,7 @@ async def try_estimate(session: Session, node: str) -> Data | None:
     return data
 
 
-async def drain_node(session: Session, node: str) -> int:
+async def drain_node(session: Session, node: str, options: Data | None = None) -> int:
     """Drain the node, showing progress until it is empty or the remaining VMs cannot move."""
     forecast = await try_estimate(session, node)
     if forecast is not None and forecast["vms"] and not session.options.as_json:
@@ -51,7 +60,7 @@ async def drain_node(session: Session, node: str) -> int:
     node = resolve(node, (vm["node"] for vm in before if vm.get("node")))
     initial = vms_on(before, node)
     known = {row["attempt"] for row in await session.api.get("/attempts")}
-    await session.api.post(path("nodes", node, "pause"), {"drain": True})
+    await session.api.post(path("nodes", node, "pause"), {"drain": True, **(options or {})})
     since = began = session.now()
     with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
         while True:
@@ -70,18 +79,26 @@ async def drain_node(session: Session, node: str) -> int:
                 if drain_is_over(left, rows, node):
                     break
             await session.sleep()
-    took = {"predicted": forecast, "took_s": session.now() - began}
+    reason = next((row.get("drain_reason") for row in rows if row["name"] == node), "")
+    if reason and not session.options.as_json:
+        session.stderr.print(reason, markup=False, highlight=False, soft_wrap=True)
+    offline = [vm["name"] for vm in vms if vm["name"] in initial and vm["state"] == "Offline"]
+    took = {"taken_offline": offline} if offline else {}
+    took |= {"predicted": forecast, "took_s": session.now() - began}
     return report_drain(session, node, initial, left, {"attempts": drain_attempts, **took})
 
 
 def report_drain(
     session: Session, node: str, initial: list[str], left: list[str], extra: Data
 ) -> int:
-    moved = [vm for vm in initial if vm not in left]
+    offline = extra.get("taken_offline", [])
+    moved = [vm for vm in initial if vm not in left and vm not in offline]
     data: dict[str, Any] = {"node": node, "moved": moved, "left": left, **extra}
 
     def render() -> list[str]:
         summary = f"{plural(len(moved), 'VM')} moved" if moved else "nothing to move"
+        if offline:
+            summary = f"{plural(len(moved), 'VM')} moved, {', '.join(offline)} taken offline"
         if left:
             return [f"{node} is paused, but {', '.join(left)} could not be moved: see hvlab events"]
         done = f"{node} is drained: {summary}. Run hvlab resume {node} to return it to service."
@@ -103,15 +120,33 @@ def drain(
         bool,
         typer.Option("--estimate", help="Only predict the duration and downtime; move nothing."),
     ] = False,
+    to: Annotated[
+        str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen for each VM.")
+    ] = None,
+    force: Annotated[
+        bool, typer.Option("--force", help="Take VMs offline if they cannot be moved.")
+    ] = False,
+    no_wait: Annotated[
+        bool, typer.Option("--no-wait", help="Do not wait; hvlab node show has the drain's status.")
+    ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Pause a node, migrate its VMs to other nodes, and wait until it is empty."""
+    """Pause a node, migrate its VMs to other nodes, and wait until it is empty.
+
+    Groups with a higher Priority go first. Offline groups and the core groups move too.
+    """
+    options: Data = {key: value for key, value in (("to", to), ("force", force)) if value}
 
     async def command(session: Session) -> int:
+        if no_wait and not estimate:
+            await session.api.post(path("nodes", node, "pause"), {"drain": True, **options})
+            row = await session.api.get(path("nodes", node))
+            session.show(row, lambda: [f"{node} is paused. Drain: {row['drain_status']}."])
+            return EXIT_OK
         if not estimate:
-            return await drain_node(session, node)
+            return await drain_node(session, node, options)
         data = await session.api.post(path("nodes", node, "estimate"))
         session.show(data, lambda: forecasts.drain(data))
         return EXIT_OK
@@ -120,20 +155,50 @@ def drain(
 
 
 def resume(
-    ctx: typer.Context, node: Node, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    node: Node,
+    failback: Annotated[
+        Failback,
+        typer.Option(
+            case_sensitive=False,
+            help="Return the drained groups: all (Immediate), or those that allow it (Policy).",
+        ),
+    ] = Failback.NONE,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
     """Resume a paused node, so that it accepts VMs again."""
 
     async def command(session: Session) -> int:
-        await session.api.post(path("nodes", node, "resume"))
-        session.show({"node": node, "resumed": True}, lambda: [f"{node} accepts VMs again."])
-        return EXIT_OK
+        body = None if failback is Failback.NONE else {"failback": failback.value}
+        await session.api.post(path("nodes", node, "resume"), body)
+        data, lines = {"node": node, "resumed": True}, [f"{node} accepts VMs again."]
+        if body is not None:
+            data["failback"] = await failback_status(session, node, failback)
+            lines.append(f"Failback: {data['failback']}.")
+        session.show(data, lambda: lines)
+        return EXIT_FAILED if data.get("failback") == "Failed" else EXIT_OK
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+async def failback_status(session: Session, node: str, failback: Failback) -> str:
+    """Wait for an immediate failback. One by policy may have hours until its window opens."""
+    row = await wait_for_row(
+        session,
+        path("nodes", node),
+        lambda now: failback is Failback.POLICY or now["failback_status"] != "InProgress",
+        lambda now: f"groups are still returning to {node}",
+        FAILBACK_TIMEOUT_S,
+    )
+    return str(row["failback_status"])
 
 
 def add_to(app: typer.Typer) -> None:
     app.command(
         epilog=examples("hvlab drain node1", "hvlab drain node1 --estimate", "hvlab resume node1")
     )(drain)
-    app.command(epilog=examples("hvlab resume node1"))(resume)
+    app.command(epilog=examples("hvlab resume node1", "hvlab resume node1 --failback Immediate"))(
+        resume
+    )

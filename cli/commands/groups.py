@@ -1,5 +1,6 @@
 """`hvlab group`: groups, the units of failover."""
 
+import enum
 from typing import Annotated
 
 import typer
@@ -19,12 +20,23 @@ from cli.session import (
     get_runner,
 )
 from cli.settings import parse_settings
-from cli.waiting import wait_for_group, wait_for_move
+from cli.waiting import wait_for_group, wait_for_move, wait_for_row
 
 Name = Annotated[
     str, typer.Argument(metavar="GROUP", help="Name of the group. A VM's group has the VM's name.")
 ]
 LIST_SETTINGS = ("PreferredOwners", "AntiAffinityClassNames")
+WithCore = Annotated[
+    bool, typer.Option("--core", help="Include Cluster Group and Available Storage.")
+]
+
+
+class MoveType(enum.Enum):
+    QUICK = "Quick"
+    TURN_OFF = "TurnOff"
+    SHUTDOWN = "Shutdown"
+    SHUTDOWN_FORCE = "ShutdownForce"
+
 
 group = typer.Typer(
     no_args_is_help=True, help="Manage groups: a VM and its resources, which fail over together."
@@ -33,12 +45,16 @@ group = typer.Typer(
 
 @group.command("list", epilog=examples("hvlab group list", "hvlab group list --json"))
 def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    core: WithCore = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
-    """List all groups."""
+    """List the groups of all VMs."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/groups")
+        rows = await session.api.get("/groups", all="true" if core else None)
         session.show(rows, lambda: [cluster.groups(rows)] if rows else ["There are no groups."])
         return EXIT_OK
 
@@ -100,6 +116,14 @@ def move(
     to: Annotated[
         str | None, typer.Option(metavar="NODE", help="Target node. Default: chosen automatically.")
     ] = None,
+    move_type: Annotated[
+        MoveType | None,
+        typer.Option(
+            "--type",
+            case_sensitive=False,
+            help="Quick saves the VM, and the others turn it off. Default: by its OfflineAction.",
+        ),
+    ] = None,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
@@ -113,12 +137,26 @@ def move(
 
     async def command(session: Session) -> int:
         before = await session.api.get(path("groups", name))
-        row = await session.api.post(path("groups", name, "move"), {} if to is None else {"to": to})
+        body = {"to": to, "type": None if move_type is None else move_type.value}
+        given = {key: value for key, value in body.items() if value is not None}
+        row = await session.api.post(path("groups", name, "move"), given)
         if not no_wait:
             row = await wait_for_move(session, before, row["node"])
         return report(session, row, "was moved")
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+async def wait_for_state(session: Session, name: str, row: Data, state: str) -> Data:
+    """Wait for `state`. A core group may be empty, or have a witness that stays online."""
+    if not row.get("core"):
+        return await wait_for_group(session, name, state)
+    return await wait_for_row(
+        session,
+        path("groups", name),
+        lambda now: now["state"] != "Pending",
+        lambda now: f"{name} is still Pending",
+    )
 
 
 def report(session: Session, row: Data, done: str) -> int:
@@ -141,7 +179,7 @@ def start(
         row = await session.api.post(path("groups", name, "start"))
         return report(
             session,
-            row if no_wait else await wait_for_group(session, name, "Online"),
+            row if no_wait else await wait_for_state(session, name, row, "Online"),
             "was started",
         )
 
@@ -163,7 +201,7 @@ def stop(
         row = await session.api.post(path("groups", name, "stop"))
         return report(
             session,
-            row if no_wait else await wait_for_group(session, name, "Offline"),
+            row if no_wait else await wait_for_state(session, name, row, "Offline"),
             "was stopped",
         )
 
@@ -198,6 +236,20 @@ def fail(
                 f"Simulated a failure of {chosen}. See hvlab events for the cluster's response."
             ],
         )
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+@group.command(epilog=examples("hvlab group refresh sql01"))
+def refresh(
+    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+) -> None:
+    """Check that every possible owner has the VM's switch, volumes and processor features."""
+
+    async def command(session: Session) -> int:
+        row = await session.api.post(path("groups", name, "refresh"))
+        session.show(row, lambda: row["warnings"] or [f"Every possible owner can run {name}."])
         return EXIT_OK
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)

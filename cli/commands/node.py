@@ -6,6 +6,7 @@ import typer
 
 from cli import clusters
 from cli.commands.drain import Node, drain_node, resume
+from cli.commands.service import IgnorePersistentState, start_body
 from cli.confirmation import confirm
 from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
@@ -113,21 +114,31 @@ def pause(
 node.command(epilog=examples("hvlab node resume node1"))(resume)
 
 
-async def stop_or_start(session: Session, name: str, action: str, state: tuple[str, ...]) -> int:
+async def stop_or_start(
+    session: Session, name: str, action: str, state: tuple[str, ...], body: Data | None = None
+) -> int:
     """Stop or start a node, then wait for one of the states in `state`, if any.
 
     Idempotent: a node that is already stopped or started is not an error.
     """
     try:
-        await session.api.post(path("nodes", name, action))
+        reply = await session.api.post(path("nodes", name, action), body)
+        for warning in reply.get("warnings", ()):
+            session.stderr.print(warning, markup=False, highlight=False)
     except RequestRefused as exc:
         if exc.code != ALREADY_DONE_CODES[action]:
             raise
-    row = await (
-        wait_for_node(session, name, state) if state else session.api.get(path("nodes", name))
-    )
+    row = await session.api.get(path("nodes", name))
+    # A node of a stopped cluster stays Joining until enough others are started.
+    awaits_others = row["state"] == "Joining" and await _is_cluster_stopped(session)
+    if state and row["state"] not in state and not awaits_others:
+        row = await wait_for_node(session, name, state)
     session.show(row, lambda: [f"{name}: {row['state']}."])
     return EXIT_OK
+
+
+async def _is_cluster_stopped(session: Session) -> bool:
+    return bool((await session.api.get("/status")).get("state") == "Stopped")
 
 
 @node.command(epilog=examples("hvlab node stop node1"))
@@ -154,6 +165,7 @@ def stop(
 def start(
     ctx: typer.Context,
     name: Node,
+    ignore_persistent_state: IgnorePersistentState = False,
     no_wait: NoWait = False,
     as_json: Json = False,
     lab: Lab = None,
@@ -162,7 +174,9 @@ def start(
     """Start the cluster service on a stopped node."""
 
     async def command(session: Session) -> int:
-        return await stop_or_start(session, name, "start", () if no_wait else ("Up", "Paused"))
+        states = () if no_wait else ("Up", "Paused")
+        body = start_body(ignore_persistent_state)
+        return await stop_or_start(session, name, "start", states, body)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
@@ -239,6 +253,33 @@ def evict(
     async def command(session: Session) -> int:
         await session.api.delete(url_path)
         session.show({"node": name, "evicted": True}, lambda: [f"{name} was evicted."])
+        return EXIT_OK
+
+    get_runner(ctx).run(options, command)
+
+
+@node.command(epilog=examples("hvlab node clear node3 --yes"))
+def clear(
+    ctx: typer.Context,
+    name: Node,
+    yes: Annotated[
+        bool,
+        typer.Option("--yes", help="Skip the confirmation. Required in scripts and with --json."),
+    ] = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Make a node forget a cluster that this coordinator does not know, so that it can join."""
+    options = CommonOptions(as_json, lab, api)
+    url_path = path("nodes", name, "clear")
+    consequence = f"This deletes the cluster configuration of {name}."
+    confirm(get_runner(ctx), options, yes, consequence, name)
+
+    async def command(session: Session) -> int:
+        data = await session.api.post(url_path)
+        result = "was cleared" if data["cleared"] else "has no cluster configuration"
+        session.show(data, lambda: [f"{name} {result}."])
         return EXIT_OK
 
     get_runner(ctx).run(options, command)

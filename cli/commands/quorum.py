@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from cli.commands.service import IgnorePersistentState, start_body
 from cli.confirmation import QUORUM_PHRASE, confirm_phrase
 from cli.errors import EXIT_OK, UsageError
 from cli.render import quorum
@@ -122,6 +123,7 @@ def force(
             "prompt. Required in scripts and with --json.",
         ),
     ] = None,
+    ignore_persistent_state: IgnorePersistentState = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
@@ -135,7 +137,7 @@ def force(
     confirm_phrase(get_runner(ctx), options, oath)
 
     async def command(session: Session) -> int:
-        body = {"nodes": nodes, "oath": True}
+        body = {"nodes": nodes, "oath": True, **(start_body(ignore_persistent_state) or {})}
         return report(session, await session.api.post("/quorum/force", body))
 
     get_runner(ctx).run(options, command)

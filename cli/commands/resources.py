@@ -4,11 +4,13 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_OK
+from cli.commands.groups import WithCore
+from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import ApiUrl, CommonOptions, Json, Lab, NoWait, Session, examples, get_runner
 from cli.settings import parse_settings
+from cli.waiting import reason_suffix, wait_for_row
 
 Name = Annotated[
     str,
@@ -21,12 +23,16 @@ resource = typer.Typer(no_args_is_help=True, help="Manage the resources that mak
 
 @resource.command("list", epilog=examples("hvlab resource list", "hvlab resource list --json"))
 def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    core: WithCore = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
-    """List the resources of all groups."""
+    """List the resources of all VMs."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/resources")
+        rows = await session.api.get("/resources", all="true" if core else None)
         output = [cluster.resources(rows)] if rows else ["There are no resources."]
         session.show(rows, lambda: output)
         return EXIT_OK
@@ -95,6 +101,55 @@ def fail(
             ],
         )
         return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+async def switch(session: Session, name: str, action: str, state: str | None) -> int:
+    """Start or stop a resource, and wait until it is in `state`, if given, or has failed."""
+    row = await session.api.post(path("resources", name, action))
+    if state is not None:
+        row = await wait_for_row(
+            session,
+            path("resources", name),
+            lambda now: now["state"] in (state, "Failed"),
+            lambda now: f"{name} is still {now['state']}",
+        )
+    failure = reason_suffix(row) if row["state"] == "Failed" else ""
+    session.show(row, lambda: [f"{row['name']}: {row['state']}{failure}."])
+    return EXIT_FAILED if row["state"] == "Failed" else EXIT_OK
+
+
+@resource.command(epilog=examples('hvlab resource start "Cluster Disk 1"'))
+def start(
+    ctx: typer.Context,
+    name: Name,
+    no_wait: NoWait = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Bring a resource online, after the resources that it depends on."""
+
+    async def command(session: Session) -> int:
+        return await switch(session, name, "start", None if no_wait else "Online")
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+@resource.command(epilog=examples('hvlab resource stop "Cluster Disk 1"'))
+def stop(
+    ctx: typer.Context,
+    name: Name,
+    no_wait: NoWait = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Take a resource offline, after those that depend on it and the VMs that have files on it."""
+
+    async def command(session: Session) -> int:
+        return await switch(session, name, "stop", None if no_wait else "Offline")
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

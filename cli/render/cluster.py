@@ -87,6 +87,11 @@ def node(row: Row) -> Renderables:
     lease = row.get("lease_s")
     facts = [
         ("state", row["state"] + (", stopped by an operator" if row.get("stopped") else "")),
+        *(
+            (name, f"{row[f'{name}_status']} {row.get(f'{name}_reason', '')}".rstrip())
+            for name in ("drain", "failback")
+            if row.get(f"{name}_status", "NotInitiated") != "NotInitiated"
+        ),
         ("id", text(row.get("id"))),
         ("weight", text(row.get("weight"))),
         ("votes", text(row["votes"])),
@@ -207,5 +212,6 @@ def resource(row: Row) -> Renderables:
         ("group", text(row["group"])),
         ("owner", text(row["owner"])),
         ("depends on", text(row["depends_on"])),
+        *((name, text(value)) for name, value in row.get("parameters", {}).items()),
     ]
     return [field_table(str(row["name"]), facts), *settings_table(row)]

@@ -79,6 +79,8 @@ def heading(data: Row) -> list[str]:
     """Return the status header: quorum, witness, leader, and anything that is blocked."""
     quorum = data["quorum"]
     state = "quorum" if quorum["has_quorum"] else "NO QUORUM"
+    if data.get("state", "Running") != "Running":
+        state = f"{data['state'].upper()} (hvlab cluster start starts it)"
     lines = [
         f"Cluster {data['cluster']}: {state}, {quorum['present']} of "
         f"{plural(quorum['votes'], 'vote')} ({quorum['needed']} needed, {quorum['mode']})"

@@ -264,6 +264,53 @@ def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
     return LogEntry(9025, "info", f"The drain of node {node} is complete.", node)
 
 
+def failback_ended(node: NodeName, away: tuple[VmName, ...]) -> LogEntry:
+    if away:
+        more = f" and {len(away) - NAMES_MAX} more" if len(away) > NAMES_MAX else ""
+        names = ", ".join(away[:NAMES_MAX]) + more
+        text = f"The failback to node {node} ended; {names} could not be returned."
+        return LogEntry(9131, "error", text, node)
+    return LogEntry(9130, "info", f"The failback to node {node} is complete.", node)
+
+
+def cluster_stopped(name: str) -> LogEntry:
+    text = f"Cluster {name} was stopped by an operator: its groups and disks go offline."
+    return LogEntry(9132, "warning", text)
+
+
+def cluster_started(name: str, nodes: tuple[NodeName, ...]) -> LogEntry:
+    text = f"Cluster {name} was started by an operator on {', '.join(nodes)}."
+    return LogEntry(9133, "info", text)
+
+
+def core_group_moved(group: str, node: NodeName, target: NodeName, reason: str) -> LogEntry:
+    text = f"{group} moved from node {node} to node {target}: {reason}."
+    return LogEntry(9134, "info", text, target)
+
+
+def core_changed(subject: str, change: str) -> LogEntry:
+    return LogEntry(9135, "info", f"{subject} was {change}.")
+
+
+def configuration_refreshed(vm: VmName, node: NodeName, warnings: str) -> LogEntry:
+    text = f"The configuration of VM {vm} was checked. {warnings or 'No problem was found.'}"
+    return LogEntry(9136, "info", text, node, vm)
+
+
+def node_cleared(node: NodeName) -> LogEntry:
+    text = f"An operator cleared the cluster configuration of node {node}."
+    return LogEntry(9137, "warning", text, node)
+
+
+def reservation_cleared(disk: str, node: NodeName) -> LogEntry:
+    text = f"An operator had node {node} remove the reservation and all keys of disk {disk}."
+    return LogEntry(9138, "warning", text, node)
+
+
+def group_left_offline(vm: VmName, node: NodeName, reason: str) -> LogEntry:
+    return LogEntry(1204, "info", f"Group {vm} stays offline: {reason}.", node, vm)
+
+
 def node_rate_limit_set(node: NodeName, rate_bytes_per_s: int) -> LogEntry:
     text = (
         f"An operator changed node {node}: its migrations {_describe_rate_limit(rate_bytes_per_s)}."

@@ -1,9 +1,10 @@
 """Presents a VM as a cluster group with dependent resources."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from coordinator.groups.holding import is_stopped_with_cluster
 from coordinator.groups.restarting import failover_limit
 from coordinator.groups.saving import saves_on_stop
 from coordinator.groups.stops import KINDS
@@ -46,7 +47,7 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
     """Return the state of the VM resource, from its row and its owner's latest report."""
     if vm.failed:
         return ResourceState.FAILED
-    if not vm.on:
+    if not vm.on or is_stopped_with_cluster(state, vm):
         return ResourceState.OFFLINE_PENDING if vm.live else ResourceState.OFFLINE
     if not vm.live:
         return ResourceState.OFFLINE if vm.waiting else ResourceState.ONLINE_PENDING
@@ -184,10 +185,6 @@ def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
             }
         )
     return tuple(found)
-
-
-def groups_data(state: CoreState) -> Iterable[dict[str, Any]]:
-    return [group_data(state, row) for _, row in sorted(state.cache.vms.items())]
 
 
 def persistent_state(row: VmRow, group: GroupRow) -> int:

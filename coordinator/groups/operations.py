@@ -8,11 +8,13 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import processors, saving, vm_checks
+from coordinator.groups.lifecycle import TurnOn
 from coordinator.groups.ownership import nodes_cleaning_up
 from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
 from coordinator.groups.stops import KINDS
 from coordinator.networks import switches
-from coordinator.requests import Declined
+from coordinator.requests import Declined, MoveType
+from coordinator.storage.disks import queries
 from coordinator.storage.vm import requirements
 from coordinator.store.group_properties import GROUP, RESOURCE, Value, validate_settings
 from coordinator.store.group_rows import (
@@ -33,13 +35,24 @@ from protocol.suggestions import unknown_name_message
 COLD_MOVE = "it is stopped here and cold-started there; to keep it running, live migrate it"
 
 
-def unknown_group(state: CoreState, group: VmName) -> Declined:
-    message = unknown_name_message("group", group, state.cache.vms, "specify an existing group")
+def find_group(state: CoreState, group: VmName) -> VmRow | Declined:
+    """Return the VM of a group. A VM that is not clustered has none."""
+    vm = state.cache.vms.get(group)
+    if vm is not None:
+        return vm if vm.clustered else saving.not_clustered(vm)
+    names = (*state.cache.vms, *vm_checks.CORE_GROUPS)
+    message = unknown_name_message("group", group, names, "specify an existing group")
     return Declined(404, "unknown-group", message)
+
+
+def already_moving(vm: VmRow) -> Declined:
+    message = f"Group {vm.name} is moving to another node: wait until it is Online."
+    return Declined(409, "vm-pending", message)
 
 
 def unknown_resource(state: CoreState, name: str) -> Declined:
     names = [f"{kind} {vm}" for vm in state.cache.vms for kind in KINDS.values()]
+    names += [row.name for row in queries.sorted_disks(state)]
     message = unknown_name_message("resource", name, names, "specify an existing resource")
     return Declined(404, "unknown-resource", message)
 
@@ -51,7 +64,8 @@ def find_resource(state: CoreState, name: str) -> tuple[VmRow, str] | None:
         if not name.lower().startswith(prefix.lower()):
             continue
         wanted = name[len(prefix) :]
-        if (vm := state.cache.vms.get(VmName(resolve(wanted, state.cache.vms)))) is not None:
+        vm = state.cache.vms.get(VmName(resolve(wanted, state.cache.vms)))
+        if vm is not None and vm.clustered:
             return vm, part
     return None
 
@@ -79,9 +93,9 @@ class ConfigureGroup(RequestPlan):
     settings: tuple[tuple[str, Any], ...]
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.group)
-        if vm is None:
-            return unknown_group(core_state, self.group)
+        vm = find_group(core_state, self.group)
+        if isinstance(vm, Declined):
+            return vm
         found = validate_settings(GROUP, self.settings, core_state.cache.nodes, f"Group {vm.name}")
         if isinstance(found, Declined):
             return found
@@ -166,23 +180,40 @@ def with_part(row: GroupRow, part: str, resource: ResourceRow) -> GroupRow:
 
 
 @dataclass(frozen=True, slots=True)
+class StartVmGroup(RequestPlan):
+    """Start-ClusterGroup: start the VM of a group."""
+
+    request: RequestId
+    vm: VmName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is not None and not vm.clustered:
+            return saving.not_clustered(vm)
+        return TurnOn(self.request, self.vm).prepare(core_state)
+
+
+@dataclass(frozen=True, slots=True)
 class Relocate(RequestPlan):
     """Move-ClusterGroup: take a group offline and bring it online on another node.
 
-    Depending on its OfflineAction, a running VM is saved and resumed (quick migration) or stopped
-    and cold-started.
+    Depending on `type`, or else on its OfflineAction, a running VM is saved and resumed (quick
+    migration) or stopped and cold-started.
     """
 
     request: RequestId
     group: VmName
     node: NodeName | None
+    type: MoveType | None = None
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
-        vm = core_state.cache.vms.get(self.group)
-        if vm is None:
-            return unknown_group(core_state, self.group)
-        if refusal := preconditions.check_vm_idle(vm):
+        vm = find_group(core_state, self.group)
+        if isinstance(vm, Declined):
+            return vm
+        if refusal := preconditions.check_vm_idle(vm) or self._check_type(core_state, vm):
             return refusal
+        if self.type is not None and vm.live and vm.on:
+            vm = replace(vm, saves=self.type is MoveType.QUICK)
         node = self._target(core_state, vm)
         if isinstance(node, Declined):
             return node
@@ -201,6 +232,19 @@ class Relocate(RequestPlan):
             puts=((vm_key(vm.name), row.data()), (group_key(vm.name), group.data())),
             log_entries=(log_entry,),
         )
+
+    def _check_type(self, state: CoreState, vm: VmRow) -> Declined | None:
+        if self.type is None or not (vm.live and vm.on):
+            return None
+        if state.cache.group(vm.name).move_to is not None:
+            return already_moving(vm)
+        if self.type is MoveType.QUICK and not vm.spec.home:
+            message = (
+                f"VM {vm.name} has no shared storage for its saved state, so a quick migration is "
+                "not possible: live migrate it, or move it with the type TurnOff."
+            )
+            return Declined(409, "not-highly-available", message)
+        return None
 
     def _target(self, state: CoreState, vm: VmRow) -> NodeName | Declined:
         group, size = state.cache.group(vm.name), vm.spec.memory_bytes

@@ -10,8 +10,9 @@ from typing import Any
 from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
-from coordinator.groups import processors
+from coordinator.groups import holding, processors
 from coordinator.groups.placement import (
+    NO_GROUP,
     accepts_groups,
     best_node,
     eligible_nodes,
@@ -19,7 +20,9 @@ from coordinator.groups.placement import (
     without_anti_affinity,
 )
 from coordinator.networks import switches
+from coordinator.storage.disks import queries
 from coordinator.storage.vm import moves, requirements
+from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key
 from coordinator.txn.state import LEAP_MAX, CoreState
@@ -36,6 +39,8 @@ from protocol.names import (
 from protocol.units import format_size
 
 Puts = list[tuple[str, dict[str, Any]]]
+
+NO_AUTO_START = "its Priority is 0 (no auto start)"
 
 
 def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
@@ -203,9 +208,28 @@ def is_cold_start(state: CoreState) -> bool:
 
 def _cold_start_deadline(state: CoreState) -> float:
     view = state.cache.view
-    if view is None or view.cold_at is None:
+    cold_at = None if view is None else view.cold_at
+    return max(_wait_deadline(state, cold_at), _start_deadline(state))
+
+
+def _start_deadline(state: CoreState) -> float:
+    """Return until when the cluster counts as starting after an operator started it."""
+    cluster = state.cache.cluster
+    return _wait_deadline(state, None if cluster is None else cluster.started_at)
+
+
+def _wait_deadline(state: CoreState, since: float | None) -> float:
+    if since is None:
         return float("-inf")
-    return view.cold_at + float(properties.value(state.cache, "ClusterGroupWaitDelay"))
+    return since + properties.number(state.cache, "ClusterGroupWaitDelay")
+
+
+def _awaits_volumes(state: CoreState, vm: VmRow) -> bool:
+    """Return whether the cluster was just started and the VM's volumes are still coming online."""
+    return state.wall <= _start_deadline(state) and any(
+        row is not None and queries.is_csv(row) and row.state is not DiskState.ONLINE
+        for row in requirements.rows_for(state, vm.spec)
+    )
 
 
 def preferred_owner_wait(state: CoreState, vm: VmRow) -> str:
@@ -232,6 +256,8 @@ class PlaceVm(InternalPlan):
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
         if vm is None or not vm.on or vm.live or vm.failed:
+            return None
+        if holding.may_not_start(core_state, vm) or _awaits_volumes(core_state, vm):
             return None
         reason = preferred_owner_wait(core_state, vm)
         stays = is_cold_start(core_state)
@@ -284,6 +310,13 @@ class FailOver(InternalPlan):
 
     def _restart_elsewhere(self, state: CoreState, vm: VmRow) -> tuple[VmRow, Puts, list[LogEntry]]:
         group, cold = state.cache.group(vm.name), is_cold_start(state)
+        if holding.may_not_start(state, vm):
+            return vm, [], []
+        if not group.number("Priority"):
+            owner = choose_node(state, vm, stays=cold, soon=True) or _idle_owner(state, vm)
+            log_entry = entries.group_left_offline(vm.name, owner, NO_AUTO_START)
+            puts = group_puts(state, replace(group, move_to=None))
+            return replace(vm, on=False, owner=owner), puts, [log_entry]
         if cold and not group.number("PersistentState"):
             log_entry = entries.group_stays_offline(vm.name, vm.owner)
             return replace(vm, on=False), [], [log_entry]
@@ -304,6 +337,14 @@ class FailOver(InternalPlan):
         )
         log_entry = entries.group_coming_online(vm.name, node, row.epoch, detail)
         return row, group_puts(state, mark_placed(state, group)), [log_entry]
+
+
+def _idle_owner(state: CoreState, vm: VmRow) -> NodeName:
+    """Choose an owner for a VM that stays off, so that its volumes need not be online yet."""
+    if requirements.pinned_node(state, vm) is not None:
+        return vm.owner
+    rules = replace(state.cache.group(vm.name), name=NO_GROUP.name)
+    return best_node(state, vm.spec.memory_bytes, already_on=vm.owner, group=rules) or vm.owner
 
 
 def release_vm(state: CoreState, vm: VmRow, reason: str) -> tuple[VmRow, Puts, list[LogEntry]]:

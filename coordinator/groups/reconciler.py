@@ -1,7 +1,7 @@
 """The VM reconciler: drives each VM to the desired state in its row, despite lost messages."""
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups import saving
+from coordinator.groups import holding, saving
 from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.saving import ConsumeSavedState, RecordSaveFailure
@@ -45,10 +45,11 @@ class VmReconciler:
         self._monitor = HealthMonitor(self._context.state)
 
     def reconcile_all(self) -> None:
-        """Reconcile all VMs in name order, which is also the order in which they restart."""
-        self._starts.recount(self._context.state)
-        for _, row in sorted(self._context.state.cache.vms.items()):
-            self.reconcile(row)
+        """Reconcile all VMs by priority and name, which is the order in which they restart."""
+        state = self._context.state
+        self._starts.recount(state)
+        for vm in state.by_priority(state.cache.vms):
+            self.reconcile(state.cache.vms[vm])
 
     def reconcile_vm(self, vm: VmName) -> None:
         row = self._context.state.cache.vms.get(vm)
@@ -91,6 +92,8 @@ class VmReconciler:
             self._check_health(row, agent)
 
     def _restart_if_due(self, row: VmRow) -> None:
+        if holding.may_not_start(self._context.state, row):
+            return
         if row.on and not row.failed:
             self._context.writer.put(PlaceVm(row.name))
         elif row.on:
@@ -100,8 +103,8 @@ class VmReconciler:
                 self._context.writer.put(Retry(row.name))
 
     def _must_stop(self, row: VmRow) -> bool:
-        """Return whether the VM must stop here: it is turned off or moved, or its node stops."""
-        if not row.on:
+        """Return whether the VM must stop here: it is off or moved, or its service stops."""
+        if not row.on or holding.is_stopped_with_cluster(self._context.state, row):
             return True
         cache = self._context.state.cache
         group, node = cache.groups.get(row.name), cache.nodes.get(row.owner)

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
+from coordinator.groups import holding
 from coordinator.groups.lifecycle import TurnOff, clear_persistent_state
 from coordinator.groups.ownership import group_puts
 from coordinator.requests import Declined
@@ -19,6 +20,14 @@ from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import Epoch, Incarnation, VmName
+
+
+def not_clustered(vm: VmRow) -> Declined:
+    message = (
+        f"VM {vm.name} is not clustered, so it has no group: make it highly available with "
+        "`hvlab vm make-ha`."
+    )
+    return Declined(404, "unknown-group", message)
 
 
 def saves_on_stop(vm: VmRow, group: GroupRow) -> bool:
@@ -81,6 +90,8 @@ class TakeOffline(RequestPlan):
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         vm = core_state.cache.vms.get(self.vm)
+        if vm is not None and not vm.clustered:
+            return not_clustered(vm)
         if (
             vm is not None
             and saves_on_stop(vm, core_state.cache.group(vm.name))
@@ -90,9 +101,15 @@ class TakeOffline(RequestPlan):
         return TurnOff(self.request, self.vm).prepare(core_state)
 
 
+def offline_row(state: CoreState, vm: VmRow) -> VmRow:
+    """Return the row of a VM that goes offline by its OfflineAction."""
+    saves = saves_on_stop(vm, state.cache.group(vm.name)) and _check_running(state, vm) is None
+    return replace(vm, on=False, failed="", waiting="", saves=saves if vm.live else None)
+
+
 @dataclass(frozen=True, slots=True)
 class RecordSaveFailure(InternalPlan):
-    """Record a failed save. The VM keeps running, or is turned off if its node is stopping."""
+    """Record a failed save. The VM keeps running, or is turned off if its service is stopping."""
 
     vm: VmName
     incarnation: Incarnation
@@ -104,7 +121,8 @@ class RecordSaveFailure(InternalPlan):
         if vm is None or not _is_live_at(vm, self.incarnation, self.epoch) or vm.saves is False:
             return None
         group, node = core_state.cache.group(vm.name), core_state.cache.nodes.get(vm.owner)
-        stays = node is None or not node.stopped
+        is_stopping = node is not None and node.stopped
+        stays = not is_stopping and not holding.is_stopped_with_cluster(core_state, vm)
         row = replace(vm, on=True, saves=None) if stays else replace(vm, saves=False)
         log_entry = entries.save_failed(vm.name, vm.owner, vm.epoch, self.reason, stays)
         puts = (

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
+from coordinator.groups import holding
 from coordinator.groups.ownership import (
     Puts,
     assign_owner,
@@ -114,6 +115,7 @@ def _may_restart(state: CoreState, vm: VmRow) -> bool:
     return (
         node is not None
         and not node.stopped
+        and not holding.may_not_start(state, vm)
         and agent is not None
         and agent.welcomed
         and state.may_own(vm.owner, agent.incarnation)

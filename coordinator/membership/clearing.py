@@ -34,7 +34,10 @@ class Clear(RequestPlan):
                 "cluster configuration."
             )
             return Declined(409, "node-in-cluster", message)
-        return core_state.neighbours.check_node(self.node) or WriteSet()
+        if (cluster := core_state.neighbours.nodes.get(self.node)) is not None:
+            message = f"Node {self.node} is a member of cluster {cluster}: evict it from there."
+            return Declined(409, "node-in-cluster", message)
+        return WriteSet()
 
 
 @dataclass(slots=True)

@@ -18,6 +18,7 @@ from coordinator.quorum.assignment import (
 )
 from coordinator.quorum.witnesses import check_location, check_mode
 from coordinator.requests import Declined, FormCluster
+from coordinator.resources.core_groups import check_address
 from coordinator.store.rows import CLUSTER, VIEW, ClusterRow, NodeRow, ViewRow, node_key
 from coordinator.store.tombstones import evicted_key
 from coordinator.txn.state import CoreState
@@ -45,6 +46,7 @@ class Form(RequestPlan):
             body.name,
             body.timing,
             body.personality,
+            address=body.address,
         )
         agents = [agent for agent in core_state.agents if agent.node in names]
         mode, witness = _choose_mode(body)
@@ -93,6 +95,8 @@ class Form(RequestPlan):
         if not self.body.name.isprintable():
             message = f"Invalid cluster name {self.body.name!r}: remove the control characters."
             return Declined(422, "bad-cluster", message)
+        if self.body.address and (refusal := check_address(state, self.body.address)):
+            return refusal
         timing = self.body.timing
         if timing.delay_s <= 0 or timing.threshold < 1 or not 0 <= timing.drift_rate < 0.5:
             message = (

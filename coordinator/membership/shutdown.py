@@ -13,6 +13,7 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups.holding import is_stopped_with_cluster
+from coordinator.groups.ownership import NO_AUTO_START
 from coordinator.quorum import arbitration
 from coordinator.requests import (
     ClearNode,
@@ -124,7 +125,7 @@ def _start_up(
             return IGNORED
         if not group.number("PersistentState"):
             return "its PersistentState is 0"
-        return "" if group.number("Priority") else "its Priority is 0 (no auto start)"
+        return "" if group.number("Priority") else NO_AUTO_START
 
     if (part := _left_offline(state, reason_for)) is not None:
         return part

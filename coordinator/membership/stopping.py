@@ -10,10 +10,11 @@ from dataclasses import dataclass, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
+from coordinator.membership import shutdown
 from coordinator.quorum import assignment
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
-from coordinator.store.rows import node_key
+from coordinator.store.rows import Drain, node_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import Member, NodeName
@@ -65,6 +66,9 @@ class Stop(RequestPlan):
         if refusal is not None:
             return refusal
         stopped = replace(row, stopped=True, draining=False)
+        if row.draining:
+            failure = f"Node {self.node} was stopped before its drain had ended."
+            stopped = replace(stopped, drain=replace(row.drain or Drain(), failure=failure))
         log_entry = entries.node_stopped(self.node)
         return WriteSet(puts=((node_key(self.node), stopped.data()),), log_entries=(log_entry,))
 
@@ -85,15 +89,22 @@ def check_votes(state: CoreState, node: NodeName) -> Declined | None:
 
 @dataclass(frozen=True, slots=True)
 class Start(RequestPlan):
-    """Clear the stopped mark. The node rejoins as soon as it is connected."""
+    """Clear the stopped mark. The node rejoins as soon as it is connected.
+
+    `ignores_state` leaves all groups offline if this node's start is what starts the cluster.
+    """
 
     request: RequestId
     node: NodeName
+    ignores_state: bool = False
 
     def prepare(self, core_state: CoreState) -> WriteSet | Declined:
         row = core_state.cache.nodes.get(self.node)
         if row is None:
             return preconditions.unknown_node(core_state, self.node)
+        cluster = core_state.cache.cluster
+        if cluster is not None and cluster.stopped:
+            return shutdown.start_one_node(core_state, cluster, self.node, self.ignores_state)
         if not row.stopped:
             message = f"Node {self.node} is not stopped: there is nothing to start."
             return Declined(409, "node-not-stopped", message)

@@ -11,6 +11,7 @@ from coordinator.networks.networks import as_member, is_reachable
 from coordinator.quorum import arbitration, majority
 from coordinator.quorum.arbitration import vote_configs
 from coordinator.quorum.assignment import leased_members, next_index
+from coordinator.resources import core_groups
 from coordinator.store.rows import VIEW, DroppedMember, ViewRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.view_history import departed_incarnations, next_view_number
@@ -301,4 +302,7 @@ class CommitView(InternalPlan):
             member.incarnation in before for member in row.view.members if member.node in acked
         ):
             written = replace(written, cold_at=core_state.wall)
-        return WriteSet(puts=((VIEW, written.data()),), log_entries=tuple(log_entries))
+        core = core_groups.fail_over(core_state, row.view)
+        return WriteSet(
+            puts=((VIEW, written.data()), *core.puts), log_entries=(*log_entries, *core.log_entries)
+        )

@@ -1,8 +1,10 @@
 """Admission checks for live migrations. Each `check_*` returns a refusal, or None if it passes."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
-from coordinator.groups import processors
+from coordinator.groups import holding, processors
+from coordinator.groups.operations import already_moving
 from coordinator.groups.placement import (
     best_node,
     free_bytes,
@@ -93,7 +95,7 @@ def check_target(
     """Check that `vm` can migrate to `target` now."""
     if target == vm.owner:
         return same_node_error(vm)
-    if refusal := requirements.check_may_leave(state, vm):
+    if refusal := requirements.check_may_migrate(state, vm, target):
         return refusal
     if refusal := check_accepts_vms(state, target) or check_slot(state, target, kept):
         return refusal
@@ -126,11 +128,15 @@ def migration_target(
         return unknown_vm(state, vm)
     if target is not None and target not in state.cache.nodes:
         return unknown_node(state, target)
+    if holding.is_stopped_with_cluster(state, row):
+        return Declined(503, "cluster-stopped", "The cluster is stopped: start it first.")
+    if row.live and row.on and state.cache.group(vm).move_to is not None:
+        return already_moving(row)
     if target is not None and target == row.owner and row.live:
         return check_source(state, row) or check_target(state, row, target) or (row, target)
     if refusal := check_source(state, row) or check_slot(state, row.owner, kept):
         return refusal
-    if refusal := requirements.check_may_leave(state, row):
+    if refusal := requirements.check_may_migrate(state, row, target):
         return refusal
     if target is not None:
         return check_target(state, row, target, kept) or (row, target)
@@ -146,4 +152,14 @@ def migration_target(
     later = best_node(state, size, excluded, None, group)
     refusal = None if later is None else check_slot(state, later, kept)
     refusal = refusal or switches.check_anywhere(state, vm, row.spec, row.owner)
-    return refusal or processors.check_anywhere(state, row) or no_node_with_memory(state, size)
+    return refusal or processors.check_anywhere(state, row) or _no_target(state, row)
+
+
+def _no_target(state: CoreState, vm: VmRow) -> Declined:
+    """Explain why no node can take the VM. The code is `no-memory` whatever the cause."""
+    refusal, group = no_node_with_memory(state, vm.spec.memory_bytes), state.cache.group(vm.name)
+    others = [node for node in state.cache.nodes if node != vm.owner]
+    if others and not any(map(group.is_possible_owner, others)):
+        message = f"No other node is a possible owner of {vm.name}: add one to its PossibleOwners."
+        return replace(refusal, message=message)
+    return refusal

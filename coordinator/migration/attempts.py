@@ -25,10 +25,14 @@ from protocol.names import (
     NetworkName,
     NodeName,
     Outcome,
+    Personality,
     Priority,
     Verify,
     VmName,
 )
+
+QUEUE_PRIORITIES = {3000: Priority.HIGH, 2000: Priority.MEDIUM}
+"""The place in the queue of a group with this Priority. Any other is low."""
 
 
 def next_id(state: CoreState) -> AttemptId:
@@ -76,7 +80,8 @@ class Open(RequestPlan):
     """Run the admission checks and write the attempt's row. A refusal is also recorded.
 
     `request` is None for a drain or failback; then a refusal leaves no record. With a `priority`,
-    the attempt is queued if the cause of the refusal is temporary.
+    the attempt is queued if the cause of the refusal is temporary. From Windows Server 2012 on, an
+    operator's request without one is queued if a node is busy.
     """
 
     request: RequestId | None
@@ -101,22 +106,34 @@ class Open(RequestPlan):
             return replace(open_writes(core_state, new, *checked), attempt=new.id)
         if self.priority is not None and checked.code in queue.TEMPORARY_REFUSALS:
             return self._enqueue(core_state, migration_options, self.priority, checked)
+        if (implied := self._implied_priority(core_state)) and checked.code == "node-busy":
+            return self._enqueue(core_state, migration_options, implied, checked)
         return (
             checked
             if self.request is None
             else self._record_refusal(core_state, migration_options, checked)
         )
 
+    def _implied_priority(self, state: CoreState) -> Priority | None:
+        cluster = state.cache.cluster
+        if (
+            self.request is None
+            or cluster is None
+            or not cluster.personality.has(Personality.V2012)
+        ):
+            return None
+        return QUEUE_PRIORITIES.get(state.priority_of(self.vm), Priority.LOW)
+
     def _admit(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
         reserved = admission.NO_RESERVED_SLOTS
-        if self.priority is not None:
+        if (priority := self.priority or self._implied_priority(state)) is not None:
             if (queued := queue.find_queued(state.cache, self.vm)) is not None:
                 message = (
                     f"VM {self.vm} already has a queued migration, attempt {queued.id}: cancel it "
                     "or wait for it to end."
                 )
                 return Declined(409, "vm-queued", message)
-            reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, self.priority))
+            reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, priority))
         return admission.migration_target(state, self.vm, self.target, reserved)
 
     def _row(self, state: CoreState, migration_options: MigrationOptions) -> AttemptRow:
@@ -166,6 +183,7 @@ def refused_row(state: CoreState, row: AttemptRow, refusal: Declined) -> Attempt
         decision=Decision.ABORTED,
         outcome=Outcome.REFUSED,
         reason=refusal.message,
+        refusal=refusal.code,
         ended_at=state.wall,
     )
 

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from coordinator import preconditions
-from coordinator.membership.pauses import EndDrain, remaining_vms
-from coordinator.migration import admission
+from coordinator.membership.pauses import EndDrain, has_stopping_vms, remaining_vms
+from coordinator.migration import admission, queue
 from coordinator.migration.admission import migration_target
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
@@ -17,6 +17,8 @@ from protocol.names import NodeName, Verify, VmName
 
 PERMANENT_REFUSALS = frozenset({"no-memory", "no-switch", "other-processor"})
 """Refusals that waiting cannot resolve. They count as failed tries, so the drain can end."""
+
+OBSTACLES_MAX = 3
 
 
 class DrainController:
@@ -44,22 +46,41 @@ class DrainController:
         state, writer = self._context.state, self._context.writer
         move = next_to_move(state, row, self._tries)
         if isinstance(move, EndDrain):
-            writer.put(move)
+            writer.put(EndDrain(row.name, self._obstacles(row)))
         elif move is not None:
             because = f"node {row.name} is being drained"
-            writer.put(Open(None, move, None, state.config.policy, Verify.OFF, because=because))
+            target, policy = _target(row), state.config.policy
+            writer.put(Open(None, move, target, policy, Verify.OFF, because=because))
         elif not state.cache.unclosed:
-            self._count_stuck(row.name)
+            self._count_stuck(row)
 
-    def _count_stuck(self, node: NodeName) -> None:
+    def _obstacles(self, row: NodeRow) -> tuple[str, ...]:
+        """Say why the first few VMs that remain could not leave."""
+        state, found = self._context.state, []
+        for vm in remaining_vms(state, row.name)[:OBSTACLES_MAX]:
+            checked = migration_target(state, vm, _target(row))
+            failed = (a for _, a in sorted(state.cache.attempts.items(), reverse=True))
+            last = next((attempt.reason for attempt in failed if attempt.vm == vm), "")
+            cause = checked.message if isinstance(checked, Declined) else last
+            found.append(f"{vm}: {cause.rstrip('.')}.")
+        return tuple(found)
+
+    def _count_stuck(self, row: NodeRow) -> None:
         """Count a try for each VM without a target.
 
         No migration is active, so waiting will not free one.
         """
-        for vm in remaining_vms(self._context.state, node):
-            checked = migration_target(self._context.state, vm, None)
-            if isinstance(checked, Declined) and checked.code in PERMANENT_REFUSALS:
+        for vm in remaining_vms(self._context.state, row.name):
+            checked = migration_target(self._context.state, vm, _target(row))
+            if not isinstance(checked, Declined):
+                continue
+            target_refuses = _target(row) and checked.code not in queue.TEMPORARY_REFUSALS
+            if checked.code in PERMANENT_REFUSALS or target_refuses:
                 self.count_try(vm)
+
+
+def _target(row: NodeRow) -> NodeName | None:
+    return None if row.drain is None else row.drain.target
 
 
 def next_to_move(
@@ -81,8 +102,9 @@ def next_to_move(
         and requirements.pinned_node(state, state.cache.vms[vm]) is None
     ]
     if not candidates:
-        return None if preconditions.attempts_involving(state, row.name) else EndDrain(row.name)
+        is_busy = preconditions.attempts_involving(state, row.name)
+        return None if is_busy or has_stopping_vms(state, row.name) else EndDrain(row.name)
     for vm in candidates:
-        if not isinstance(admission.migration_target(state, vm, None), Declined):
+        if not isinstance(admission.migration_target(state, vm, _target(row)), Declined):
             return vm
     return None

@@ -4,10 +4,11 @@ window.
 
 from dataclasses import dataclass, replace
 
+from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.groups import processors
 from coordinator.groups.ownership import group_puts, mark_placed
-from coordinator.groups.placement import eligible_nodes
+from coordinator.groups.placement import eligible_nodes, free_bytes
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
@@ -69,14 +70,19 @@ class FailBackOffline(InternalPlan):
 
     vm: VmName
     node: NodeName
+    reason: str = "a preferred owner came back"
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
         if vm is None or vm.live or vm.attempt is not None or vm.owner == self.node:
             return None
+        if preconditions.check_no_transfer(vm) or preconditions.check_no_storage_move(vm):
+            return None
+        if free_bytes(core_state, self.node) < vm.spec.memory_bytes:
+            return None
         row = replace(vm, owner=self.node)
         group = mark_placed(core_state, core_state.cache.group(vm.name))
-        log_entry = entries.group_moved(vm.name, vm.owner, self.node, "a preferred owner came back")
+        log_entry = entries.group_moved(vm.name, vm.owner, self.node, self.reason)
         return WriteSet(
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
             log_entries=(log_entry,),

@@ -8,10 +8,14 @@ from coordinator.migration.predictions import explained_data, predicted_data
 from coordinator.store.rows import AttemptRow
 from coordinator.store.serialization import migration_options_data, round_data
 from coordinator.txn.state import CoreState
+from protocol import windows_errors
 from protocol.messages import BlackoutPart, RoundRecord
-from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Verify, VmName
+from protocol.names import PAGE_BYTES, AttemptId, Epoch, NodeName, Outcome, Verify, VmName
 
 PART_ORDER = ("pause", "last pages", "verify", "storage", "commit", "resume", "announce")
+
+CANNOT_CONNECT = "cannot connect to"
+"""How the source's reason begins when it has tried every migration network in vain."""
 
 
 def merge_parts(
@@ -73,12 +77,24 @@ def rate_bytes_per_s(row: AttemptRow) -> int:
     return options.lowest_limit(row.travel.rate_bytes_per_s, on_network)
 
 
+def failure_hresult(row: AttemptRow) -> int | None:
+    """Return the HRESULT that Windows reports for an attempt that did not complete."""
+    if row.outcome in (None, Outcome.COMPLETED):
+        return None
+    win32 = windows_errors.WIN32_BY_CODE.get(row.refusal)
+    if row.outcome is Outcome.CANCELLED:
+        win32 = windows_errors.CANCELLED
+    elif row.outcome is Outcome.FAILED and f"{CANNOT_CONNECT} {row.target} (" in row.reason:
+        win32 = windows_errors.NETWORK_NOT_AVAILABLE
+    return windows_errors.E_FAIL if win32 is None else windows_errors.to_hresult(win32)
+
+
 def attempt_record(row: AttemptRow) -> dict[str, Any]:
     """Return the attempt's record.
 
     None means unknown so far; `blackout_s` is the sum of the parts.
     """
-    ended = row.ended_at
+    ended, hresult = row.ended_at, failure_hresult(row)
     return {
         "attempt": row.id,
         "vm": row.vm,
@@ -87,6 +103,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "network": row.network,
         "outcome": None if row.outcome is None else row.outcome.value,
         "reason": row.reason,
+        "hresult": None if hresult is None else windows_errors.format_hresult(hresult),
         "total_s": None if ended is None else max(0.0, ended - row.asked_at),
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),

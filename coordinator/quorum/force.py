@@ -7,7 +7,7 @@ committed, and other nodes' VMs are restarted, only after every lease grant that
 have given has expired.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from coordinator import preconditions
 from coordinator.eventlog import entries
@@ -112,7 +112,12 @@ class Force(RequestPlan):
             left=departed_incarnations(row, staying),
         )
         log_entry = entries.quorum_forced(nodes)
-        return WriteSet((CLUSTER,), ((VIEW, written.data()),), log_entries=(log_entry,))
+        puts, cluster = [(VIEW, written.data())], core_state.cache.cluster
+        if cluster is not None and (cluster.stopped or self.body.ignores_state):
+            offline = self.body.ignores_state
+            started = replace(cluster, stopped=False, started=(), keeps_offline=offline)
+            puts.append((CLUSTER, started.data()))
+        return WriteSet((CLUSTER,), tuple(puts), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"nodes": sorted(self.body.nodes), "forced": True}

@@ -24,10 +24,9 @@ from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_properties import GROUP, Text, validate_settings
 from coordinator.store.rows import CLUSTER, ClusterRow
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.disks import DiskRole
-from protocol.names import NodeName
-from protocol.naming import resolve
+from protocol.names import NodeName, View
 
 CLUSTER_GROUP, AVAILABLE_STORAGE = "Cluster Group", "Available Storage"
 NAMES = (AVAILABLE_STORAGE, CLUSTER_GROUP)
@@ -40,12 +39,6 @@ SETTINGS = {name: GROUP[name] for name in ("Description", "PreferredOwners")}
 
 FIRST_HOST = 200
 """Where the search for a default address begins. Nodes count up from 1, VMs down from the top."""
-
-
-def find(name: str) -> str | None:
-    """Return the core group that `name` means, if any."""
-    found = resolve(name, NAMES)
-    return found if found in NAMES else None
 
 
 def row_of(cluster: ClusterRow, group: str) -> CoreGroupRow:
@@ -108,34 +101,18 @@ def changes(state: CoreState, cluster: ClusterRow, reason: str) -> WriteSet:
     return WriteSet(puts=((CLUSTER, cluster.data()),), log_entries=log_entries)
 
 
-def _must_leave(state: CoreState, node: NodeName) -> bool:
-    row, view = state.cache.nodes.get(node), state.committed_view
-    if row is None or view is None:
-        return False
-    is_drained = row.paused and row.drain is not None
-    return view.incarnation_of(node) is None or row.stopped or is_drained
-
-
-def failed_over(state: CoreState) -> ClusterRow | None:
-    """Return the cluster's row with new owners if a core group has to move, else None."""
-    cluster = state.cache.cluster
-    if cluster is None or cluster.stopped:
-        return None
-    for owner in sorted({_recorded_owner(state, cluster, group) for group in NAMES}):
-        if _must_leave(state, owner):
-            cluster = moved_off(state, cluster, owner)
-    return None if cluster == state.cache.cluster else cluster
-
-
-@dataclass(frozen=True, slots=True)
-class FailOverCoreGroups(InternalPlan):
-    """Move the core groups off a node that is down, stopped or drained."""
-
-    def prepare(self, core_state: CoreState) -> WriteSet | None:
-        cluster = failed_over(core_state)
-        if cluster is None:
-            return None
-        return changes(core_state, cluster, "its owner is down, stopped or drained")
+def fail_over(state: CoreState, view: View) -> WriteSet:
+    """Return the writes that give each core group an owner in `view`, which is being committed."""
+    cluster, nodes = state.cache.cluster, state.cache.nodes
+    if cluster is None:
+        return WriteSet()
+    for group in NAMES:
+        order = (*row_of(cluster, group).preferred, *_nodes_by_id(state))
+        members = [n for n in order if n in nodes and view.incarnation_of(n) is not None]
+        if members and _recorded_owner(state, cluster, group) not in members:
+            owner = min(members, key=lambda node: (nodes[node].stopped, nodes[node].paused))
+            cluster = with_changes(cluster, group, owner=owner)
+    return changes(state, cluster, "its owner left the membership")
 
 
 @dataclass(frozen=True, slots=True)

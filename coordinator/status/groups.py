@@ -6,6 +6,7 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from coordinator.groups import groups
+from coordinator.groups.saving import saves_on_stop
 from coordinator.groups.stops import KINDS
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
@@ -156,8 +157,6 @@ class GroupStatus:
         if witness is None:
             return []
         shown = WITNESS_STATES.get(witness["state"], ResourceState.ONLINE)
-        if self.state.resigned_at is None and not any(a.witness for a in self.state.agents):
-            shown = ResourceState.ONLINE if not self.leads else shown  # a follower has no reports
         shown = ResourceState.OFFLINE if cluster.stopped else shown
         holder, name = witness["holder"] or owner, witness["resource"]
         disk = queries.by_name(self.state, name)
@@ -177,7 +176,7 @@ def _vm_state_number(row: VmRow, group: GroupRow, shown: ResourceState) -> int:
         case ResourceState.ONLINE_PENDING:
             return STARTING
         case ResourceState.OFFLINE_PENDING:
-            return SAVING if groups.saves_on_stop(row, group) else STOPPING
+            return SAVING if saves_on_stop(row, group) else STOPPING
         case ResourceState.UNKNOWN:
             return UNKNOWN
         case _:

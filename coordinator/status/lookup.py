@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 
+from coordinator.resources import core_groups
 from coordinator.status.snapshot import Data, StatusSnapshot
 from protocol.naming import resolve
 
@@ -17,12 +18,13 @@ def _nodes(snapshot: StatusSnapshot) -> list[str]:
 
 KNOWN: Mapping[str, Callable[[StatusSnapshot], list[str]]] = {
     "vm": lambda snapshot: _column(snapshot.vms, "name"),
+    "group": lambda snapshot: [*_column(snapshot.vms, "name"), *core_groups.NAMES],
     "node": _nodes,
     "network": lambda snapshot: _column(snapshot.networks, "name"),
     "disk": lambda snapshot: _column(snapshot.disks, "name", "id", "volume"),
     "volume": lambda snapshot: _column(snapshot.volumes, "name", "disk", "disk_id"),
 }
-"""The names that exist, by kind. A group has the name of its VM."""
+"""The names that exist, by kind. A VM's group has its name."""
 
 
 def stored_name(snapshot: StatusSnapshot, kind: str, name: str) -> str:

@@ -5,6 +5,9 @@ from typing import Any
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.placement import node_memory_bytes, owned_bytes
+from coordinator.membership import shutdown
+from coordinator.store import ids
+from coordinator.store.rows import NodeRow
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
 from protocol.installation import Management
@@ -24,9 +27,13 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
     """Return the node's state for the API.
 
     It differs from `CoreState.node_state` where no view can follow the facts: a node that waits for
-    quorum is Joining, and a silent one that no responsive node hears is Down.
+    quorum is Joining, and a silent one that no responsive node hears is Down. So are the nodes of a
+    stopped cluster.
     """
-    agent = state.agents.by_node(node)
+    agent, cluster = state.agents.by_node(node), state.cache.cluster
+    if cluster is not None and shutdown.run_state(state) is shutdown.RunState.STOPPED:
+        is_waiting = agent is not None and node in cluster.started
+        return NodeState.JOINING if is_waiting else NodeState.DOWN
     if state.resigned_at is not None:
         is_waiting = agent is not None and not state.cache.nodes[node].stopped
         return NodeState.JOINING if is_waiting else NodeState.DOWN
@@ -52,9 +59,11 @@ def _node(
         "votes": votes.get(name, 0),
         "vms": sorted(vm.name for vm in state.cache.vms.values() if vm.owner == name),
         "id": row.id,
+        "guid": ids.guid(state.cache, "node", f"{name}/{row.joined_at!r}"),
         "weight": row.weight,
         "stopped": row.stopped,
         "draining": row.draining,
+        **_drain(row),
         "paused": row.paused,
         "validation": {"report": row.validation, "result": row.approval} if row.approval else None,
         "migration_rate_bytes_per_s": row.migration_rate_bytes_per_s,
@@ -71,6 +80,18 @@ def _node(
         "routes": []
         if agent is None
         else [{"node": r.node, "network": r.network, "up": r.up} for r in agent.routes],
+    }
+
+
+def _drain(row: NodeRow) -> Data:
+    drain = row.drain if row.paused else None
+    status = "NotInitiated" if drain is None else "Failed" if drain.failure else "Completed"
+    is_returning = row.drain is not None and bool(row.drain.failback)
+    return {
+        "drain_status": "InProgress" if row.draining else status,
+        "drain_target": None if drain is None else drain.target,
+        "drain_reason": "" if drain is None else drain.failure,
+        "failback_status": "InProgress" if is_returning else row.failback_result or "NotInitiated",
     }
 
 

@@ -5,12 +5,15 @@ from typing import Any
 from coordinator.connectivity.agents import Agent
 from coordinator.leadership.leading import connected_nodes
 from coordinator.leadership.quorum_loss import SPLIT_MESSAGE, largest_side
+from coordinator.membership import shutdown
 from coordinator.quorum import majority
 from coordinator.quorum.arbitration import holders, vote_configs
+from coordinator.resources.core_groups import FILE_SHARE_WITNESS
 from coordinator.status.nodes import shown_state
 from coordinator.txn.state import CoreState
+from protocol.disks import witness_disk
 from protocol.messages import WitnessStatus
-from protocol.names import NodeName, VoteConfig, WitnessState
+from protocol.names import NodeName, VoteConfig, Witness, WitnessKind, WitnessState
 
 WITNESS_STATES = {
     WitnessState.UNKNOWN: "Unknown",
@@ -52,6 +55,9 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
     reachable = {node for node in connected_nodes(state) if not leads or not state.is_silent(node)}
     if state.is_split:
         reachable = largest_side(state)
+    is_stopped = shutdown.run_state(state) is shutdown.RunState.STOPPED
+    if is_stopped:
+        reachable = set()
     witness = _witness(state, config, reachable)
     witness_counts = witness is not None and witness["counted"]
     present = majority.count_votes(config, reachable) + (
@@ -67,7 +73,9 @@ def quorum_data(state: CoreState, leads: bool) -> Data:
         "forced": config.forced,
         "witness": witness,
         "may_fail": 0 if state.is_split else max(0, spare),
-        "outlook": SPLIT_MESSAGE
+        "outlook": shutdown.STOPPED_MESSAGE
+        if is_stopped
+        else SPLIT_MESSAGE
         if state.is_split
         else describe_tolerance(config, spare, witness_counts),
         "personality": cluster.personality.value,
@@ -136,6 +144,7 @@ def _witness(state: CoreState, config: VoteConfig, reachable: set[NodeName]) -> 
         "name": witness.name,
         "kind": witness.kind.value,
         "path": witness.path,
+        "resource": _resource_name(state, witness),
         "votes": config.witness_votes,
         "state": WITNESS_STATES[
             next((s for s in WITNESS_STATE_PRECEDENCE if s in found), WitnessState.UNKNOWN)
@@ -143,6 +152,15 @@ def _witness(state: CoreState, config: VoteConfig, reachable: set[NodeName]) -> 
         "holder": holder,
         "counted": holder is not None and config.witness_votes > 0,
     }
+
+
+def _resource_name(state: CoreState, witness: Witness) -> str:
+    """Return the name of the witness's resource in the Cluster Group."""
+    if witness.kind is WitnessKind.FILE_SHARE:
+        return FILE_SHARE_WITNESS
+    disk = witness_disk(witness.path)
+    row = None if disk is None else state.cache.disks.get(disk)
+    return "Disk Witness" if row is None else row.name
 
 
 def _witness_report(agent: Agent | None, config: VoteConfig) -> WitnessStatus | None:

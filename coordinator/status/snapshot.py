@@ -1,20 +1,19 @@
 """The status snapshot: the cluster's state as plain data, built on demand."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from ipaddress import IPv4Address
 from typing import Any
 
 from coordinator.groups.groups import (
-    group_data,
     group_state,
-    groups_data,
     reason,
     resources,
     vm_state,
 )
 from coordinator.leadership.leading import Phase, unavailable_message
+from coordinator.membership.shutdown import run_state
 from coordinator.membership.views import acked_by
 from coordinator.migration import admission, machine, queue
 from coordinator.migration.orchestrator import ActiveAttempt
@@ -22,6 +21,8 @@ from coordinator.migration.records import attempt_record
 from coordinator.networks.networks import migration_networks_data, networks_data
 from coordinator.properties import list_properties
 from coordinator.requests import Declined
+from coordinator.resources import core_groups
+from coordinator.status.groups import GroupStatus
 from coordinator.status.nodes import available_data, installations_data, nodes_data, switches_data
 from coordinator.status.quorum import quorum_data, quorum_summary
 from coordinator.status.storage import (
@@ -33,6 +34,7 @@ from coordinator.status.storage import (
     volumes_data,
 )
 from coordinator.storage.vm import requirements
+from coordinator.store import ids
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
@@ -104,6 +106,16 @@ class StatusSnapshot:
     installations: tuple[Data, ...] = ()
     """The installation settings of each connected node."""
 
+    later_properties: tuple[Data, ...] = ()
+    """The properties that only later personalities have."""
+
+    identity: Data = field(default_factory=dict)
+    """The cluster's GUID and address."""
+
+    core_groups: Callable[[], tuple[Data, ...]] = tuple
+    volume_resources: Callable[[], tuple[Data, ...]] = tuple
+    """Lazy, like `group_details`."""
+
     vhds: Callable[[], list[Data]] = list
     """Lists all virtual disks. Lazy, like `group_details`."""
 
@@ -115,14 +127,15 @@ class StatusSnapshot:
         return self.group_details(None)
 
     def group(self, name: str) -> Data | None:
-        return next(iter(self.group_details(name)), None)
+        found = self.core_groups() if name in core_groups.NAMES else self.group_details(name)
+        return next((group for group in found if group["name"] == name), None)
 
     @property
     def resources(self) -> tuple[Data, ...]:
         return tuple(part for group in self.groups for part in group["resources"])
 
     def resource(self, name: str) -> Data | None:
-        """Find a resource by name. The name ends with that of its group."""
+        """Find a resource by name. The name of a VM's resource ends with that of its group."""
         words, vms = name.split(" "), [vm["name"] for vm in self.vms]
         groups = [resolve(" ".join(words[start:]), vms) for start in range(1, len(words))]
         parts = {
@@ -131,7 +144,15 @@ class StatusSnapshot:
             for group in self.group_details(one)
             for part in group["resources"]
         }
+        if resolve(name, parts) not in parts:
+            parts = {part["name"]: part for part in self.all_resources}
         return parts.get(resolve(name, parts))
+
+    @property
+    def all_resources(self) -> tuple[Data, ...]:
+        """The resources of the core groups and VMs, and the shared volumes."""
+        core = (part for group in self.core_groups() for part in group["resources"])
+        return (*core, *self.resources, *self.volume_resources())
 
 
 def build_snapshot(
@@ -139,13 +160,15 @@ def build_snapshot(
 ) -> StatusSnapshot:
     leads = phase is Phase.LEADING
     rows = [row for _, row in sorted(state.cache.vms.items())]
-    nodes, groups = nodes_data(state), [_group_summary(state, row) for row in rows]
-    networks, votes = networks_data(state), quorum_data(state, leads)
+    nodes, groups = nodes_data(state), [_group_summary(state, row) for row in rows if row.clustered]
+    networks, votes = _networks(state), quorum_data(state, leads)
+    details = GroupStatus(state, active, leads)
     volumes = volumes_data(state)
     cluster = state.cache.cluster
     status = {
         "cluster": None if cluster is None else cluster.name,
         "cluster_id": None if cluster is None else cluster.id,
+        "state": run_state(state).value,
         "leader": state.config.leader if leads else None,
         "term": state.term,
         "quorum": quorum_summary(votes),
@@ -177,21 +200,34 @@ def build_snapshot(
         votes,
         list_properties(state.cache),
         migration_networks_data(state),
-        partial(_group_details, state),
+        details.of_vms,
         disks_data(state),
         volumes,
         validations_data(state, leads),
         installations_data(state),
+        later_properties=list_properties(state.cache, later=True),
+        identity=_identity(state),
+        core_groups=details.core,
+        volume_resources=details.shared_volumes,
         vhds=partial(vhds_data, state),
         switches=partial(switches_data, state),
     )
 
 
-def _group_details(state: CoreState, only: str | None) -> tuple[Data, ...]:
-    if only is None:
-        return tuple(groups_data(state))
-    row = state.cache.vms.get(VmName(only))
-    return () if row is None else (group_data(state, row),)
+def _identity(state: CoreState) -> Data:
+    cluster = state.cache.cluster
+    address = "" if cluster is None else core_groups.address_of(state, cluster)[0]
+    return {"guid": ids.guid(state.cache, "cluster"), "address": address}
+
+
+def _networks(state: CoreState) -> tuple[Data, ...]:
+    networks = networks_data(state)
+    for network in networks:
+        network["guid"] = ids.guid(state.cache, "network", network["name"])
+        for interface in network["interfaces"]:
+            key = f"{network['name']}/{interface['node']}"
+            interface["guid"] = ids.guid(state.cache, "interface", key)
+    return networks
 
 
 def _group_summary(state: CoreState, row: VmRow) -> Data:
@@ -213,6 +249,7 @@ def _vm(state: CoreState, row: VmRow) -> Data:
     work = row.spec.workload
     return {
         "name": row.name,
+        "guid": ids.vm_guid(state.cache, row),
         "state": shown.value,
         "node": row.owner,
         "epoch": row.epoch,

@@ -2,15 +2,17 @@
 
 from typing import Any
 
+from coordinator.groups.groups import DISK_STATES
 from coordinator.quorum.arbitration import holders
-from coordinator.storage.disks import fencing, queries
+from coordinator.storage.disks import fencing, offline, queries
 from coordinator.storage.vm import delete_cleanup, usage, vhds
 from coordinator.storage.volumes.settings import volumes_root
+from coordinator.store import ids
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskContent, DiskRole, DiskStatus, VolumeAccess, VolumeMode
-from protocol.names import Decision, NodeName
+from protocol.names import Decision, NodeName, ResourceState
 
 DISK_CONTENTS = {
     DiskContent.UNKNOWN: "unknown",
@@ -30,7 +32,29 @@ def disks_data(state: CoreState) -> tuple[Data, ...]:
     """Return the clustered disks by number, then the disks that could be added."""
     clustered = [_disk(state, row) for row in queries.sorted_disks(state)]
     more = [_available(state, status) for status in queries.available(state).values()]
-    return (*clustered, *more)
+    reports = [agent.storage for agent in queries.members(state) if agent.storage is not None]
+    numbers = queries.disk_numbers(status.disk for report in reports for status in report.disks)
+    return tuple(
+        {
+            **disk,
+            "guid": ids.guid(state.cache, "disk", disk["id"]),
+            "number": numbers.get(disk["id"]),
+        }
+        for disk in (*clustered, *more)
+    )
+
+
+def disk_resource_state(state: CoreState, row: DiskRow) -> ResourceState:
+    """Return the state of a disk's resource, which is pending from when a change is requested."""
+    if offline.is_wanted_offline(state, row):
+        return ResourceState.OFFLINE_PENDING if row.is_served else ResourceState.OFFLINE
+    if row.state is DiskState.OFFLINE and row.move_to is not None:
+        return ResourceState.ONLINE_PENDING
+    return DISK_STATES[row.state]
+
+
+def _moving_to(state: CoreState, row: DiskRow) -> NodeName | None:
+    return None if offline.is_wanted_offline(state, row) else row.move_to
 
 
 def _disk(state: CoreState, row: DiskRow) -> Data:
@@ -52,7 +76,7 @@ def _disk(state: CoreState, row: DiskRow) -> Data:
         "to_be_fenced": sorted(
             incarnation.incarnation for incarnation in fencing.pending_fences(state, row)
         ),
-        "moving_to": row.move_to,
+        "moving_to": _moving_to(state, row),
         "reason": row.reason,
     }
 
@@ -136,9 +160,38 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
         "maintenance": row.maintenance,
         "vms": list(queries.users_of(state, row.volume)),
         "being_removed": [gone.name for gone in delete_cleanup.deleted_vms_on(state, row.id)],
-        "nodes": nodes,
-        "moving_to": row.move_to,
+        "guid": ids.guid(state.cache, "disk", row.id),
+        "resource_state": disk_resource_state(state, row).value,
+        "fault_state": _fault_state(state, row),
+        "nodes": [{**node, **_windows_access(row, node["access"])} for node in nodes],
+        "moving_to": _moving_to(state, row),
         "reason": row.reason,
+    }
+
+
+def _fault_state(state: CoreState, row: DiskRow) -> str:
+    return {
+        VolumeMode.DIRECT.value: "NoFaults",
+        VolumeMode.REDIRECTED.value: "NoDirectIO",
+        VolumeMode.MAINTENANCE.value: "InMaintenance",
+    }.get(volume_state(state, row), "NoAccess")
+
+
+def _windows_access(row: DiskRow, access: str) -> Data:
+    """Return a node's access in the terms of Get-ClusterSharedVolumeState."""
+    is_redirected = access == VolumeAccess.REDIRECTED.value
+    shown = {
+        VolumeAccess.DIRECT.value: "Direct",
+        VolumeAccess.REDIRECTED.value: "FileSystemRedirected"
+        if row.redirected
+        else "BlockRedirected",
+        VolumeAccess.QUEUED.value: "Paused",
+    }
+    lacks_path = is_redirected and not row.redirected
+    return {
+        "state_info": shown.get(access, "Unavailable"),
+        "file_system_reason": "UserRequest" if row.redirected else "NotFileSystemRedirected",
+        "block_reason": "NoDiskConnectivity" if lacks_path else "NotBlockRedirected",
     }
 
 

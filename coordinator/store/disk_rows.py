@@ -69,6 +69,9 @@ class DiskRow:
     reason: str = ""
     """Why the disk is not online, if known."""
 
+    offline: bool = False
+    """An operator took the disk offline. Stored only if true."""
+
     @property
     def name(self) -> DiskName:
         return DiskName(f"Cluster Disk {self.number}")
@@ -99,6 +102,7 @@ class DiskRow:
             "move_to": self.move_to,
             "leaving": self.leaving,
             "reason": self.reason,
+            **({"offline": True} if self.offline else {}),
         }
 
     @staticmethod
@@ -121,6 +125,7 @@ class DiskRow:
             move_to=data["move_to"],
             leaving=data["leaving"],
             reason=data["reason"],
+            offline=data.get("offline", False),
         )
 
 

@@ -12,6 +12,8 @@ from protocol.suggestions import unknown_name_message
 NONE = 0xFFFFFFFF
 """The Windows value for "not set": the type's default, no window, or never."""
 
+MEDIUM_PRIORITY = 2000
+
 
 class OfflineAction(enum.IntEnum):
     """What happens to a VM when its group goes offline.
@@ -37,6 +39,7 @@ class Number:
     maximum: int
     unit: str = ""
     extra_value: int | None = None
+    step: int = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +67,9 @@ GROUP: Mapping[str, Kind] = {
     "FailoverThreshold": Number(NONE, 0, NONE),
     "PersistentState": Number(1, 0, 1),
     "PreferredOwners": Names(of_nodes=True),
+    "Priority": Number(MEDIUM_PRIORITY, 0, 3000, step=1000),
 }
-"""An unset FailoverThreshold means the node count minus one."""
+"""An unset FailoverThreshold means the node count minus one. Priority 0 means no auto start."""
 
 RESOURCE: Mapping[str, Kind] = {
     "DeadlockTimeout": Number(300_000, 10, NONE, "ms"),
@@ -126,11 +130,15 @@ def _invalid_value(name: str, value: object, expected: str) -> Declined:
 def _validate_number(name: str, kind: Number, value: object) -> int | Declined:
     unit = f" {kind.unit}" if kind.unit else ""
     expected = f"an integer from {kind.minimum} to {kind.maximum}{unit}"
+    if kind.step > 1:
+        allowed = range(kind.minimum, kind.maximum + 1, kind.step)
+        expected = f"one of {', '.join(map(str, allowed))}"
     if kind.extra_value is not None:
         expected += f", or {kind.extra_value} for none"
     if isinstance(value, bool) or not isinstance(value, int):
         return _invalid_value(name, value, expected)
-    if kind.minimum <= value <= kind.maximum or value == kind.extra_value:
+    is_in_range = kind.minimum <= value <= kind.maximum and value % kind.step == 0
+    if is_in_range or value == kind.extra_value:
         return value
     return _invalid_value(name, value, expected)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from coordinator.store.group_properties import GROUP, RESOURCE, Kind, Value
 from coordinator.store.serialization import Data
-from protocol.names import Incarnation, NodeName, VmName
+from protocol.names import Epoch, Incarnation, NodeName, VmName
 
 MACHINE, CONFIGURATION = "machine", "configuration"
 """Field names of a group's two resources."""
@@ -99,6 +99,8 @@ class GroupRow:
     retry_at: float | None = None
     waits_until: float = 0.0
     passed: tuple[Incarnation, ...] = ()
+    configuration_online_at: Epoch | None = None
+    """The VM's epoch when an operator left its configuration online. The next start outdates it."""
 
     def number(self, name: str) -> int:
         value = _value(GROUP, self.settings, name)
@@ -127,6 +129,8 @@ class GroupRow:
 
     def data(self) -> dict[str, Any]:
         plain = {f.name: getattr(self, f.name) for f in fields(self)}
+        if self.configuration_online_at is None:
+            del plain["configuration_online_at"]
         return {
             **plain,
             "settings": _settings_data(self.settings),

@@ -24,13 +24,5 @@ def guid(cache: StoreCache, kind: str, key: str = "") -> str:
 
 
 def vm_guid(cache: StoreCache, vm: VmRow) -> str:
-    """Return the VM's VMId."""
-    return guid(cache, "vm", vm.identity_key)
-
-
-def new_identity(cache: StoreCache, name: str) -> str:
-    """Return the `identity` of a new VM, which differs from that of every earlier VM.
-
-    Creating a VM logs an event, so the event counter never repeats for one name.
-    """
-    return f"{name}/{cache.counter.events}"
+    """Return the VM's VMId. A rename keeps the folder, and a new VM gets another random seed."""
+    return guid(cache, "vm", f"{vm.folder}/{vm.spec.seed}")

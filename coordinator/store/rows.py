@@ -88,6 +88,9 @@ class ClusterRow:
     """An operator stopped the cluster. `started` lists the nodes that were started since."""
 
     started: tuple[NodeName, ...] = ()
+    started_at: float | None = None
+    """When an operator last started the stopped cluster."""
+
     keeps_offline: bool = False
     """It was started with IgnorePersistentState, and not all groups are marked as offline yet."""
 
@@ -100,7 +103,8 @@ class ClusterRow:
             "personality": self.personality.value,
             "properties": dict(self.properties),
             "longest_s": self.longest_s,
-            **changed_fields(self, "quorum_lost", "address", "stopped", "started", "keeps_offline"),
+            **changed_fields(self, "quorum_lost", "address"),
+            **changed_fields(self, "stopped", "started", "started_at", "keeps_offline"),
             **{key: data for key, group in core.items() if (data := group.data())},
         }
 
@@ -119,6 +123,7 @@ class ClusterRow:
             CoreGroupRow.read(data.get("available_storage", {})),
             data.get("stopped", False),
             tuple(data.get("started", ())),
+            data.get("started_at"),
             data.get("keeps_offline", False),
         )
 
@@ -185,7 +190,7 @@ class ViewRow:
 class Drain:
     """A node's latest drain, kept until the node is resumed and any failback has ended.
 
-    `groups` has the keys (`identity_key`, or a core group's name) of the groups that the node owned
+    `groups` has the VMIds, or a core group's name, of the groups that the node owned
     when the drain began. `failure` says which VMs could not leave. `failback` is the mode of a
     failback in progress.
     """
@@ -276,13 +281,6 @@ class VmRow:
     notes: str = ""
     processor_count: int = 1
 
-    identity: str = ""
-    """What its GUIDs are derived from, so that they survive a rename. If empty, its name."""
-
-    @property
-    def identity_key(self) -> str:
-        return self.identity or self.name
-
     @property
     def folder(self) -> VmName:
         """The name of its folder, which it keeps for life and shares with no other VM."""
@@ -315,7 +313,6 @@ class VmRow:
             **({} if self.clustered else {"clustered": False}),
             **({"notes": self.notes} if self.notes else {}),
             **({"processor_count": self.processor_count} if self.processor_count != 1 else {}),
-            **({"identity": self.identity} if self.identity else {}),
         }
 
     @staticmethod
@@ -338,7 +335,6 @@ class VmRow:
             clustered=data.get("clustered", True),
             notes=data.get("notes", ""),
             processor_count=data.get("processor_count", 1),
-            identity=data.get("identity", ""),
         )
 
 

@@ -1,5 +1,6 @@
 """The state that plans may read: rows, agent reports, time and term."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -9,6 +10,7 @@ from coordinator.connectivity.regroup import Regroup
 from coordinator.connectivity.rejoin_backoff import RejoinBackoff
 from coordinator.multicluster.neighbours import Neighbours
 from coordinator.store.cache import StoreCache
+from coordinator.store.group_properties import MEDIUM_PRIORITY
 from protocol.names import (
     Incarnation,
     NodeName,
@@ -97,6 +99,14 @@ class CoreState:
     def committed_view(self) -> View | None:
         """The newest committed view."""
         return None if self.cache.view is None else self.cache.view.held
+
+    def priority_of(self, vm: VmName) -> int:
+        group = self.cache.groups.get(vm)
+        return MEDIUM_PRIORITY if group is None else group.number("Priority")
+
+    def by_priority(self, vms: Iterable[VmName]) -> list[VmName]:
+        """Sort VMs in the order in which they start and move: by Priority, then by name."""
+        return sorted(vms, key=lambda vm: (-self.priority_of(vm), vm))
 
     def in_committed_view(self, node: NodeName | None, incarnation: Incarnation | None) -> bool:
         committed = self.committed_view

@@ -133,6 +133,7 @@ OPERATION_PHRASES = {
     DiskTestOp.PREEMPT: "take over",
     DiskTestOp.REWRITE: "write to",
     DiskTestOp.LEAVE: "unregister from",
+    DiskTestOp.CLEAR: "clear the reservation of",
 }
 
 

@@ -216,7 +216,7 @@ async def _pending(api: Client) -> str:
     status = await api.get("/status")
     if status["leader"] is None:
         return "a leader"
-    if status["cluster"] is None:
+    if status["cluster"] is None or status["state"] != "Running":
         return ""
     waiting = [
         node["name"]

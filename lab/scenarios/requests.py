@@ -10,6 +10,7 @@ from coordinator.requests import (
     CancelAttempt,
     CreateVm,
     EvictNode,
+    FailbackMode,
     ForceQuorum,
     JoinNode,
     MigrateVm,
@@ -22,10 +23,13 @@ from coordinator.requests import (
     SetProperties,
     SetQuorum,
     SetWeight,
+    StartCluster,
     StartNode,
     StartVm,
+    StopCluster,
     StopNode,
     StopVm,
+    SwitchResource,
 )
 from lab.scenarios.aliases import standard_form
 from protocol.names import (
@@ -116,6 +120,14 @@ def _build_cluster_request(tokens: Sequence[str], context: RequestContext) -> Re
             return StopNode(NodeName(node))
         case ["start-node", node]:
             return StartNode(NodeName(node))
+        case ["stop-cluster"]:
+            return StopCluster()
+        case ["start-cluster"]:
+            return StartCluster()
+        case ["failback", node]:
+            return ResumeNode(NodeName(node), FailbackMode.IMMEDIATE)
+        case ["online" | "offline" as verb, volume]:
+            return SwitchResource(volume, verb == "online")
         case ["evict", node]:
             return EvictNode(NodeName(node))
         case ["force-quorum", node]:

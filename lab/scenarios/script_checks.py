@@ -36,6 +36,7 @@ COMMANDS = (
     *("move VOLUME to NODE", "redirect VOLUME", "direct VOLUME"),
     *("drop-outbound NODE", "drop-inbound NODE", "heal CUT", "heal CUT CUT", "heal CUT CUT CUT"),
     *("quorum MODE", "weight NODE NUMBER", "set NAME=NUMBER", "force-quorum NODE", "sync"),
+    *("stop-cluster", "start-cluster", "failback NODE", "offline VOLUME", "online VOLUME"),
     "clock NODE RATE",
 )
 """The syntax of each command. Upper-case tokens are placeholders."""

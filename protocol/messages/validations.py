@@ -72,6 +72,7 @@ class DiskTestOp(enum.Enum):
     PREEMPT = "take the reservation from the victim"
     REWRITE = "read some blocks and write the same again"
     LEAVE = "give up reservation and key"
+    CLEAR = "remove all keys and the reservation"
 
 
 class DiskTestOutcome(enum.Enum):

@@ -27,6 +27,7 @@ LAYERS = (
     "properties",
     "quorum",
     "groups",
+    "resources",
     "membership",
     "migration",
     "leadership",

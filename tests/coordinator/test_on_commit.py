@@ -96,6 +96,13 @@ REQUESTS: list[Request] = [
     MigrateVm(SQL, B, "2008r2", Verify.OFF),
     CancelAttempt(AttemptId(1)),
     PauseNode(A, True),
+    requests.StopCluster(),
+    requests.StartCluster(),
+    requests.ClearNode(D),
+    requests.ClearReservation("1"),
+    requests.StartGroup(SQL),
+    requests.RefreshGroup(SQL),
+    requests.SwitchResource("Cluster Name", online=False),
     ResumeNode(A),
     SetGroup(SQL, (("PreferredOwners", ["a", "b"]),)),  # a list, as it may come
     SetResource("Virtual Machine sql01", (("RestartAction", 1),)),

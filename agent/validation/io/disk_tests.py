@@ -145,7 +145,7 @@ class DiskTester:
         def record_timing(command: Command, seconds: float) -> None:
             slowest[bool(command.out)] = max(slowest[bool(command.out)], seconds)
 
-        if operation is DiskTestOp.LEAVE:
+        if operation in (DiskTestOp.LEAVE, DiskTestOp.CLEAR):
             self._registered.discard(disk)
         else:
             self._registered.add(disk)

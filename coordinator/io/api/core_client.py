@@ -6,6 +6,7 @@ from http import HTTPStatus
 
 from coordinator.io.api.route import Reply, error, to_reply
 from coordinator.io.driver import Backend
+from coordinator.membership.shutdown import STOPPED_MESSAGE, RunState
 from coordinator.requests import Request, Unknown
 from coordinator.status.snapshot import Data, StatusSnapshot
 from protocol.suggestions import unknown_name_message
@@ -40,6 +41,18 @@ class CoreClient:
                 return to_reply(await self._backend.ask(request), status)
         except TimeoutError:
             return to_reply(TIMED_OUT, status)
+
+    def check_running(self) -> Reply | None:
+        """Return the error that Windows gives a client of a cluster that is not running."""
+        snapshot, unavailable = self.snapshot, HTTPStatus.SERVICE_UNAVAILABLE
+        status = snapshot.status
+        if status["cluster"] is None:
+            return self.not_found("no-cluster", "There is no cluster yet: form one first.")
+        if status["state"] != RunState.RUNNING.value:
+            return error(unavailable, "cluster-stopped", STOPPED_MESSAGE)
+        if status["leader"] is None or not status["quorum"]["has_quorum"]:
+            return error(unavailable, "no-quorum", snapshot.waiting or snapshot.quorum["outlook"])
+        return None
 
     def unknown_attempt(self, number: str) -> Reply:
         message = f"There is no migration attempt {number!r}: check the attempt number."

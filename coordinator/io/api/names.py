@@ -17,7 +17,7 @@ from coordinator.status.lookup import stored_name
 
 KINDS = {
     "vm": "vm",
-    "group": "vm",
+    "group": "group",
     "node": "node",
     "nodes": "node",
     "to": "node",
@@ -39,6 +39,8 @@ def with_stored_names(route: Route, core: CoreClient) -> Route:
     """Return `route` with a handler that resolves names first."""
 
     async def handle(call: Call) -> Reply:
+        if call.requires_quorum and (refusal := core.check_running()) is not None:
+            return refusal
         # Building a snapshot takes time in a large cluster, and many calls contain no name.
         snapshot = functools.cache(lambda: core.snapshot)
 

@@ -11,9 +11,12 @@ from typing import Any
 from pydantic import BaseModel
 
 from coordinator.requests import Accepted, Declined, Response, Unknown
+from protocol.windows_errors import WIN32_BY_CODE, format_hresult, to_hresult
 
 BASE = "/api/v1"
 EVENT_STREAM = "text/event-stream"
+REQUIRE_QUORUM = "Hvlab-Require-Quorum"
+"""With the value 1, this request header makes a read fail while the cluster is not running."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +26,7 @@ class Call:
     path_params: Mapping[str, str]
     body: Any = None
     query: Any = None
+    requires_quorum: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +64,10 @@ class Route:
 
 
 def error(status: int, code: str, message: str) -> Reply:
-    return Reply(status, {"error": {"code": code, "message": message}})
+    problem: dict[str, Any] = {"code": code, "message": message}
+    if (win32 := WIN32_BY_CODE.get(code)) is not None:
+        problem |= {"windows_code": win32, "hresult": format_hresult(to_hresult(win32))}
+    return Reply(status, {"error": problem})
 
 
 def to_reply(response: Response, status: int) -> Reply:

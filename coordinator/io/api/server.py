@@ -22,12 +22,13 @@ from coordinator.io.api.docs_page import docs_page
 from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, EventStream
 from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.openapi import document
-from coordinator.io.api.route import BASE, Call, Reply, Route, error
+from coordinator.io.api.route import BASE, REQUIRE_QUORUM, Call, Reply, Route, error
 from coordinator.io.api.schemas import requests
 from coordinator.io.api.validation_errors import describe_error
 from protocol.errors import StoreError, StoreIndefinite
 
 BODY_BYTES_MAX = 64 * 1024
+RESOURCE_CHARS_MAX = len("Virtual Machine Configuration ") + requests.NAME_CHARS_MAX
 
 HEADERS = {
     "Cache-Control": "no-store",
@@ -139,8 +140,8 @@ def _cluster_handler(
 
 def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def handle(request: web.Request) -> web.Response:
-        for name in request.match_info.values():
-            _check_name(name)
+        for key, name in request.match_info.items():
+            _check_name(name, RESOURCE_CHARS_MAX if key == "resource" else requests.NAME_CHARS_MAX)
         query = None
         if route.query is not None:
             query = _validate(route.query, dict(request.query))
@@ -151,21 +152,22 @@ def _handler(route: Route) -> Callable[[web.Request], Awaitable[web.Response]]:
                 f"{route.path} takes no query parameters: remove the query string.",
             )
         body = await _read_body(request, route)
-        return _json_response(await route.handle(Call(dict(request.match_info), body, query)))
+        strict = route.method == hdrs.METH_GET and request.headers.get(REQUIRE_QUORUM) == "1"
+        call = Call(dict(request.match_info), body, query, strict)
+        return _json_response(await route.handle(call))
 
     return handle
 
 
-def _check_name(name: str) -> None:
+def _check_name(name: str, chars_max: int = requests.NAME_CHARS_MAX) -> None:
     """Reject names that are too long or unprintable, since they appear in errors, records and
     logs.
     """
-    if len(name) > requests.NAME_CHARS_MAX or not name.isprintable():
+    if len(name) > chars_max or not name.isprintable():
         raise RequestRejected(
             HTTPStatus.NOT_FOUND,
             "not-found",
-            f"Invalid name {name[: requests.NAME_CHARS_MAX]!r}: names have 1 to "
-            f"{requests.NAME_CHARS_MAX} printable characters.",
+            f"Invalid name {name[:chars_max]!r}: names have 1 to {chars_max} printable characters.",
         )
 
 

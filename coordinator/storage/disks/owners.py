@@ -8,7 +8,7 @@ pending.
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.storage.disks import fencing, queries
+from coordinator.storage.disks import fencing, offline, queries
 from coordinator.storage.disks.states import as_available, is_owned_at, transition
 from coordinator.storage.vm import group_disks
 from coordinator.store.disk_rows import (
@@ -29,7 +29,7 @@ def with_new_owner(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -
     """Return `row` assigned to the best node under the next epoch, or None if no node may own
     it.
     """
-    if not fencing.may_move(state, row):
+    if not fencing.may_move(state, row) or offline.must_be_offline(state, row):
         return None
     candidates = [node for _, _, node in queries.candidates(state, row, avoid)]
     if not candidates:
@@ -48,7 +48,13 @@ def with_new_owner(state: CoreState, row: DiskRow, avoid: frozenset[NodeName]) -
         epoch=Epoch(queries.highest_epoch(state, row) + 1),
         move_to=None,
         reason="",
+        offline=row.offline and not _starts_with_its_vm(state, row),
     )
+
+
+def _starts_with_its_vm(state: CoreState, row: DiskRow) -> bool:
+    vm = group_disks.vm_of(state, row)
+    return vm is not None and vm.on
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +157,8 @@ class RecordReleased(InternalPlan):
         free = transition(row, "released")
         if free is None:
             return None
-        free = replace(free, reason=self.reason)
+        is_offline = offline.must_be_offline(core_state, row)
+        free = replace(free, reason=self.reason or (offline.REASON if is_offline else ""))
         log_entries = []
         if not self.is_clean:
             free = fencing.mark_for_fencing(free, self.incarnation, self.generation)

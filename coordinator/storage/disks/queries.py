@@ -6,6 +6,7 @@ from dataclasses import replace
 from coordinator.connectivity.agents import Agent
 from coordinator.requests import Declined
 from coordinator.store.disk_rows import DiskRow, DiskState
+from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.disks import (
     DiskId,
@@ -108,6 +109,11 @@ def available(state: CoreState) -> dict[DiskId, DiskStatus]:
         common = {disk: status for disk, status in common.items() if disk in known}
     taken = state.cache.disks.keys() | state.neighbours.disks.keys()
     return {disk: common[disk] for disk in sorted(common.keys() - taken)}
+
+
+def disk_numbers(disks: Iterable[DiskId]) -> dict[DiskId, int]:
+    """Number the disks that a node sees in the order of their ids. Disk 0 is its system disk."""
+    return {disk: number for number, disk in enumerate(sorted(set(disks)), 1)}
 
 
 def check_not_in_other_cluster(state: CoreState, disk: DiskId) -> Declined | None:
@@ -213,6 +219,10 @@ def users_of(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     """Return the VMs that have files on the volume."""
     vms = state.cache.vms.values()
     return tuple(sorted(vm.name for vm in vms if volume and volume in vm.spec.volumes))
+
+
+def vms_using(state: CoreState, row: DiskRow) -> list[VmRow]:
+    return [state.cache.vms[vm] for vm in users_of(state, row.volume)]
 
 
 def mode_of(state: CoreState, row: DiskRow) -> VolumeMode:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups.reconciler import VmReconciler
-from coordinator.storage.disks import balance, fencing, queries, quorum_disk
+from coordinator.storage.disks import balance, fencing, offline, queries, quorum_disk
 from coordinator.storage.disks.fence_override import OverrideFence
 from coordinator.storage.disks.node_sync import (
     NodeStorageSync,
@@ -29,7 +29,7 @@ from coordinator.storage.volumes.checks import RequestVolumeCheck, VolumeChecks
 from coordinator.storage.volumes.events import VolumeEvents
 from coordinator.store.disk_rows import DiskRow, DiskState
 from coordinator.store.group_rows import MACHINE
-from coordinator.store.rows import VIEW
+from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import Plan, WriteSet
@@ -135,11 +135,15 @@ class DiskReconciler:
         """React to a committed transaction that may affect disks."""
         rows = self._context.state.cache.disks.values()
         keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
-        # VM rows matter only in two cases: maintenance starts when the last VM has stopped, and a
-        # dedicated disk follows its VM.
-        depends_on_vms = any(r.maintenance or group_disks.is_dedicated(r) for r in rows)
+        # VM rows matter only in these cases: a disk enters maintenance or goes offline when the
+        # last VM has stopped, and a dedicated disk follows its VM.
+        state = self._context.state
+        depends_on_vms = any(
+            r.maintenance or group_disks.is_dedicated(r) or offline.is_wanted_offline(state, r)
+            for r in rows
+        )
         kinds = (*ROW_PREFIXES, "vm/") if depends_on_vms else ROW_PREFIXES
-        if rows and any(key == VIEW or key.startswith(kinds) for key in keys):
+        if rows and any(key in (VIEW, CLUSTER) or key.startswith(kinds) for key in keys):
             self.reconcile()
         self._moves.on_commit(plan)
         if isinstance(plan, RequestVolumeCheck):
@@ -151,7 +155,7 @@ class DiskReconciler:
     def _reconcile_waiting_vms(self, volume: VolumeName) -> None:
         """Reconcile the VMs that may have been waiting for the volume."""
         state = self._context.state
-        for vm in queries.users_of(state, volume):
+        for vm in state.by_priority(queries.users_of(state, volume)):
             row = state.cache.vms[vm]
             if row.on and (not row.live or group_disks.rows_of(state, row.spec)):
                 self._vm_reconciler.reconcile(row)
@@ -171,7 +175,7 @@ class DiskReconciler:
         if targets or row.state is not DiskState.ONLINE:
             state.disk_unavailable_at[row.id] = state.now
         if not row.is_served:
-            if not targets:
+            if not targets and not offline.must_be_offline(state, row):
                 self._assign_owner(row)
             return
         if not state.in_committed_view(row.owner, row.owner_incarnation):
@@ -194,6 +198,8 @@ class DiskReconciler:
                 )
             case DiskState.ONLINE if row.leaving:
                 writer.put(ResumeRemoval(row.id))
+            case DiskState.ONLINE if offline.must_be_offline(state, row):
+                writer.put(offline.TakeDiskOffline(row.id))
             case DiskState.ONLINE if queries.needs_handover(state, row):
                 writer.put(MoveDisk(None, row.id))
             case DiskState.ONLINE if group_disks.move_target(state, row) is not None:

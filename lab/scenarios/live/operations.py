@@ -1,6 +1,7 @@
 """Operator requests, sent to a live cluster through its HTTP API."""
 
 from typing import Any
+from urllib.parse import quote
 
 from cli.io.client import Client
 from coordinator.io.api.handlers.migration_options import OPTION_FIELDS
@@ -20,10 +21,13 @@ from coordinator.requests import (
     SetProperties,
     SetQuorum,
     SetWeight,
+    StartCluster,
     StartNode,
     StartVm,
+    StopCluster,
     StopNode,
     StopVm,
+    SwitchResource,
 )
 from protocol.workload import format_workload
 
@@ -71,8 +75,8 @@ async def send_request(api: Client, request: Request) -> dict[str, Any]:
             path, body = "/nodes", {"node": node}
         case PauseNode(node, drain):
             path, body = f"/nodes/{node}/pause", {"drain": drain}
-        case ResumeNode(node):
-            path, body = f"/nodes/{node}/resume", {}
+        case ResumeNode(node, failback):
+            path, body = f"/nodes/{node}/resume", {"failback": failback.value}
         case StopNode(node):
             path, body = f"/nodes/{node}/stop", {}
         case StartNode(node):
@@ -88,6 +92,13 @@ async def send_request(api: Client, request: Request) -> dict[str, Any]:
 async def _send_config_request(api: Client, request: Request) -> dict[str, Any]:
     response: dict[str, Any]
     match request:
+        case StopCluster():
+            response = await api.post("/cluster/stop")
+        case StartCluster():
+            response = await api.post("/cluster/start")
+        case SwitchResource(volume, online):
+            disk = quote((await api.get(f"/volumes/{volume}"))["disk"])
+            response = await api.post(f"/resources/{disk}/{'start' if online else 'stop'}")
         case EvictNode(node):
             response = await api.delete(f"/nodes/{node}")
         case SetWeight(node, weight):

@@ -97,7 +97,6 @@ VM = VmRow(
     MOVE,
     saves=True,
     transfer=Transfer(2, "/srv", True, NODE, LIFE, 1.5, Outcome.FAILED, "no room", 3.5),
-    identity="sql00/7",
 )
 ATTEMPT = AttemptRow(
     AttemptId(3),
@@ -156,6 +155,7 @@ ROWS: list[Any] = [
         available_storage=CoreGroupRow(NODE),
         stopped=True,
         started=(NODE,),
+        started_at=4.5,
         keeps_offline=True,
     ),
     VM,

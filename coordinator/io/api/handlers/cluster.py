@@ -8,7 +8,9 @@ from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, requests, responses
 from coordinator.io.api.schemas.responses import Cluster, ClusterNamed
+from coordinator.membership.shutdown import RunState
 from coordinator.requests import (
+    ClearNode,
     EvictNode,
     ForceQuorum,
     FormCluster,
@@ -23,11 +25,13 @@ from coordinator.requests import (
     SetProperties,
     SetQuorum,
     SetWeight,
+    StartCluster,
     StartNode,
+    StopCluster,
     StopNode,
 )
 from coordinator.status.snapshot import StatusSnapshot
-from protocol.names import NetworkName, NodeName, Timing, Witness
+from protocol.names import NetworkName, NodeName, Personality, Timing, Witness
 
 OK, CREATED, ACCEPTED = HTTPStatus.OK, HTTPStatus.CREATED, HTTPStatus.ACCEPTED
 NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
@@ -63,11 +67,22 @@ class ClusterHandlers:
             _witness(body.witness),
             body.personality,
             body.force,
+            body.address or "",
         )
         return await self._with_status(await self._core.ask(request, CREATED))
 
     async def remove(self, call: Call) -> Reply:
         return await self._core.ask(RemoveCluster(), OK)
+
+    async def stop_cluster(self, call: Call) -> Reply:
+        return await self._change_cluster(StopCluster())
+
+    async def start_cluster(self, call: Call) -> Reply:
+        return await self._change_cluster(StartCluster(call.body.ignore_persistent_state))
+
+    async def _change_cluster(self, request: Request) -> Reply:
+        reply = await self._core.ask(request, ACCEPTED)
+        return Reply(ACCEPTED, from_status.cluster(self.snapshot)) if is_success(reply) else reply
 
     async def join(self, call: Call) -> Reply:
         request = JoinNode(NodeName(call.body.node), call.body.force)
@@ -84,12 +99,13 @@ class ClusterHandlers:
     # ---- Properties
 
     async def properties(self, call: Call) -> Reply:
-        return Reply(OK, self._core.snapshot.properties)
+        later = self.snapshot.later_properties if call.query.all else ()
+        return Reply(OK, (*self.snapshot.properties, *later))
 
     async def set_properties(self, call: Call) -> Reply:
         body: requests.PropertiesBody = call.body
-        reply = await self._core.ask(SetProperties(tuple(body.root.items())), OK)
-        return Reply(OK, self._core.snapshot.properties) if is_success(reply) else reply
+        reply = await self._core.ask(SetProperties(tuple(body.root.items()), call.query.all), OK)
+        return await self.properties(call) if is_success(reply) else reply
 
     # ---- Quorum
 
@@ -102,7 +118,8 @@ class ClusterHandlers:
 
     async def force(self, call: Call) -> Reply:
         body: requests.ForceBody = call.body
-        return await self._change_quorum(ForceQuorum(_names(body.nodes), body.oath))
+        request = ForceQuorum(_names(body.nodes), body.oath, body.ignore_persistent_state)
+        return await self._change_quorum(request)
 
     async def set_weight(self, call: Call) -> Reply:
         return await self._change_quorum(SetWeight(_node(call.path_params), call.body.weight))
@@ -131,22 +148,34 @@ class ClusterHandlers:
         return self._node_reply(node) if is_success(reply) else reply
 
     async def pause(self, call: Call) -> Reply:
-        return await self._change_node(
-            call.path_params, PauseNode(_node(call.path_params), call.body.drain)
-        )
+        body: requests.PauseBody = call.body
+        target = None if body.to is None else NodeName(body.to)
+        request = PauseNode(_node(call.path_params), body.drain, target, body.force)
+        wait = body.drain and self.snapshot.quorum["personality"] == Personality.R2008.value
+        return await self._change_node(call.path_params, request, wait=wait)
 
     async def resume(self, call: Call) -> Reply:
-        return await self._change_node(call.path_params, ResumeNode(_node(call.path_params)))
+        request = ResumeNode(_node(call.path_params), call.body.failback)
+        return await self._change_node(call.path_params, request)
 
     async def stop(self, call: Call) -> Reply:
         return await self._change_node(call.path_params, StopNode(_node(call.path_params)))
 
     async def start(self, call: Call) -> Reply:
-        return await self._change_node(call.path_params, StartNode(_node(call.path_params)))
+        ignores_state, warnings = call.body.ignore_persistent_state, []
+        if ignores_state and self.snapshot.status["state"] == RunState.RUNNING.value:
+            warnings.append("IgnorePersistentState has no effect: the cluster is already running.")
+        request = StartNode(_node(call.path_params), ignores_state)
+        return await self._change_node(call.path_params, request, warnings=warnings)
 
-    async def _change_node(self, names: Mapping[str, str], request: Request) -> Reply:
+    async def clear(self, call: Call) -> Reply:
+        return await self._core.ask(ClearNode(_node(call.path_params)), OK)
+
+    async def _change_node(
+        self, names: Mapping[str, str], request: Request, **more: object
+    ) -> Reply:
         reply = await self._core.ask(request, ACCEPTED)
-        return Reply(ACCEPTED, {"node": names["node"]}) if is_success(reply) else reply
+        return Reply(ACCEPTED, {"node": names["node"], **more}) if is_success(reply) else reply
 
     async def evict(self, call: Call) -> Reply:
         node = _node(call.path_params)
@@ -249,6 +278,28 @@ def _lifecycle_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
             "List cluster properties with ranges and defaults",
             list[responses.Property],
             handlers.properties,
+            query=requests.AllQuery,
+        ),
+        Route(
+            "POST",
+            "/cluster/stop",
+            "stopCluster",
+            "Take all groups offline and stop the cluster service on all nodes",
+            Cluster,
+            handlers.stop_cluster,
+            ACCEPTED,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "POST",
+            "/cluster/start",
+            "startCluster",
+            "Start the cluster service on all nodes",
+            Cluster,
+            handlers.start_cluster,
+            ACCEPTED,
+            body=requests.StartBody,
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "PATCH",
@@ -258,6 +309,7 @@ def _lifecycle_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
             list[responses.Property],
             handlers.set_properties,
             body=requests.PropertiesBody,
+            query=requests.AllQuery,
             error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )
@@ -367,6 +419,7 @@ def _node_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
             responses.NodeNamed,
             handlers.resume,
             ACCEPTED,
+            body=requests.ResumeBody,
             error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
@@ -387,6 +440,16 @@ def _node_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
             responses.NodeNamed,
             handlers.start,
             ACCEPTED,
+            body=requests.StartBody,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "POST",
+            "/nodes/{node}/clear",
+            "clearNode",
+            "Make a node forget a cluster that it is no longer in",
+            responses.Cleared,
+            handlers.clear,
             error_statuses=(NOT_FOUND, CONFLICT),
         ),
     )

@@ -3,18 +3,22 @@
 from http import HTTPStatus
 from typing import Any
 
+from coordinator.groups.stops import KINDS
 from coordinator.io.api.core_client import CoreClient, is_success
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import requests, responses
 from coordinator.requests import (
     FailResource,
     MoveGroup,
+    RefreshGroup,
     Request,
     SetGroup,
     SetResource,
-    StartVm,
+    StartGroup,
     StopGroup,
+    SwitchResource,
 )
+from coordinator.store.group_rows import CONFIGURATION
 from protocol.names import NodeName, VmName
 
 OK, ACCEPTED = HTTPStatus.OK, HTTPStatus.ACCEPTED
@@ -26,7 +30,11 @@ class GroupHandlers:
         self._core = core
 
     async def groups(self, call: Call) -> Reply:
-        return Reply(OK, self._core.snapshot.groups)
+        return Reply(OK, self._groups(call.query.all))
+
+    def _groups(self, with_core: bool) -> tuple[dict[str, Any], ...]:
+        snapshot = self._core.snapshot
+        return (*(snapshot.core_groups() if with_core else ()), *snapshot.groups)
 
     async def group(self, call: Call) -> Reply:
         return self._group_reply(call.path_params["group"], OK)
@@ -34,7 +42,10 @@ class GroupHandlers:
     def _group_reply(self, name: str, status: int) -> Reply:
         found = self._core.snapshot.group(name)
         if found is None:
-            return self._core.unknown_name("group", name, self._core.snapshot.groups)
+            if any(vm["name"] == name for vm in self._core.snapshot.vms):
+                hint = "that VM is not clustered; make it highly available with `hvlab vm make-ha`"
+                return self._core.unknown_name("group", name, (), hint)
+            return self._core.unknown_name("group", name, self._groups(with_core=True))
         return Reply(status, found)
 
     async def set_group(self, call: Call) -> Reply:
@@ -43,7 +54,7 @@ class GroupHandlers:
 
     async def move(self, call: Call) -> Reply:
         to = call.body.to
-        request = MoveGroup(_vm(call), None if to is None else NodeName(to))
+        request = MoveGroup(_vm(call), None if to is None else NodeName(to), call.body.type)
         reply = await self._core.ask(request, ACCEPTED)
         group = (
             self._group_reply(call.path_params["group"], ACCEPTED) if is_success(reply) else reply
@@ -53,17 +64,26 @@ class GroupHandlers:
         return Reply(ACCEPTED, {**group.data, "node": reply.data["node"], "how": reply.data["how"]})
 
     async def start(self, call: Call) -> Reply:
-        return await self._change_group(call, StartVm(_vm(call)), ACCEPTED)
+        return await self._change_group(call, StartGroup(_vm(call)), ACCEPTED)
 
     async def stop(self, call: Call) -> Reply:
         return await self._change_group(call, StopGroup(_vm(call)), ACCEPTED)
+
+    async def refresh(self, call: Call) -> Reply:
+        reply = await self._core.ask(RefreshGroup(_vm(call)), OK)
+        if not is_success(reply):
+            return reply
+        found = self._resource_reply(f"{KINDS[CONFIGURATION]} {_vm(call)}", OK)
+        warnings = {"warnings": reply.data["warnings"]}
+        return Reply(OK, {**found.data, **warnings}) if is_success(found) else found
 
     async def _change_group(self, call: Call, request: Request, status: int) -> Reply:
         reply = await self._core.ask(request, status)
         return self._group_reply(call.path_params["group"], status) if is_success(reply) else reply
 
     async def resources(self, call: Call) -> Reply:
-        return Reply(OK, self._core.snapshot.resources)
+        groups = self._groups(call.query.all)
+        return Reply(OK, [part for group in groups for part in group["resources"]])
 
     async def resource(self, call: Call) -> Reply:
         return self._resource_reply(call.path_params["resource"], OK)
@@ -71,7 +91,7 @@ class GroupHandlers:
     def _resource_reply(self, name: str, status: int) -> Reply:
         found = self._core.snapshot.resource(name)
         if found is None:
-            return self._core.unknown_name("resource", name, self._core.snapshot.resources)
+            return self._core.unknown_name("resource", name, self._core.snapshot.all_resources)
         return Reply(status, found)
 
     async def set_resource(self, call: Call) -> Reply:
@@ -84,6 +104,14 @@ class GroupHandlers:
         return await self._change_resource(
             call, FailResource(call.path_params["resource"]), ACCEPTED
         )
+
+    async def start_resource(self, call: Call) -> Reply:
+        request = SwitchResource(call.path_params["resource"], online=True)
+        return await self._change_resource(call, request, ACCEPTED)
+
+    async def stop_resource(self, call: Call) -> Reply:
+        request = SwitchResource(call.path_params["resource"], online=False)
+        return await self._change_resource(call, request, ACCEPTED)
 
     async def _change_resource(self, call: Call, request: Request, status: int) -> Reply:
         reply = await self._core.ask(request, status)
@@ -108,7 +136,15 @@ def _pairs(body: requests.SettingsBody) -> tuple[tuple[str, Any], ...]:
 
 def group_routes(handlers: GroupHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/groups", "groups", "List groups", list[responses.Group], handlers.groups),
+        Route(
+            "GET",
+            "/groups",
+            "groups",
+            "List the groups of VMs; `all` adds the core groups",
+            list[responses.Group],
+            handlers.groups,
+            query=requests.AllQuery,
+        ),
         Route(
             "GET",
             "/groups/{group}",
@@ -163,9 +199,39 @@ def group_routes(handlers: GroupHandlers) -> tuple[Route, ...]:
             "GET",
             "/resources",
             "resources",
-            "List resources",
+            "List the resources of VMs; `all` adds those of the core groups",
             list[responses.Resource],
             handlers.resources,
+            query=requests.AllQuery,
+        ),
+        Route(
+            "POST",
+            "/groups/{group}/refresh",
+            "refreshGroup",
+            "Check a VM's configuration against its possible owners",
+            responses.Refreshed,
+            handlers.refresh,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "POST",
+            "/resources/{resource}/start",
+            "startResource",
+            "Bring a resource and its providers online",
+            responses.Resource,
+            handlers.start_resource,
+            ACCEPTED,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "POST",
+            "/resources/{resource}/stop",
+            "stopResource",
+            "Take a resource and its dependents offline",
+            responses.Resource,
+            handlers.stop_resource,
+            ACCEPTED,
+            error_statuses=(NOT_FOUND, CONFLICT),
         ),
         Route(
             "GET",

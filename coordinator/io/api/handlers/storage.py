@@ -9,6 +9,7 @@ from coordinator.requests import (
     AddClusterDisk,
     AddSharedVolume,
     CheckSharedVolume,
+    ClearReservation,
     ForceDisk,
     MaintainDisk,
     MoveClusterDisk,
@@ -65,6 +66,10 @@ class StorageHandlers:
     async def force_disk(self, call: Call) -> Reply:
         disk = call.path_params["disk"]
         return await self._change_disk(ForceDisk(disk, call.body.oath), disk, OK)
+
+    async def clear_reservation(self, call: Call) -> Reply:
+        node = None if call.body.node is None else NodeName(call.body.node)
+        return await self._core.ask(ClearReservation(call.path_params["disk"], node), OK)
 
     async def _change_disk(self, request: Request, disk: str, status: int) -> Reply:
         reply = await self._core.ask(request, status)
@@ -202,6 +207,16 @@ def _disk_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
             responses.Disk,
             handlers.force_disk,
             body=requests.OathBody,
+            error_statuses=NOT_FOUND_OR_CONFLICT,
+        ),
+        Route(
+            "POST",
+            "/disks/{disk}/clear-reservation",
+            "clearReservation",
+            "Remove the reservation and all keys from a disk that is in no cluster",
+            responses.ReservationCleared,
+            handlers.clear_reservation,
+            body=requests.ClearReservationBody,
             error_statuses=NOT_FOUND_OR_CONFLICT,
         ),
     )

@@ -86,6 +86,9 @@ class Attempt(Answered):
     target: str | None
     network: str | None
     outcome: Outcome | None
+    hresult: str | None = Field(
+        None, description="the Windows error of an attempt that did not complete: 0x800700AA"
+    )
     reason: str
     total_s: float | None
     blackout_s: float | None = Field(

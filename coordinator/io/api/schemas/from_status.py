@@ -34,6 +34,9 @@ def cluster(snapshot: StatusSnapshot) -> Data | None:
     return {
         "name": status["cluster"],
         "id": status["cluster_id"],
+        **snapshot.identity,
+        "state": status["state"],
+        "personality": snapshot.quorum["personality"],
         "has_quorum": status["quorum"]["has_quorum"],
         "nodes": [{key: node[key] for key in keys} for node in snapshot.nodes],
     }

@@ -17,6 +17,7 @@ from pydantic import (
     WithJsonSchema,
 )
 
+from coordinator.requests import FailbackMode, MoveType
 from protocol.migration_options import Compress, Marking
 from protocol.names import (
     PAGE_BYTES,
@@ -207,6 +208,15 @@ class FormBody(Body):
         Personality.R2008, description="2008r2 (static votes), 2012 or 2012r2 (dynamic quorum)"
     )
     force: bool = Field(False, description=FORCE_DESCRIPTION)
+    address: Name | None = Field(
+        None, description="the cluster's IPv4 address, on one of its networks, such as 10.0.1.50"
+    )
+
+
+class StartBody(Body):
+    ignore_persistent_state: bool = Field(
+        False, description="true or false; true leaves the groups offline when the cluster starts"
+    )
 
 
 class JoinBody(Body):
@@ -216,6 +226,28 @@ class JoinBody(Body):
 
 class PauseBody(Body):
     drain: bool = Field(False, description="true or false; true also migrates the node's VMs away")
+    to: Name | None = Field(
+        None, description="the name of the node to drain to (default: chosen for each group)"
+    )
+    force: bool = Field(
+        False, description="true or false; true takes VMs offline if a drain cannot move them"
+    )
+
+
+class ResumeBody(Body):
+    failback: FailbackMode = Field(
+        FailbackMode.NONE,
+        description="NoFailback, Immediate (drained groups return) or Policy (those return that "
+        "allow failback)",
+    )
+
+
+class ClearReservationBody(Body):
+    node: Name | None = Field(None, description="the node that clears it (default: any)")
+
+
+class AllQuery(Query):
+    all: bool = Field(False, description="true or false; true includes what is left out by default")
 
 
 Notes = Annotated[str, Field(max_length=NOTES_CHARS_MAX)]
@@ -375,7 +407,7 @@ class QuorumBody(Body):
     )
 
 
-class ForceBody(Body):
+class ForceBody(StartBody):
     nodes: Annotated[list[Name], Field(min_length=1, max_length=NODES_MAX)] = Field(
         description="a list of 1 to 64 names of configured nodes on which the cluster is to run"
     )
@@ -425,6 +457,9 @@ class MigrationNetworksBody(Body):
 class MoveBody(Body):
     to: Name | None = Field(
         None, description="the name of another node that is Up (default: chosen automatically)"
+    )
+    type: MoveType | None = Field(
+        None, description="Quick, TurnOff, Shutdown or ShutdownForce (default: by OfflineAction)"
     )
 
 

@@ -31,6 +31,10 @@ class Membership(Answered):
 class Cluster(Answered):
     name: str
     id: str
+    guid: str
+    address: str = Field(description="of Cluster IP Address; nothing listens on it")
+    state: str = Field(description="Running, Stopping or Stopped")
+    personality: Personality | None
     has_quorum: bool
     nodes: list[Membership]
 
@@ -63,6 +67,7 @@ class Quorum(Answered):
 
 
 class WitnessInFull(WitnessInStatus):
+    resource: str = Field(description="the name of its resource in the Cluster Group")
     path: str
     votes: int
     counted: bool
@@ -95,6 +100,7 @@ class Property(Answered):
     unit: str = ""
     writable: bool = True
     meaning: str = ""
+    in_effect: bool = Field(True, description="false if setting it changes no behaviour here")
 
 
 class NodeInStatus(Answered):
@@ -122,7 +128,12 @@ class Node(NodeInStatus):
     id: int
     weight: int = Field(description="NodeWeight: 0 or 1")
     stopped: bool = Field(description="an operator has stopped the node's cluster service")
+    guid: str
     draining: bool
+    drain_status: str = Field(description="NotInitiated, InProgress, Completed or Failed")
+    drain_target: str | None
+    drain_reason: str = Field(description="why the drain failed")
+    failback_status: str = Field(description="NotInitiated, InProgress, Completed or Failed")
     paused: bool
     validation: LastValidation | None = Field(
         description="the last validation before the node joined; null if there was none"
@@ -156,12 +167,14 @@ class NetworkInStatus(Answered):
 
 
 class Interface(Answered):
+    guid: str
     node: str
     address: str
     state: str
 
 
 class Network(NetworkInStatus):
+    guid: str
     auto_metric: bool
     gateway: bool = Field(description="the subnet has a default gateway")
     csv: bool = Field(description="the network currently carries cluster and CSV traffic")
@@ -190,6 +203,11 @@ class Resource(Answered):
     name: str
     type: str
     state: ResourceState
+    guid: str
+    core: bool = Field(description="it is the cluster's name, address or witness")
+    maintenance: bool
+    disk_id: str | None
+    parameters: dict[str, int | str] = Field(description="its private properties")
     depends_on: list[str]
     group: str
     owner: str
@@ -199,7 +217,21 @@ class Resource(Answered):
     reason: str = Field(description="why it failed or is waiting")
 
 
+class Refreshed(Resource):
+    warnings: list[str] = Field(description="why a possible owner could not run the VM")
+
+
+class GroupMigration(Answered):
+    attempt: int
+    queued: bool
+
+
 class Group(GroupInStatus):
+    guid: str
+    type: str = Field(description="VirtualMachine, Cluster or AvailableStorage")
+    core: bool = Field(description="it is Cluster Group or Available Storage")
+    vm_guid: str | None
+    migration: GroupMigration | None = Field(description="its running or queued live migration")
     resources: list[Resource] = Field(description="in the order in which they come online")
     settings: dict[str, int | str | list[str]] = Field(description="by their Windows names")
     preferred_owners: list[str]
@@ -230,10 +262,18 @@ class VolumeInStatus(Answered):
 class VolumeOnNode(Answered):
     node: str
     access: str = Field(description="direct, redirected, queued, maintenance or offline")
+    state_info: str = Field(
+        description="Direct, FileSystemRedirected, BlockRedirected, Paused or Unavailable"
+    )
+    file_system_reason: str = Field(description="NotFileSystemRedirected or UserRequest")
+    block_reason: str = Field(description="NotBlockRedirected or NoDiskConnectivity")
     reason: str
 
 
 class Volume(VolumeInStatus):
+    guid: str
+    resource_state: ResourceState
+    fault_state: str = Field(description="NoFaults, NoDirectIO, NoAccess or InMaintenance")
     disk: str
     disk_id: str
     epoch: int
@@ -258,6 +298,8 @@ class DiskPaths(Answered):
 class Disk(Answered):
     name: str = Field(description="the resource name; empty if the disk is not clustered")
     id: str = Field(description="the id of the LUN")
+    guid: str
+    number: int | None = Field(description="its number on the nodes; null if none sees it")
     clustered: bool
     state: str
     role: str
@@ -317,6 +359,7 @@ class MigrationInStatus(Answered):
 class Status(Answered):
     cluster: str | None
     cluster_id: str | None
+    state: str = Field(description="Running, Stopping or Stopped")
     leader: str | None = Field(description="null while this coordinator is not leading")
     waiting: str = Field(description="why this coordinator is not leading; empty if it is")
     term: int
@@ -376,6 +419,7 @@ class StorageMoveAsked(Answered):
 
 class Vm(Answered):
     name: str
+    guid: str
     state: ResourceState
     node: str
     epoch: int
@@ -435,6 +479,18 @@ class Asked(Answered):
 
 class NodeNamed(Answered):
     node: str
+    wait: bool = Field(False, description="of a pause: the personality waits for the drain")
+    warnings: list[str] = Field([], description="of a start: options that had no effect")
+
+
+class Cleared(Answered):
+    node: str
+    cleared: bool = Field(description="false if the node had no cluster configuration")
+
+
+class ReservationCleared(Answered):
+    node: str
+    disk: str
 
 
 class VmNamed(Answered):
@@ -444,6 +500,8 @@ class VmNamed(Answered):
 class Problem(Answered):
     code: str
     message: str = Field(description="one sentence with the cause and the remedy")
+    windows_code: int | None = Field(None, description="the Win32 error, if Windows has one")
+    hresult: str | None = Field(None, description="the same as an HRESULT, such as 0x800700AA")
 
 
 class Error(Answered):

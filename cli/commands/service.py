@@ -1,0 +1,97 @@
+"""`hvlab cluster start` and `stop`: the cluster service on all nodes."""
+
+from typing import Annotated
+
+import typer
+
+from cli.errors import EXIT_OK
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
+from cli.waiting import wait_for_row
+
+STOP_TIMEOUT_S = 1200.0
+"""Saving many large guests takes long. This is the default ShutdownTimeoutInMinutes."""
+
+IgnorePersistentState = Annotated[
+    bool,
+    typer.Option(
+        "--ignore-persistent-state", help="If this starts the cluster, leave all groups offline."
+    ),
+]
+
+
+def start_body(ignore_persistent_state: bool) -> Data | None:
+    return {"ignore_persistent_state": True} if ignore_persistent_state else None
+
+
+def _describe(row: Data) -> str:
+    nodes = ", ".join(f"{node['name']} {node['state']}" for node in row["nodes"])
+    return f"Cluster {row['name']} is {row['state']}: {nodes}"
+
+
+def stop(
+    ctx: typer.Context,
+    no_wait: NoWait = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Take all groups and disks offline and stop the cluster service on all nodes.
+
+    Each VM is saved or turned off, as its OfflineAction says. The lab keeps running.
+    """
+
+    async def command(session: Session) -> int:
+        row = await session.api.post("/cluster/stop")
+        if not no_wait:
+            row = await wait_for_row(
+                session,
+                "/cluster",
+                lambda now: now["state"] == "Stopped",
+                _describe,
+                STOP_TIMEOUT_S,
+            )
+        session.show(row, lambda: [f"{_describe(row)}."])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+def start(
+    ctx: typer.Context,
+    ignore_persistent_state: IgnorePersistentState = False,
+    no_wait: NoWait = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
+) -> None:
+    """Start the cluster service on all nodes. The groups that were online come online again."""
+
+    async def command(session: Session) -> int:
+        row = await session.api.post("/cluster/start", start_body(ignore_persistent_state))
+        if not no_wait:
+            row = await wait_for_row(session, "/cluster", _is_up, _describe)
+        session.show(row, lambda: [f"{_describe(row)}."])
+        return EXIT_OK
+
+    get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
+
+
+def _is_up(row: Data) -> bool:
+    return bool(row["has_quorum"]) and all(node["state"] != "Joining" for node in row["nodes"])
+
+
+def add_to(cluster: typer.Typer) -> None:
+    cluster.command(epilog=examples("hvlab cluster stop"))(stop)
+    cluster.command(
+        epilog=examples("hvlab cluster start", "hvlab cluster start --ignore-persistent-state")
+    )(start)
