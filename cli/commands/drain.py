@@ -83,7 +83,7 @@ async def drain_node(session: Session, node: str, options: Data | None = None) -
     if reason and not session.options.as_json:
         session.stderr.print(reason, markup=False, highlight=False, soft_wrap=True)
     offline = [vm["name"] for vm in vms if vm["name"] in initial and vm["state"] == "Offline"]
-    took = {"taken_offline": offline} if offline else {}
+    took: Data = {"taken_offline": offline} if offline else {}
     took |= {"predicted": forecast, "took_s": session.now() - began}
     return report_drain(session, node, initial, left, {"attempts": drain_attempts, **took})
 

@@ -187,6 +187,10 @@ def resource_data(state: CoreState, row: VmRow) -> tuple[dict[str, Any], ...]:
     return tuple(found)
 
 
+def groups_data(state: CoreState) -> list[dict[str, Any]]:
+    return [group_data(state, row) for _, row in sorted(state.cache.vms.items()) if row.clustered]
+
+
 def persistent_state(row: VmRow, group: GroupRow) -> int:
     """Return 1 if the group restarts after a cold start: it should be on, and that is allowed."""
     return int(row.on and bool(group.number("PersistentState")))

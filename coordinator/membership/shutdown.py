@@ -87,8 +87,8 @@ class ShutDown(RequestPlan):
 def _activity(state: CoreState) -> str:
     """Name an operation in progress that a stop would interrupt, or return an empty string."""
     cache = state.cache
-    for attempt in (*cache.unclosed.values(), *cache.queued.values()):
-        return f"migration attempt {attempt.id} of VM {attempt.vm}"
+    if attempts := [*cache.unclosed, *cache.queued]:
+        return f"migration attempt {min(attempts)}"
     for node in cache.nodes.values():
         if node.draining:
             return f"the drain of node {node.name}"

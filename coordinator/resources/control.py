@@ -40,7 +40,7 @@ WITNESS_STAYS_ONLINE = Declined(
 
 def _has_file_share_witness(state: CoreState) -> bool:
     witness = None if state.committed_view is None else state.committed_view.votes.witness
-    return witness is not None and witness.kind is WitnessKind.FILE_SHARE
+    return witness is not None and witness.kind is WitnessKind.SHARE
 
 
 def _core_resource(state: CoreState, name: str) -> str | None:

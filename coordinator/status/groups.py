@@ -163,7 +163,7 @@ class GroupStatus:
         if disk is not None and disk.role is DiskRole.WITNESS:
             resource = _disk_resource(self.state, disk, CLUSTER_GROUP, holder)
             return [{**resource, "state": shown.value, "owner": holder, "core": True}]
-        is_share = witness["kind"] == WitnessKind.FILE_SHARE.value
+        is_share = witness["kind"] == WitnessKind.SHARE.value
         kind = core_groups.FILE_SHARE_WITNESS if is_share else DISK
         parameters = {"SharePath" if is_share else "DiskPath": witness["path"]}
         return [_core_resource(self.state, name, kind, shown, holder, parameters)]

@@ -156,7 +156,7 @@ def _witness(state: CoreState, config: VoteConfig, reachable: set[NodeName]) -> 
 
 def _resource_name(state: CoreState, witness: Witness) -> str:
     """Return the name of the witness's resource in the Cluster Group."""
-    if witness.kind is WitnessKind.FILE_SHARE:
+    if witness.kind is WitnessKind.SHARE:
         return FILE_SHARE_WITNESS
     disk = witness_disk(witness.path)
     row = None if disk is None else state.cache.disks.get(disk)
