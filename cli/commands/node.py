@@ -121,18 +121,19 @@ async def stop_or_start(
 
     Idempotent: a node that is already stopped or started is not an error.
     """
+    warnings = []
     try:
-        reply = await session.api.post(path("nodes", name, action), body)
-        for warning in reply.get("warnings", ()):
-            session.stderr.print(warning, markup=False, highlight=False)
+        warnings = (await session.api.post(path("nodes", name, action), body)).get("warnings", [])
     except RequestRefused as exc:
         if exc.code != ALREADY_DONE_CODES[action]:
             raise
-    row = await session.api.get(path("nodes", name))
-    # A node of a stopped cluster stays Joining until enough others are started.
-    awaits_others = row["state"] == "Joining" and await _is_cluster_stopped(session)
-    if state and row["state"] not in state and not awaits_others:
-        row = await wait_for_node(session, name, state)
+    for warning in warnings:
+        session.stderr.print(warning, markup=False, highlight=False)
+    if warnings and await _is_cluster_stopped(session):
+        state = ()  # the node stays Joining until enough others are started
+    row = await (
+        wait_for_node(session, name, state) if state else session.api.get(path("nodes", name))
+    )
     session.show(row, lambda: [f"{name}: {row['state']}."])
     return EXIT_OK
 

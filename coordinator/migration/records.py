@@ -103,7 +103,6 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "network": row.network,
         "outcome": None if row.outcome is None else row.outcome.value,
         "reason": row.reason,
-        "hresult": None if hresult is None else windows_errors.format_hresult(hresult),
         "total_s": None if ended is None else max(0.0, ended - row.asked_at),
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),
@@ -124,4 +123,5 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "ended_at": ended,
         "because": row.because,
         "steps": dict(row.steps),
+        "hresult": None if hresult is None else windows_errors.format_hresult(hresult),
     }

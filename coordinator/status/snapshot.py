@@ -249,7 +249,6 @@ def _vm(state: CoreState, row: VmRow) -> Data:
     work = row.spec.workload
     return {
         "name": row.name,
-        "guid": ids.vm_guid(state.cache, row),
         "state": shown.value,
         "node": row.owner,
         "epoch": row.epoch,
@@ -281,6 +280,7 @@ def _vm(state: CoreState, row: VmRow) -> Data:
         "attempt": row.attempt,
         "reason": row.failed or row.waiting,
         "saved": row.spec.saved is not None,
+        "guid": ids.vm_guid(state.cache, row),
         "storage_move": storage_move(state, row),
         "transfer": transfer(state, row),
     }

@@ -131,8 +131,7 @@ def _validate_number(name: str, kind: Number, value: object) -> int | Declined:
     unit = f" {kind.unit}" if kind.unit else ""
     expected = f"an integer from {kind.minimum} to {kind.maximum}{unit}"
     if kind.step > 1:
-        allowed = range(kind.minimum, kind.maximum + 1, kind.step)
-        expected = f"one of {', '.join(map(str, allowed))}"
+        expected += f" in steps of {kind.step}"
     if kind.extra_value is not None:
         expected += f", or {kind.extra_value} for none"
     if isinstance(value, bool) or not isinstance(value, int):

@@ -204,7 +204,7 @@ def at_once(places: int) -> World:
     return world
 
 
-def test_with_two_places_a_node_takes_part_in_two_and_refuses_a_third() -> None:
+def test_with_two_places_a_node_takes_part_in_two_and_queues_a_third() -> None:
     world = at_once(2)
     asked = [
         world.ask(MigrateVm(Vm(f"vm{n}"), to, "2008r2", Verify.OFF))
@@ -212,9 +212,9 @@ def test_with_two_places_a_node_takes_part_in_two_and_refuses_a_third() -> None:
     ]
 
     assert asked[:2] == [Accepted({"attempt": 1}), Accepted({"attempt": 2})]
-    third = asked[2]
-    assert isinstance(third, Declined)
-    assert (third.code, "limit is 2 at a time" in third.message) == ("node-busy", True)
+    assert asked[2] == Accepted({"attempt": 3})
+    third = world.attempt(3)
+    assert (third["state"], "limit is 2 at a time" in third["reason"]) == ("Queued", True)
     orders = [order for order in world["a"].heard if isinstance(order, Migrate)]
     assert [order.max_concurrent for order in orders] == [2, 2]
     open_rows = [AttemptRow.read(row.value or {}) for row in world.store.range("attempt/")[:2]]

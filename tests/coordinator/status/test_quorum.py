@@ -45,7 +45,7 @@ def test_a_witness_that_a_heard_node_holds_is_counted_with_its_holder() -> None:
     assert (data["votes"], data["present"], data["needed"], data["may_fail"]) == (5, 5, 3, 2)
     assert data["witness"] == {
         **{"name": "w", "kind": "Disk", "path": "/srv/w", "votes": 1},
-        **{"state": "Held", "holder": "b", "counted": True},
+        **{"state": "Held", "holder": "b", "counted": True, "resource": "Disk Witness"},
     }
     assert [voter["witness"] for voter in data["nodes"]] == ["Other", "Held", None, None]
     assert quorum_summary(data)["witness"] == {

@@ -166,7 +166,12 @@ class ClusterHandlers:
         if ignores_state and self.snapshot.status["state"] == RunState.RUNNING.value:
             warnings.append("IgnorePersistentState has no effect: the cluster is already running.")
         request = StartNode(_node(call.path_params), ignores_state)
-        return await self._change_node(call.path_params, request, warnings=warnings)
+        reply = await self._change_node(call.path_params, request)
+        if self.snapshot.status["state"] != RunState.RUNNING.value:
+            warnings.append("The cluster starts once the started nodes have a quorum: start more.")
+        if warnings and is_success(reply):
+            return Reply(reply.status, {**reply.data, "warnings": warnings})
+        return reply
 
     async def clear(self, call: Call) -> Reply:
         return await self._core.ask(ClearNode(_node(call.path_params)), OK)

@@ -480,7 +480,7 @@ class Asked(Answered):
 class NodeNamed(Answered):
     node: str
     wait: bool = Field(False, description="of a pause: the personality waits for the drain")
-    warnings: list[str] = Field([], description="of a start: options that had no effect")
+    warnings: list[str] = Field([], description="of a start: what it did not achieve")
 
 
 class Cleared(Answered):
@@ -497,11 +497,19 @@ class VmNamed(Answered):
     vm: str
 
 
+def _is_none(value: object) -> bool:
+    return value is None
+
+
 class Problem(Answered):
     code: str
     message: str = Field(description="one sentence with the cause and the remedy")
-    windows_code: int | None = Field(None, description="the Win32 error, if Windows has one")
-    hresult: str | None = Field(None, description="the same as an HRESULT, such as 0x800700AA")
+    windows_code: int | None = Field(
+        None, exclude_if=_is_none, description="the Win32 error, if Windows has one"
+    )
+    hresult: str | None = Field(
+        None, exclude_if=_is_none, description="the same as an HRESULT, such as 0x800700AA"
+    )
 
 
 class Error(Answered):
