@@ -1,9 +1,24 @@
-"""The parts that are added to the console."""
+"""The parts that are added to the console: the live views, with this lab's kind of faults."""
 
+import os
+from functools import partial
+
+from cli.docker_commands import compose_project
 from console.frame.registry import Extension
+from console.live.extension import install
+from console.live.faults import FaultBackend
+from lab.console.docker_faults import DockerFaults
+from lab.console.lab_faults import LabFaults
 from lab.home import LabRecord
+
+DEFAULT_PROJECT = "hvlab"
 
 
 def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
     """Return the console's extensions. `faults` is the value of `hvlab console --faults`."""
-    return []
+    backend: FaultBackend | None = None
+    if faults == "docker":
+        backend = DockerFaults(compose_project(os.environ) or DEFAULT_PROJECT)
+    elif faults == "lab" and record is not None:
+        backend = LabFaults(record)
+    return [partial(install, faults=backend)]

@@ -1,0 +1,248 @@
+"""The report on one migration, as it runs and afterwards."""
+
+from collections.abc import Callable
+
+from console.live import rates
+from console.live.markup import (
+    BAD,
+    BUSY,
+    GOOD,
+    IDLE,
+    WARNING,
+    Content,
+    Data,
+    Markup,
+    badge,
+    bar,
+    note,
+    section,
+    symbol,
+    table,
+    tag,
+)
+from protocol.names import PAGE_BYTES, Step
+from protocol.units import format_count, format_duration, format_ms, format_size
+
+ROUNDS_LISTED = 12
+OUTCOME_TONES = {"completed": GOOD, "cancelled": IDLE, "refused": WARNING}
+PHASES = (
+    ("Prepare", (Step.REQUEST, Step.ADMISSION, Step.RESERVE, Step.CONNECT)),
+    ("Copy memory", (Step.FIRST_ROUND,)),
+    ("Copy dirty pages", (Step.ROUND, Step.STOP_DECISION)),
+    ("Switch over", (Step.PAUSE, Step.LAST_PAGES, Step.STORAGE, Step.COMMIT, Step.RESUME)),
+    ("Fetch the rest", (Step.PULL,)),
+)
+FIGURES: tuple[tuple[str, str, Callable[[float], str]], ...] = (
+    ("total_s", "Total time", format_duration),
+    ("blackout_s", "Blackout", format_ms),
+    ("wire_bytes", "On the wire", format_size),
+    ("rounds", "Rounds", format_count),
+)
+TOPICS = {
+    "outcome": "Outcome",
+    "total": "Total time",
+    "blackout": "Blackout",
+    "forecast": "Forecast",
+}
+
+
+def is_running(attempt: Data) -> bool:
+    return attempt["ended_at"] is None
+
+
+def state_of(attempt: Data) -> tuple[str, str]:
+    """Return the tone and the words for the attempt's state."""
+    if not is_running(attempt):
+        return OUTCOME_TONES.get(attempt["outcome"], BAD), attempt["outcome"].capitalize()
+    if attempt["live"] is None:
+        return IDLE, attempt["state"]
+    description = Step(attempt["live"]["step"]).description
+    return BUSY, description[0].upper() + description[1:]
+
+
+def render_summary(attempt: Data) -> Markup:
+    """Return the heading, the phases and the main figures."""
+    live = attempt["live"] or {}
+    total_s = live.get("seconds") if attempt["total_s"] is None else attempt["total_s"]
+    route = f"{attempt['source']} → {attempt['target'] or 'no target'}"
+    facts = [f"Attempt {attempt['attempt']}"]
+    facts += [f"network {attempt['network']}"] if attempt["network"] else []
+    facts += [f"policy {attempt['policy']}"] if attempt["policy"] else []
+    facts += [attempt["because"]] if attempt["because"] else []
+    figures = (
+        ("Elapsed" if is_running(attempt) else "Total time", total_s and format_duration(total_s)),
+        ("Transferred", format_size(_sent_pages(attempt) * PAGE_BYTES)),
+        ("Rounds finished" if is_running(attempt) else "Rounds", str(len(attempt["rounds"]))),
+        ("Blackout", format_ms(attempt["blackout_s"])),
+    )
+    return tag(
+        "div.summary",
+        tag(
+            "div.line",
+            tag("h2", attempt["vm"]),
+            tag("b", route),
+            badge(*state_of(attempt)),
+            tag("span.muted", " · ".join(facts)),
+        ),
+        _phases(attempt),
+        tag("dl.figures", (tag("div", tag("dt", a), tag("dd", b or "-")) for a, b in figures)),
+        tag("p.reason", attempt["reason"]) if attempt["reason"] else None,
+    )
+
+
+def render_details(attempt: Data, memory_map: Data | None, why: Data | None) -> Markup:
+    """Return everything below the memory map. `memory_map` is the current one, if any."""
+    measured = rates.intervals(attempt, memory_map, _precopy_rounds(attempt))
+    chart = rates.render(measured, attempt["travel"]["rate_bytes_per_s"])
+    return tag(
+        "div.sections",
+        section("Dirty rate against bandwidth", chart),
+        section("Rounds", _rounds(attempt, memory_map)),
+        section("Parts of the blackout", _blackout(attempt)),
+        section("Predicted and measured", _forecast(attempt)),
+        section("Why", _why(attempt, why), wide=True),
+    )
+
+
+def _sent_pages(attempt: Data) -> int:
+    finished = sum(one["pages"] for one in attempt["rounds"])
+    return int(max(finished, (attempt["live"] or {}).get("pages_sent", 0)))
+
+
+def _is_postcopy(attempt: Data) -> bool:
+    return Step.PULL.value in attempt["steps"]
+
+
+def _precopy_rounds(attempt: Data) -> int:
+    """Return the number of rounds during which the guest ran on the source."""
+    rounds = attempt["rounds"]
+    if _is_postcopy(attempt):
+        has_final = not is_running(attempt) and attempt["outcome"] == "completed"
+    else:
+        has_final = "last pages" in attempt["blackout"]
+    return max(1, len(rounds) - has_final)
+
+
+def _phases(attempt: Data) -> Markup | None:
+    phases = PHASES if _is_postcopy(attempt) else PHASES[:-1]
+    reached = [
+        number
+        for number, (_, steps) in enumerate(phases)
+        if any(step.value in attempt["steps"] for step in steps)
+    ]
+    if not reached:
+        return None
+    current = len(phases) if attempt["outcome"] == "completed" else max(reached)
+    if is_running(attempt):
+        current = min(current, len(phases) - 1)
+    tones = [GOOD] * current + [BUSY if is_running(attempt) else BAD] + [IDLE] * len(phases)
+    items = (
+        tag(
+            f"li.{tone}",
+            symbol(tone),
+            name,
+            aria_current="step" if tone == BUSY else None,
+        )
+        for (name, _), tone in zip(phases, tones, strict=False)
+    )
+    return tag("ol.phases", items, aria_label="Phases")
+
+
+def _rounds(attempt: Data, memory_map: Data | None) -> Content:
+    precopy = _precopy_rounds(attempt)
+    rounds: list[tuple[str, int, int | None, float]] = []
+    for one in attempt["rounds"]:
+        label, dirtied = str(one["round"]), one["dirty_pages_at_end"] * PAGE_BYTES
+        if one["round"] >= precopy:
+            label, dirtied = "post-copy" if _is_postcopy(attempt) else "paused", None
+        label += f", throttled {one['throttle']:.0%}" if one["throttle"] else ""
+        rounds.append((label, one["pages"] * PAGE_BYTES, dirtied, one["seconds"]))
+    if memory_map and memory_map["round"] >= len(rounds) and memory_map["round_s"]:
+        so_far = (memory_map[key] for key in ("round_sent_bytes", "round_written_bytes", "round_s"))
+        rounds.append((f"{memory_map['round']}, running", *so_far))
+    if not rounds:
+        return note("No round has been sent.")
+    largest = max(max(sent, dirtied or 0, 1) for _, sent, dirtied, _ in rounds)
+    rows: list[list[Content]] = [
+        [
+            label,
+            (bar(sent / largest), bar((dirtied or 0) / largest, "dirty")),
+            format_size(sent),
+            format_size(dirtied),
+            format_duration(seconds),
+        ]
+        for label, sent, dirtied, seconds in rounds
+    ]
+    if (omitted := len(rows) - ROUNDS_LISTED) > 1:
+        rows[ROUNDS_LISTED // 2 : -ROUNDS_LISTED // 2] = [[f"{omitted} more", "", "", "", ""]]
+    return table(("Round", "", "Sent", "Dirtied", "Time"), rows)
+
+
+def _blackout(attempt: Data) -> Content:
+    parts: dict[str, float] = attempt["blackout"]
+    if not parts:
+        later = "They are measured during the switchover."
+        return note(later if is_running(attempt) else "No pause of the guest was recorded.")
+    total_s, before_s = sum(parts.values()), 0.0
+    rows: list[list[Content]] = []
+    for name, seconds in parts.items():
+        share, offset = (seconds / total_s, before_s / total_s) if total_s else (0.0, 0.0)
+        part = bar(share, "paused", min(offset, 0.995))
+        rows.append([name.capitalize(), part, format_ms(seconds), f"{share:.0%}"])
+        before_s += seconds
+    rows.append([tag("b", "Blackout"), "", tag("b", format_ms(total_s)), ""])
+    return table(("Part", "", "Time", "Share"), rows)
+
+
+def _forecast(attempt: Data) -> Content:
+    predicted, explained = attempt["predicted"], attempt["explained"]
+    if predicted is None:
+        return note("There is no prediction for this migration.")
+    rows: list[list[Content]] = []
+    for key, label, show in FIGURES:
+        least, most, _ = predicted["bounds"][key]
+        measured: Content = "-"
+        if explained is not None:
+            # The prediction excludes queueing and verification, and so does this figure.
+            value = predicted[key] + explained["errors"][key] * max(predicted[key], 1e-9)
+            is_outside = key in explained["outside"]
+            verdict = "outside the range" if is_outside else "within the range"
+            mark = symbol(WARNING if is_outside else GOOD)
+            measured = tag("span", tag("b", show(value)), " ", mark, title=verdict)
+        rows.append([label, show(predicted[key]), f"{show(least)} to {show(most)}", measured])
+    return (
+        table(("", "Predicted", "Range", "Measured"), rows),
+        note(explained["sentence"] if explained else f"Based on {predicted['basis']}."),
+    )
+
+
+def _why(attempt: Data, why: Data | None) -> Content:
+    if why is None:
+        return note("The explanation follows when the migration has ended.")
+    answers = (
+        tag(
+            "div.answer",
+            tag("h4", TOPICS.get(answer["about"], answer["about"].capitalize())),
+            tag(
+                "div",
+                tag("p", answer["sentence"]),
+                tag("ul.causes", map(_cause, answer["causes"])) if answer["causes"] else None,
+                (note(f"Not recorded: {fact}") for fact in answer["unrecorded"]),
+            ),
+        )
+        for answer in why["answers"]
+    )
+    return answers, note(f"The same answer: hvlab why {attempt['attempt']}")
+
+
+def _cause(cause: Data) -> Markup:
+    share = cause["share"]
+    return tag(
+        "li",
+        None if share is None else tag("span.share", bar(share), f"{share:.0%}"),
+        tag(
+            "div",
+            cause["sentence"],
+            (tag("div.muted", evidence["text"]) for evidence in cause["evidence"]),
+        ),
+    )

@@ -1,0 +1,53 @@
+"""Registers the live views, and the faults if there is a backend for them."""
+
+from pathlib import Path
+
+from console.frame.registry import Registry
+from console.model.entries import Entry, goto
+from console.model.state import ClusterState
+from console.model.targets import SERVICES, Target
+
+from console.live.cluster_view import ClusterView
+from console.live.fault_controls import LIVE_VIEW, FaultControls
+from console.live.fault_tracker import FaultTracker
+from console.live.faults import FaultBackend
+from console.live.memory_map import Recordings
+from console.live.migration_view import MigrationsView, MigrationView, known_attempts
+
+RECENT_MAX = 10
+
+
+def install(registry: Registry, faults: FaultBackend | None = None) -> None:
+    tracker, recordings = faults and FaultTracker(faults), Recordings()
+    registry.add_css(Path(__file__).with_name("live.css"))
+    registry.add_view(
+        LIVE_VIEW.kind, lambda page, _: ClusterView(page, tracker), "Live View", "monitor_heart"
+    )
+    registry.add_view(
+        "migrations", lambda page, _: MigrationsView(page, recordings), "Live Migrations", "moving"
+    )
+    registry.add_view("migration", lambda page, target: MigrationView(page, target, recordings))
+    registry.add_menu("migration", lambda _, target: [goto("Watch", target, "visibility")])
+    registry.add_menu("migrations", _recent_migrations)
+    registry.add_menu("vm", _latest_migration)
+    if tracker is not None:
+        FaultControls(tracker).install(registry)
+
+
+def _recent_migrations(state: ClusterState, _: Target) -> list[Entry]:
+    recent = [
+        goto(
+            f"{one['attempt']}: {one['vm']} to {one['target'] or 'any node'}",
+            Target("migration", str(one["attempt"])),
+            "visibility",
+        )
+        for one in known_attempts(state)[:RECENT_MAX]
+    ]
+    return [goto("Choose a VM to migrate", SERVICES, "computer"), *recent]
+
+
+def _latest_migration(state: ClusterState, vm: Target) -> list[Entry]:
+    numbers = [number for number, attempt in state.attempts.items() if attempt["vm"] == vm.name]
+    if not numbers:
+        return []
+    return [goto("Show the last live migration", Target("migration", str(max(numbers))), "moving")]

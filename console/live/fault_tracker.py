@@ -1,0 +1,72 @@
+"""The faults that are active, and the ones that this console injected. All pages share them."""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+
+from console.live.faults import ActiveFault, Fault, FaultBackend, FaultError, Observed
+from console.live.timeline import FAULT, HEALED, Entry
+
+POLL_INTERVAL_S = 0.7
+HISTORY_MAX = 200
+
+
+class FaultTracker:
+    """Polls the backend for as long as a page is open."""
+
+    def __init__(self, backend: FaultBackend) -> None:
+        self.backend = backend
+        self.observed = Observed()
+        self.active: Sequence[ActiveFault] = ()
+        self.problem = ""
+        """Why the active faults are unknown; empty if they are known."""
+
+        self.history: deque[Entry] = deque(maxlen=HISTORY_MAX)
+        self._listeners: set[Callable[[], None]] = set()
+        self._task: asyncio.Task[None] | None = None
+
+    def subscribe(self, on_change: Callable[[], None]) -> None:
+        self._listeners.add(on_change)
+        if self._task is None:
+            self._task = asyncio.create_task(self._poll())
+
+    def unsubscribe(self, on_change: Callable[[], None]) -> None:
+        self._listeners.discard(on_change)
+        if not self._listeners and self._task is not None:
+            self._task.cancel()
+            self._task, self.active = None, ()
+
+    async def inject(self, fault: Fault) -> None:
+        at = time.time()
+        await self.backend.inject(fault)
+        text = f"Injected into {fault.target.title}: {fault.label}."
+        await self._record(Entry(at, FAULT, fault.target.host, text))
+
+    async def heal(self, fault: ActiveFault) -> None:
+        at = time.time()
+        await self.backend.heal(fault)
+        await self._record(Entry(at, HEALED, fault.target.host, f"Healed: {fault.description}."))
+
+    async def _record(self, entry: Entry) -> None:
+        self.history.append(entry)
+        await self._read()
+        self._publish()
+
+    async def _poll(self) -> None:
+        while True:
+            before = self.active, self.problem
+            await self._read()
+            if (self.active, self.problem) != before:
+                self._publish()
+            await asyncio.sleep(POLL_INTERVAL_S)
+
+    async def _read(self) -> None:
+        try:
+            self.active, self.problem = tuple(await self.backend.active(self.observed)), ""
+        except FaultError as error:
+            self.active, self.problem = (), str(error)
+
+    def _publish(self) -> None:
+        for listener in self._listeners:
+            listener()

@@ -1,0 +1,368 @@
+"""The picture of the cluster: a wiring diagram with a row for each node.
+
+Networks and shared volumes are its columns. Its size depends on the number of nodes, and not on the
+number of VMs.
+"""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from console.live.faults import ActiveFault, Target, TargetKind
+from console.live.markup import (
+    BAD,
+    BUSY,
+    GOOD,
+    IDLE,
+    WARNING,
+    Content,
+    Data,
+    Markup,
+    badge,
+    icon,
+    join,
+    note,
+    symbol,
+    tag,
+)
+from protocol.units import plural
+
+VM_CHIPS_MAX = 6
+COMPACT_CHIPS_MAX = 2
+COMPACT_NODES = 6
+"""A cluster with more nodes is drawn with lower rows."""
+
+SILENT_S = 3.0
+NO_CLUSTER_TRAFFIC = 0
+
+NODE_TONES = {"Up": GOOD, "Down": BAD, "Paused": WARNING, "Joining": BUSY}
+NETWORK_TONES = {"Up": GOOD, "Down": BAD, "Partitioned": WARNING}
+INTERFACE_TONES = {"Up": GOOD, "Failed": BAD, "Unreachable": WARNING}
+VM_TONES = {"Online": GOOD, "Offline": IDLE, "Failed": BAD, "Unknown": WARNING}
+VM_ORDER = (BAD, WARNING, BUSY, GOOD, IDLE)
+ACCESS_TONES = {"direct": GOOD, "redirected": WARNING, "queued": BUSY, "offline": BAD}
+WITNESS_TONES = {"Held": GOOD, "Free": IDLE, "Contending": BUSY, "Unreachable": BAD}
+MODES = {
+    "NodeMajority": "Node Majority",
+    "NodeAndDiskMajority": "Node and Disk Majority",
+    "NodeAndFileShareMajority": "Node and File Share Majority",
+    "DiskOnly": "Disk Only",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Scene:
+    """What the picture shows, as the API returns it. `attempts` are the running migrations."""
+
+    status: Data
+    nodes: Sequence[Data]
+    networks: Sequence[Data]
+    quorum: Data
+    volumes: Sequence[Data] = ()
+    disks: Sequence[Data] = ()
+    attempts: Sequence[Data] = ()
+    faults: Sequence[ActiveFault] = ()
+    is_stale: bool = False
+
+
+def natural_order(name: str) -> list[str]:
+    """Return a sort key by which node2 precedes node10."""
+    return [part.zfill(20) if part.isdigit() else part for part in re.split(r"([0-9]+)", name)]
+
+
+def render(scene: Scene) -> Markup:
+    if not scene.nodes:
+        return note("There is no cluster yet. Its nodes appear here once it has been created.")
+    scene = replace(scene, nodes=sorted(scene.nodes, key=lambda node: natural_order(node["name"])))
+    density = ".compact" if len(scene.nodes) > COMPACT_NODES else ""
+    return tag(
+        f"div.picture{density}{'.stale' if scene.is_stale else ''}",
+        tag("div.cards", _quorum(scene), _witness(scene), _coordinators(scene)),
+        tag("div.scroll", _diagram(scene), _legend(scene)),
+    )
+
+
+def _button(scene: Scene, style: str, target: Target, label: str, *content: Content) -> Markup:
+    """Return a control that opens the target's menu."""
+    has_fault = any(fault.target == target for fault in scene.faults)
+    label += ", has an injected fault" if has_fault else ""
+    return tag(
+        f"button.{style}{'.faulty' if has_fault else ''}",
+        content,
+        icon("bolt") if has_fault else None,
+        type="button",
+        title=label,
+        aria_label=label,
+        aria_haspopup="menu",
+        data_menu=f"{target.kind.value}/{target.name}",
+    )
+
+
+# ---- Quorum and coordinators
+
+
+def _quorum(scene: Scene) -> Markup:
+    quorum, witness = scene.quorum, scene.quorum["witness"]
+    voters = [voter for voter in (*quorum["nodes"], witness) if voter and voter["votes"]]
+    votes = (
+        tag(
+            f"span.vote{'.square' if voter is witness else ''}",
+            symbol(GOOD if voter["counted"] else BAD),
+            tag("span.muted", "witness") if voter is witness else None,
+            title=f"{voter['name']}: vote {'present' if voter['counted'] else 'missing'}",
+        )
+        for voter in sorted(voters, key=lambda one: (one is witness, natural_order(one["name"])))
+    )
+    state = "Forced quorum" if quorum["forced"] else "Quorum"
+    return tag(
+        "div.card.grow",
+        tag(
+            "div.line",
+            badge(GOOD, state) if quorum["has_quorum"] else badge(BAD, "No quorum"),
+            tag("b", f"{quorum['present']} of {plural(quorum['votes'], 'vote')}"),
+            f"{quorum['needed']} needed",
+        ),
+        tag("div.votes", votes),
+        tag("div.muted", f"{MODES.get(quorum['mode'], quorum['mode'])}. {quorum['outlook']}"),
+    )
+
+
+def _witness(scene: Scene) -> Markup | None:
+    witness = scene.quorum["witness"]
+    if witness is None:
+        return None
+    kind = "Disk witness" if witness["kind"] == "Disk" else "File share witness"
+    state = f"Held by {witness['holder']}" if witness["holder"] else witness["state"]
+    return _button(
+        scene,
+        "card",
+        Target(TargetKind.WITNESS),
+        f"{kind} {witness['name']}: {state}",
+        tag("span.muted", kind),
+        tag("b", witness["name"]),
+        badge(WITNESS_TONES.get(witness["state"], WARNING), state),
+    )
+
+
+def _coordinators(scene: Scene) -> list[Markup]:
+    status = scene.status
+    leading = f"{'Last led' if scene.is_stale else 'Leads'} in term {status['term']}"
+    roles = {status["leader"]: (WARNING if scene.is_stale else GOOD, leading)}
+    roles |= {name: (IDLE, "Standby") for name in status["followers"] if name not in roles}
+    return [
+        _button(
+            scene,
+            "card",
+            Target(TargetKind.COORDINATOR, name),
+            f"Coordinator {name}: {role}",
+            tag("span.muted", "Coordinator"),
+            tag("b", name),
+            badge(tone, role),
+        )
+        for name, (tone, role) in roles.items()
+        if name
+    ]
+
+
+# ---- The diagram
+
+
+def _diagram(scene: Scene) -> Markup:
+    vms: dict[str, list[Data]] = defaultdict(list)
+    for group in scene.status["groups"]:
+        vms[group["owner"]].append(group)
+    head = tag(
+        "tr",
+        tag("th.corner", "Nodes and their virtual machines", scope="col"),
+        (_network_head(scene, network) for network in scene.networks),
+        _san_head(scene) if scene.disks else None,
+        (_volume_head(volume) for volume in scene.volumes),
+    )
+    rows = (
+        tag(
+            "tr",
+            tag("th", _node(scene, node, vms[node["name"]]), scope="row"),
+            (_interface(scene, node, network) for network in scene.networks),
+            _disk_paths(scene, node) if scene.disks else None,
+            (_access(node, volume) for volume in scene.volumes),
+        )
+        for node in scene.nodes
+    )
+    return tag("table.diagram", tag("thead", head), tag("tbody", rows), aria_label="Cluster")
+
+
+def _network_head(scene: Scene, network: Data) -> Markup:
+    name, state = network["name"], network["state"]
+    is_used = network["role"] != NO_CLUSTER_TRAFFIC
+    use = "CSV traffic" if network["csv"] else network["subnet"]
+    button = _button(
+        scene,
+        "bus-head",
+        Target(TargetKind.NETWORK, network=name),
+        f"Network {name}, {network['subnet']}: {state if is_used else 'no cluster traffic'}",
+        tag("b", name),
+        tag("span.muted", use),
+        badge(NETWORK_TONES.get(state, IDLE), state) if is_used else badge(IDLE, "Not used"),
+    )
+    return tag("th", button, scope="col")
+
+
+def _san_head(scene: Scene) -> Markup:
+    clustered = [disk for disk in scene.disks if disk["clustered"]]
+    online = sum(disk["state"] == "Online" for disk in clustered)
+    state = f"{online}/{len(clustered)} online"
+    button = _button(
+        scene,
+        "bus-head.storage",
+        Target(TargetKind.SAN),
+        f"SAN: {online} of {plural(len(clustered), 'clustered disk')} online",
+        tag("b", "SAN"),
+        tag("span.muted", plural(len(scene.disks), "disk")),
+        badge(GOOD if online == len(clustered) else WARNING, state) if clustered else None,
+    )
+    return tag("th", button, scope="col")
+
+
+def _volume_head(volume: Data) -> Markup:
+    content = (
+        tag("b", volume["name"]),
+        tag("span.muted", f"owner {volume['owner']}" if volume["owner"] else "no owner"),
+        badge(ACCESS_TONES.get(volume["state"], WARNING), volume["state"].capitalize()),
+    )
+    return tag("th", tag("div.bus-head.storage", content, title=volume["path"]), scope="col")
+
+
+def _node(scene: Scene, node: Data, vms: Sequence[Data]) -> Markup:
+    name, state = node["name"], "Draining" if node["draining"] else node["state"]
+    tone, facts = NODE_TONES.get(state, BUSY), [plural(node["votes"], "vote")]
+    if node["stopped"]:
+        facts.append("service stopped")
+    elif not node["connected"]:
+        facts.append("not connected")
+    elif node["silent_s"] >= SILENT_S:
+        facts.append(f"silent for {node['silent_s']:.0f} s")
+    else:
+        facts.append("has a lease" if node["lease_s"] else "no lease")
+    button = _button(
+        scene,
+        "node-head",
+        Target(TargetKind.NODE, name),
+        f"Node {name}: {state}, {', '.join(facts)}, {plural(len(vms), 'VM')}",
+        tag("span.line", tag("b", name), badge(tone, state)),
+        tag("span.muted", " · ".join(facts)),
+    )
+    return tag(f"div.node.{tone}", button, tag("div.vms", _vm_chips(scene, name, vms)))
+
+
+def _vm_chips(scene: Scene, node: str, vms: Sequence[Data]) -> Content:
+    """Return the node's migrations, and then its VMs or, if they are many, their counts."""
+    moving = [one for one in scene.attempts if node in (one["source"], one["target"])]
+    names = {attempt["vm"] for attempt in moving}
+    others = [vm for vm in vms if vm["name"] not in names]
+    chips = [_migration_chip(attempt, node) for attempt in moving]
+    if len(others) <= (COMPACT_CHIPS_MAX if len(scene.nodes) > COMPACT_NODES else VM_CHIPS_MAX):
+        chips += [_chip(vm["state"], vm["name"], f"{vm['name']}: {vm['state']}") for vm in others]
+        return chips or tag("span.muted", "no VMs")
+    counts = Counter(vm["state"] for vm in others)
+    for state in sorted(counts, key=lambda state: VM_ORDER.index(VM_TONES.get(state, BUSY))):
+        some = [vm["name"] for vm in others if vm["state"] == state][: VM_CHIPS_MAX + 1]
+        listed = ", ".join(some[:VM_CHIPS_MAX]) + (", …" if len(some) > VM_CHIPS_MAX else "")
+        chips.append(_chip(state, f"{counts[state]:,} {state.lower()}", listed))
+    return chips
+
+
+def _chip(state: str, text: str, title: str) -> Markup:
+    tone = VM_TONES.get(state, BUSY)
+    return tag("span.chip", symbol(tone), tag("span", text), title=title, aria_label=title)
+
+
+def _migration_chip(attempt: Data, node: str) -> Markup:
+    is_source = attempt["source"] == node
+    way = f"→ {attempt['target']}" if is_source else f"← {attempt['source']}"
+    return tag(
+        f"button.chip.moving{'' if is_source else '.arriving'}",
+        tag("span", attempt["vm"]),
+        way,
+        type="button",
+        title=f"Watch the migration of {attempt['vm']}",
+        data_go=f"migration/{attempt['attempt']}",
+    )
+
+
+def _interface(scene: Scene, node: Data, network: Data) -> Markup:
+    name, on = node["name"], network["name"]
+    bus = f"td.bus{_migration_flow(scene, name, on)}"
+    found = next((one for one in network["interfaces"] if one["node"] == name), None)
+    if found is None and on not in node["addresses"] and node["connected"]:
+        return tag(bus)
+    routes = [route for route in node["routes"] if route["network"] == on]
+    if found is None or not routes or node["state"] == "Down":
+        is_unused = network["role"] == NO_CLUSTER_TRAFFIC or len(scene.nodes) == 1
+        tone, text = IDLE, ""
+        detail = "carries no heartbeats" if is_unused else "no heartbeats reported"
+    else:
+        lost = [route["node"] for route in routes if not route["up"]]
+        heard = len(routes) - len(lost)
+        tone = INTERFACE_TONES.get(found["state"], IDLE)
+        tone = (WARNING if heard else BAD) if lost and tone == GOOD else tone
+        text = f"{heard}/{len(routes)}"
+        detail = f"{found['state']}, heartbeats with {heard} of {plural(len(routes), 'node')}"
+        detail += f", none with {', '.join(lost)}" if lost else ""
+    is_beating = tone == GOOD and (node["silent_s"] or 0) < SILENT_S
+    sign = icon("favorite") if is_beating else symbol(tone)
+    address = f" ({found['address']})" if found else ""
+    label = f"{name} on {on}{address}: {detail}"
+    target = Target(TargetKind.INTERFACE, name, on)
+    return tag(bus, _button(scene, f"tap.{tone}", target, label, sign, text))
+
+
+def _migration_flow(scene: Scene, node: str, network: str) -> str:
+    """Return the classes of the halves of this row's network line that a migration uses."""
+    order = {each["name"]: row for row, each in enumerate(scene.nodes)}
+    classes = set()
+    for attempt in scene.attempts:
+        if attempt["network"] == network and {attempt["source"], attempt["target"]} <= set(order):
+            top, bottom = sorted((order[attempt["source"]], order[attempt["target"]]))
+            classes |= {".flow-above"} if top < order[node] <= bottom else set()
+            classes |= {".flow-below"} if top <= order[node] < bottom else set()
+    return "".join(sorted(classes))
+
+
+def _disk_paths(scene: Scene, node: Data) -> Markup:
+    name = node["name"]
+    paths = [path for disk in scene.disks for path in disk["paths"] if path["node"] == name]
+    if paths:
+        up, total = min(path["up"] for path in paths), max(path["of"] for path in paths)
+        tone, text = GOOD if up == total else WARNING if up else BAD, f"{up}/{total}"
+        detail = f"{up} of {plural(total, 'path')} up"
+    else:
+        tone, text, detail = IDLE, "", "none reported"
+    target, label = Target(TargetKind.DISK_PATH, name), f"Disk paths of {name}: {detail}"
+    return tag("td.bus.storage", _button(scene, f"tap.{tone}", target, label, symbol(tone), text))
+
+
+def _access(node: Data, volume: Data) -> Markup:
+    name = node["name"]
+    found: Mapping[str, str] = next((one for one in volume["nodes"] if one["node"] == name), {})
+    access = found.get("access", "")
+    tone, text = ACCESS_TONES.get(access, IDLE), access
+    detail = f"{name} on {volume['name']}: {f'{access} I/O' if access else 'no access'}"
+    if access == "redirected" and volume["owner"] not in (None, name):
+        detail += f" through {volume['owner']}"
+        text = join([access, tag("small", f"via {volume['owner']}")])
+    elif volume["owner"] == name:
+        text = join([access, tag("small", "owner")])
+    detail += f". {found['reason']}" if found.get("reason") else ""
+    tap = tag(f"span.tap.{tone}", symbol(tone), tag("span", text), title=detail)
+    return tag("td.bus.storage", tap)
+
+
+def _legend(scene: Scene) -> Markup:
+    items: list[Content] = [
+        (icon("favorite"), " 3/3 heartbeats with 3 of 3 other nodes"),
+        (symbol(GOOD), " 2/2 paths to the SAN") if scene.disks else None,
+        (tag("span.flow-key"), " live migration"),
+        (icon("bolt"), " injected fault"),
+    ]
+    return tag("div.legend", (tag("span", item) for item in items if item))

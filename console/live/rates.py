@@ -1,0 +1,114 @@
+"""The chart of a migration's dirty rate against its bandwidth, round by round."""
+
+import math
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from console.live.markup import Content, Data, Markup, note, tag
+from protocol.names import PAGE_BYTES
+from protocol.units import MB, format_duration, format_rate
+
+PLOT_LEFT, PLOT_WIDTH = "10%", "89%"
+PLOT_TOP, PLOT_HEIGHT = 22, 118
+"""In pixels. The plot stretches with its card, and the labels keep their size."""
+
+VISIBLE_SHARE = 0.01
+"""A shorter round, as a share of the whole, measures mostly overhead and does not set the scale."""
+
+
+@dataclass(frozen=True, slots=True)
+class Interval:
+    """A round's rates in bytes of memory per second. `dirtied` is None outside of pre-copy."""
+
+    seconds: float
+    sent: float
+    dirtied: float | None
+
+
+def intervals(attempt: Data, memory_map: Data | None, precopy_rounds: int) -> list[Interval]:
+    """Return the finished rounds, followed by the one that `memory_map` shows in progress."""
+    found = [
+        Interval(
+            one["seconds"],
+            one["pages"] * PAGE_BYTES / one["seconds"],
+            one["dirty_pages_at_end"] * PAGE_BYTES / one["seconds"]
+            if one["round"] < precopy_rounds
+            else None,
+        )
+        for one in attempt["rounds"]
+        if one["seconds"] > 0
+    ]
+    if memory_map and memory_map["round"] >= len(attempt["rounds"]) and memory_map["round_s"]:
+        seconds = memory_map["round_s"]
+        sent, written = memory_map["round_sent_bytes"], memory_map["round_written_bytes"]
+        found.append(Interval(seconds, sent / seconds, written / seconds))
+    return found
+
+
+def render(rounds: Sequence[Interval], limit_bytes_per_s: int) -> Content:
+    if not rounds:
+        return note("No memory has been sent.")
+    total_s = sum(one.seconds for one in rounds)
+    visible = [one for one in rounds if one.seconds >= VISIBLE_SHARE * total_s] or rounds
+    top = _round_up(max(max(one.sent, one.dirtied or 0.0, 1.0) for one in visible) * 1.05 / MB) * MB
+
+    def x(seconds: float) -> float:
+        return 1000 * seconds / total_s
+
+    def y(rate: float) -> float:
+        return PLOT_HEIGHT * (1 - min(rate / top, 1.0))
+
+    def steps(rate_of: Callable[[Interval], float | None]) -> str:
+        path, at_s = "", 0.0
+        for one in rounds:
+            if (rate := rate_of(one)) is not None and one in visible:
+                path += f"{'L' if path else 'M'}{x(at_s):.1f} {y(rate):.1f}"
+                path += f"H{x(at_s + one.seconds):.1f}"
+            at_s += one.seconds
+        return path
+
+    levels = (0.0, top / 2, top)
+    plot = tag(
+        "svg",
+        tag("path.grid", d="".join(f"M0 {y(rate):.1f}H1000" for rate in levels)),
+        tag("path.line-sent", d=steps(lambda one: one.sent)),
+        tag("path.line-dirty", d=steps(lambda one: one.dirtied)),
+        x=PLOT_LEFT,
+        y=PLOT_TOP,
+        width=PLOT_WIDTH,
+        height=PLOT_HEIGHT,
+        viewBox=f"0 0 1000 {PLOT_HEIGHT}",
+        preserveAspectRatio="none",
+    )
+    labels = [(f"{rate / MB:,g}", PLOT_TOP + y(rate) + 4) for rate in levels] + [("MB/s", 10)]
+    below = PLOT_TOP + PLOT_HEIGHT + 16
+    latest = next((one for one in reversed(visible) if one.dirtied is not None), visible[-1])
+    chart = tag(
+        "svg.chart",
+        plot,
+        (tag("text", text, x=PLOT_LEFT, dx=-6, y=at, text_anchor="end") for text, at in labels),
+        tag("text", "0 s", x=PLOT_LEFT, y=below),
+        tag("text", format_duration(total_s), x="99%", y=below, text_anchor="end"),
+        role="img",
+        aria_label="Bandwidth and dirty rate of each round. The table of rounds has the figures.",
+    )
+    return chart, _legend(latest, limit_bytes_per_s)
+
+
+def _legend(latest: Interval, limit_bytes_per_s: int) -> Markup:
+    limit = f"Limit {format_rate(limit_bytes_per_s)}" if limit_bytes_per_s else None
+    dirtied = tag("b", format_rate(latest.dirtied))
+    return tag(
+        "div.legend",
+        tag("span", tag("span.key.solid"), "Bandwidth ", tag("b", format_rate(latest.sent))),
+        tag("span", tag("span.key.dashed"), "Dirty rate ", dirtied),
+        tag("span.muted", limit),
+    )
+
+
+def _round_up(value: float) -> float:
+    """Return the next number whose half is also easy to read."""
+    power = 10.0 ** math.floor(math.log10(value))
+    return next(
+        step * power for step in (1, 1.2, 1.6, 2, 3, 4, 5, 6, 8, 10) if step * power >= value
+    )

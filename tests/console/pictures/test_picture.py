@@ -1,0 +1,74 @@
+"""The picture of the cluster."""
+
+from console.live.faults import ActiveFault, Target, TargetKind
+from console.live.picture import render
+from coordinator.requests import MigrateVm
+from protocol.names import Verify
+from tests.console.pictures.api_data import renamed, scene, scene_data, text_of, with_storage
+from tests.coordinator.driver import formed, with_vm
+from tests.coordinator.ground import SQL, B
+from tests.support.parsed_html import MARKUP, ParsedHtml
+
+
+def migrating():
+    world = with_vm(with_vm(formed()), "web01", "c")
+    world["a"].consents = False
+    world.ask(MigrateVm(SQL, B, "", Verify.OFF))
+    return with_storage(scene_data(world))
+
+
+def test_every_state_is_in_words():
+    shown = text_of(render(scene(migrating())))
+
+    for words in (
+        "Node c: Up, 1 vote, has a lease, 1 VM",
+        "web01: Online",
+        "heartbeats with 2 of 2 nodes",
+        "3 of 3 votes",
+        "Held by a",
+        "a on Volume1: direct I/O",
+        "b on Volume1: redirected I/O through a",
+        "Disk paths of b: 0 of 2 paths up",
+        "→ b",
+        "migration/1",
+    ):
+        assert words in shown
+
+
+def test_a_lost_node_shows_with_its_vote_and_its_fault():
+    world = formed()
+    world.die("c")
+    world.after(3)
+    fault = ActiveFault("c", Target(TargetKind.NODE, "c"), "c is not running")
+
+    shown = text_of(render(scene({**scene_data(world), "faults": [fault]})))
+
+    assert "c: vote missing" in shown
+    assert "Node c: Down, 1 vote, not connected, 0 VMs, has an injected fault" in shown
+
+
+def test_its_size_does_not_grow_with_the_vms():
+    data = scene_data(formed())
+
+    def drawn(count):
+        groups = [
+            {"name": f"vm{n}", "owner": "abc"[n % 3], "state": "Online" if n else "Failed"}
+            for n in range(count)
+        ]
+        return render(scene({**data, "status": {**data["status"], "groups": groups}}))
+
+    assert ParsedHtml(drawn(2000)).structure == ParsedHtml(drawn(100)).structure
+    assert {"1 failed", "666 online"} <= set(ParsedHtml(drawn(2000)).texts)
+
+
+def test_names_with_markup_stay_text():
+    data = migrating()
+    networks = [network["name"] for network in data["networks"]]
+    names = ("a", "b", "c", "c1", "sql01", "web01", "Volume1", "quorum1", *networks)
+
+    plain, marked = (
+        ParsedHtml(render(scene(renamed(data, names, suffix)))) for suffix in ("x", MARKUP)
+    )
+
+    assert marked.structure == plain.structure
+    assert marked.count(MARKUP) > len(names)

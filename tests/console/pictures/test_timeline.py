@@ -1,0 +1,37 @@
+"""The time line of events."""
+
+from console.live.timeline import FAULT, SLOTS, Entry, render
+from tests.console.pictures.api_data import text_of
+from tests.support.parsed_html import MARKUP, ParsedHtml
+
+NOW = 1_000_000.0
+
+
+def test_an_event_shows_how_long_after_a_fault_it_came():
+    entries = [
+        Entry(NOW - 4.8, "critical", "b", "b was removed", 1135),
+        Entry(NOW - 10, FAULT, "b", "Injected into b: Kill."),
+        Entry(NOW - 400, "info", None, "long ago", 1061),
+    ]
+    shown = text_of(render(entries, ["a", "b"], NOW, 300))
+
+    assert all(words in shown for words in ("+5.2 s", "Critical", "1135", "Injected into b"))
+    assert "long ago" not in shown
+
+
+def test_a_flood_of_events_is_bounded_and_its_worst_stays_visible():
+    entries = [Entry(NOW - 1, "info", "a", "online", 1201)] * 1000
+    entries.insert(0, Entry(NOW - 1, "error", "a", "failed", 1069))
+
+    parsed = ParsedHtml(render(entries, ["a"], NOW, 300, known_from=NOW - 1))
+
+    assert [tag for tag, _ in parsed.structure].count("li") == SLOTS
+    assert parsed.count("failed (and 1,000 others)") == parsed.count("Events before") == 1
+
+
+def test_markup_stays_text():
+    plain, marked = (
+        ParsedHtml(render([Entry(NOW, "info", name, name, 1)], [name], NOW, 60))
+        for name in ("a", MARKUP)
+    )
+    assert (marked.structure, marked.count(MARKUP)) == (plain.structure, 3)
