@@ -4,8 +4,6 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from console.model.entries import READ_ONLY, Entry
-from console.model.state import EVENTS_MAX
 from nicegui import ui
 from nicegui.events import GenericEventArguments
 
@@ -15,6 +13,8 @@ from console.live.fault_tracker import FaultTracker
 from console.live.faults import ActiveFault
 from console.live.figure import Figure, card, heading
 from console.live.markup import Content, icon, note, tag
+from console.model.entries import READ_ONLY, Entry
+from console.model.state import EVENTS_MAX
 
 if TYPE_CHECKING:
     from console.frame.page import Page

@@ -3,16 +3,15 @@
 from pathlib import Path
 
 from console.frame.registry import Registry
-from console.model.entries import Entry, goto
-from console.model.state import ClusterState
-from console.model.targets import SERVICES, Target
-
 from console.live.cluster_view import ClusterView
 from console.live.fault_controls import LIVE_VIEW, FaultControls
 from console.live.fault_tracker import FaultTracker
 from console.live.faults import FaultBackend
 from console.live.memory_map import Recordings
 from console.live.migration_view import MigrationsView, MigrationView, known_attempts
+from console.model.entries import Entry, goto
+from console.model.state import ClusterState
+from console.model.targets import SERVICES, Target
 
 RECENT_MAX = 10
 

@@ -3,17 +3,17 @@
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from nicegui import ui
+
 from console.frame.dialog import Dialog
 from console.frame.registry import Registry
+from console.live.fault_tracker import FaultTracker
+from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
 from console.model import targets
 from console.model.cells import WARN
 from console.model.entries import Entry, goto
 from console.model.panes import Note
 from console.model.state import ClusterState
-from nicegui import ui
-
-from console.live.fault_tracker import FaultTracker
-from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
 from protocol.units import plural
 
 if TYPE_CHECKING:

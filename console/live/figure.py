@@ -2,10 +2,10 @@
 
 from typing import TYPE_CHECKING
 
-from console.frame.widgets import Widget
 from nicegui import ui
 from nicegui.events import GenericEventArguments
 
+from console.frame.widgets import Widget
 from console.live.markup import Content, join
 
 if TYPE_CHECKING:

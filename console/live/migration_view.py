@@ -5,19 +5,19 @@ import contextlib
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from console.frame.widgets import Grid
-from console.model import cells
-from console.model.panes import Row, Table
-from console.model.state import ClusterState
-from console.model.targets import Target
 from nicegui import ui
 
 from cli.errors import CliError, RequestRefused
+from console.frame.widgets import Grid
 from console.live import attempt as report
 from console.live import memory_map
 from console.live.figure import Figure, card, heading
 from console.live.markup import Content, Data, note
 from console.live.memory_map import Recording, Recordings
+from console.model import cells
+from console.model.panes import Row, Table
+from console.model.state import ClusterState
+from console.model.targets import Target
 from protocol.units import format_duration, format_ms
 
 if TYPE_CHECKING:

@@ -1,8 +1,8 @@
 """The benchmarks behind `hvlab bench` and `make bench`.
 
 Each result is relative to an interleaved baseline or a calculated bound. Start reading at `runner`.
-The benchmarks are in `migration`, `cluster` and `storage`; `qemu` drives the QEMU baseline, and
-`report` renders the results.
+The benchmarks are in `migration`, `cluster`, `storage` and `console`; `qemu` drives the QEMU
+baseline, and `report` renders the results.
 """
 
 import enum
@@ -26,4 +26,5 @@ class Part(enum.Enum):
     CURVES = "curves"
     ONE_WIRE = "one-wire"
     EMULATED = "emulated"
+    CONSOLE = "console"
     GOALS = "goals"

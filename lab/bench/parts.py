@@ -21,6 +21,8 @@ from lab.bench.cluster.heartbeats import (
 )
 from lab.bench.cluster.idle_agents import IdleAgents
 from lab.bench.cluster.scale import IdleResult
+from lab.bench.console import browser
+from lab.bench.console import measure as console
 from lab.bench.migration import (
     codecs,
     curves,
@@ -33,7 +35,7 @@ from lab.bench.migration import (
 from lab.bench.migration.migrations import MigrationSample, measure_migrations
 from lab.bench.migration.page_path import format_spread
 from lab.bench.migration.run_goals import measure_goals
-from lab.bench.report import Section, as_rich, from_rich
+from lab.bench.report import Section, Table, as_rich, from_rich
 from lab.bench.storage import guest_io, initiators, redirected
 from protocol.units import exact_size, plural
 
@@ -109,6 +111,8 @@ def run_part(
         case Part.EMULATED:
             wired = run_emulated(memory_bytes, rounds, note)
             return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
+        case Part.CONSOLE:
+            return run_console(memory_bytes, min(rounds, console.ROUNDS_MAX), note)
         case Part.GOALS:
             return run_goal_checks(memory_bytes, rounds, note, only)
 
@@ -161,6 +165,17 @@ def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
 def run_emulated(memory_bytes: int, rounds: int, note: Note) -> emulated.EmulatedResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         return uvloop.run(emulated.measure_emulated(memory_bytes, rounds, Path(folder), note))
+
+
+def run_console(memory_bytes: int, rounds: int, note: Note) -> PartResult:
+    if missing := browser.missing_requirement():
+        data: dict[str, Any] = {"not_available": missing}
+        table = Table("The console", ("result",), [(f"not available: {missing}",)])
+    else:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            found = uvloop.run(console.measure_console(memory_bytes, rounds, Path(folder), note))
+        data, table = found.as_data(), console.as_table(found)
+    return PartResult("console", data, [as_rich(table)], [Section("console", "", [table])])
 
 
 def run_goal_checks(memory_bytes: int, rounds: int, note: Note, only: Sequence[str]) -> PartResult:
