@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import sys
+import time
 from enum import StrEnum
 from typing import Annotated
 
@@ -31,13 +32,16 @@ class Operation(StrEnum):
     RESTART = "restart"
     OFF = "off"
     ON = "on"
+    SHOW = "show"
 
 
 RESULTS = {Operation.RESTART: "was restarted", Operation.OFF: "is off", Operation.ON: "is on"}
 
 
 def power(
-    operation: Annotated[Operation, typer.Argument(metavar="restart|off|on", help="What to do.")],
+    operation: Annotated[
+        Operation, typer.Argument(metavar="restart|off|on|show", help="What to do.")
+    ],
     node: Annotated[str, typer.Argument(metavar="NODE", help="Name of the node.")],
     delay_s: Annotated[
         int, typer.Option("--delay", min=0, metavar="SECONDS", help="Wait this long first.")
@@ -60,13 +64,16 @@ def power(
     """Restart a node, shut it down or start it, as Restart-Computer and Stop-Computer do.
 
     A shutdown first stops the node's cluster service, which moves its groups away. For a power
-    failure, use hvlab fault kill.
+    failure, use hvlab fault kill. show says since when the node has been on.
     """
     if project := enclosing_compose_project():
         verb = {Operation.OFF: "stop", Operation.ON: "start"}.get(operation, "restart")
         raise ManualFault((compose_command(project, verb, node),)).error()
     record = enter_lab(name if api is None else _local_lab(api).name)
     node = record.node(as_in_lab(record, node)).name
+    if operation is Operation.SHOW:
+        _show(record, node, as_json)
+        return
     if is_running(record.node(node).process) == (operation is Operation.ON):
         raise LabError(f"{node} is already {'on' if operation is Operation.ON else 'off'}")
     from lab.faults.power import NodePower  # deferred: slow to import
@@ -105,6 +112,23 @@ def power(
     with contextlib.suppress(OSError):
         report(done=True)
     os._exit(0)
+
+
+def _show(record: LabRecord, node: str, as_json: bool) -> None:
+    import psutil  # deferred: slow to import
+
+    process, started_at = record.node(node).process, None
+    with contextlib.suppress(psutil.Error):
+        if is_running(process):
+            started_at = psutil.Process(process.pid).create_time()
+    if as_json:
+        print_json({"node": node, "on": started_at is not None, "started_at": started_at})
+    elif started_at is None:
+        typer.echo(f"{node} is off.")
+    else:
+        typer.echo(
+            f"{node} has been on since {time.strftime('%F %T', time.localtime(started_at))}."
+        )
 
 
 def _local_lab(api: str) -> LabRecord:

@@ -13,8 +13,8 @@ from lab.polling import Poll, until
 SERVICE_STOP_TIMEOUT_S = 300.0
 BOOT_TIMEOUT_S = 120.0
 POLL_INTERVAL_S = 0.1
-OFF_S = 2.0
-"""How long a restarting node stays off, so that scripts that poll can see it go."""
+OFF_S = 3.0
+"""How long a restarting node stays off, so that sessions with it break and scripts see it go."""
 
 
 class NodePower:

@@ -49,11 +49,20 @@ public static class Node
         throw HvlabException.Unknown("unknown-node", "node", computerName, members.Concat(running.Select(row => row.Str("node"))));
     }
 
+    /// <summary>How long a running node may be missing: it reconnects when it leaves its cluster, or when the leader changes.</summary>
+    internal const int ReconnectMs = 2000;
+
     /// <summary>The setup of a running node.</summary>
-    public static JsonNode Installation(string node) =>
-        Installations().Find(row => Names.Same(row.Str("node"), node))
-        ?? throw new HvlabException("node-unreachable", $"{node} does not answer: it is off or cut off from the network",
-            ErrorCategory.ConnectionError, node).WithHResult(RpcServerUnavailable);
+    public static JsonNode Installation(string node)
+    {
+        for (var deadline = Environment.TickCount64 + ReconnectMs; ; System.Threading.Thread.Sleep(100))
+        {
+            if (Installations().Find(row => Names.Same(row.Str("node"), node)) is { } found) return found;
+            if (Environment.TickCount64 >= deadline)
+                throw new HvlabException("node-unreachable", $"{node} does not answer: it is off or cut off from the network",
+                    ErrorCategory.ConnectionError, node).WithHResult(RpcServerUnavailable);
+        }
+    }
 
     const uint RpcServerUnavailable = 0x800706BA;
 

@@ -14,9 +14,15 @@ public static class Unmodelled
 
     public static object Read(object owner, string why = null, [CallerMemberName] string property = null)
     {
-        Warn($"{TypeName(owner)}.{property} is not modelled by hvlab and reads as $null{Because(why)}");
+        var message = $"{TypeName(owner)}.{property} is not modelled by hvlab";
+        if (IsSerializing()) return $"({message})";
+        Warn($"{message} and reads as $null{Because(why)}");
         return null;
     }
+
+    /// <summary>Whether remoting or Export-Clixml is reading all properties. The copy then says what it lacks.</summary>
+    static bool IsSerializing() =>
+        new System.Diagnostics.StackTrace().GetFrames().Any(frame => frame.GetMethod()?.DeclaringType?.Name == "InternalSerializer");
 
     public static void Write(object owner, string why = null, [CallerMemberName] string property = null) =>
         Warn($"Setting {TypeName(owner)}.{property} has no effect in hvlab{Because(why)}");

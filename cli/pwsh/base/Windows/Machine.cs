@@ -27,16 +27,22 @@ public sealed class Machine(string node)
         _ => ("2008 R2", new(6, 1, 7601)),
     };
 
-    /// <summary>When the node's present agent first joined the cluster, or null if it has not.</summary>
-    public DateTime? BootTime
+    /// <summary>When the node's agent started, or null if the lab is on another machine, where only that knows.</summary>
+    public DateTime? BootTime => Member.Str("incarnation") is { } incarnation ? bootTimes.GetOrAdd(incarnation, _ => ReadBootTime()) : ReadBootTime();
+
+    /// <summary>By incarnation. A node gets a new one when it starts, but also when it leaves its cluster.</summary>
+    static readonly System.Collections.Concurrent.ConcurrentDictionary<string, DateTime?> bootTimes = new();
+
+    DateTime? ReadBootTime()
     {
-        get
+        try
         {
-            const int formed = 1061, joined = 1062;
-            if (Member.Str("incarnation") is not { } incarnation) return null;
-            var joins = Cluster.List($"/log?id={joined}&node={node}&limit=1000").ToList();
-            var first = joins.Find(row => row.Str("incarnation") == incarnation);
-            return first == null ? null : DateTime.UnixEpoch.AddSeconds(first.Double("at")).ToLocalTime();
+            using var program = HvlabProgram.Start("power", "show", "--json", $"--api={Api.Url}", "--", node);
+            return (double?)HvlabProgram.ReadReply(program)["started_at"] is { } seconds ? DateTime.UnixEpoch.AddSeconds(seconds).ToLocalTime() : null;
+        }
+        catch (HvlabException)
+        {
+            return null;
         }
     }
 

@@ -123,17 +123,17 @@ sealed class NodeTransport(string node, Guid instanceId, PSRemotingCryptoHelper 
 
     void Watch()
     {
-        while (!server.WaitForExit(WatchIntervalMs))
+        for (var seenAtMs = Environment.TickCount64; !server.WaitForExit(WatchIntervalMs);)
         {
-            try
-            {
-                if (!Api.Lab.ListOnce($"/installations").Any(row => row.Str("node") == node)) Break("the node no longer answers");
-            }
-            catch (HvlabException)
-            {
-                // Without the API nothing is known about the node.
-            }
+            if (!IsKnownToBeGone()) seenAtMs = Environment.TickCount64;
+            else if (Environment.TickCount64 - seenAtMs > Node.ReconnectMs) Break("the node no longer answers");
         }
+    }
+
+    bool IsKnownToBeGone()
+    {
+        try { return !Api.Lab.ListOnce($"/installations").Any(row => row.Str("node") == node); }
+        catch (HvlabException) { return false; }
     }
 
     void Break(string why)
