@@ -14,10 +14,12 @@ docs/how-to/testing-your-cluster.md.
 
 from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable
 from hvlab.lab import Lab
+from hvlab.remoting import ErrorRecord, ScriptFailed, ScriptResult, WinrmEndpoint
 from hvlab.state import ClusterState, Event, Migration, Node, Vm
 
 __all__ = [
     "ClusterState",
+    "ErrorRecord",
     "Event",
     "Inconclusive",
     "Lab",
@@ -26,7 +28,10 @@ __all__ = [
     "Node",
     "NotSeen",
     "Refused",
+    "ScriptFailed",
+    "ScriptResult",
     "Unreachable",
     "Vm",
+    "WinrmEndpoint",
 ]
 __version__ = "0.1.0"

@@ -2,10 +2,11 @@
 
 import asyncio
 import contextlib
+import json
 import os
 import secrets
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
@@ -14,6 +15,8 @@ from urllib.parse import quote
 from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable
 from hvlab.io.api import Api
 from hvlab.io.command import Command
+from hvlab.io.shell import run_shell
+from hvlab.remoting import ScriptFailed, ScriptResult, WinrmEndpoint
 from hvlab.state import ClusterState, Event, Migration, Vm, cluster_state, read
 
 WITHIN_S = 30.0
@@ -43,7 +46,8 @@ class Lab:
     The nodes are named node1, node2 and so on, and a node is declared down after 2.5 s without
     heartbeats. For any other setup, pass `topology`: a file path, YAML text, or the name of a
     bundled topology. `fabric` selects how the networks are implemented. `relay` enables link faults
-    on the default fabric too. Outside an event loop, use a plain `with`.
+    on the default fabric too. `winrm` gives each node a WinRM endpoint. Outside an event loop, use
+    a plain `with`.
     """
 
     def __init__(
@@ -53,6 +57,7 @@ class Lab:
         topology: str | os.PathLike[str] | None = None,
         fabric: str | None = None,
         relay: bool = False,
+        winrm: bool = False,
         _command: Command | None = None,
     ) -> None:
         if nodes is not None and topology is not None:
@@ -62,7 +67,7 @@ class Lab:
         count = 3 if nodes is None else nodes
         names = (f"node{number}: {{memory: 1GiB}}" for number in range(1, count + 1))
         self._topology = os.fspath(topology or OF_NODES.format(nodes=", ".join(names)))
-        self._options = _options({"fabric": fabric, "relay": relay})
+        self._options = _options({"fabric": fabric, "relay": relay, "winrm": winrm})
         self._shared_command, self._command = _command, _command or Command()
         self._api = Api(())
         self.name = f"lab-{secrets.token_hex(4)}"
@@ -76,6 +81,9 @@ class Lab:
 
         self.logs = Path()
         """The folder of the process logs. It is deleted with the lab."""
+
+        self.endpoints: Mapping[str, WinrmEndpoint] = {}
+        """The WinRM endpoints by node; empty unless the lab has `winrm`."""
 
     def __enter__(self) -> Self:
         try:
@@ -124,6 +132,7 @@ class Lab:
         self.api, self.nodes = started["api"], tuple(node["name"] for node in started["nodes"])
         self.logs = Path(started["state_dir"]) / "logs"
         self._api = Api(one["api"] for one in started["coordinators"])
+        self.endpoints = _endpoints(started["winrm"]) if "winrm" in started else {}
 
     def _stop(self) -> None:
         if self._shared_command is None:
@@ -143,6 +152,65 @@ class Lab:
         return await asyncio.to_thread(
             self._command.ask, *words, "--name", self.name, *_options(options)
         )
+
+    async def powershell(
+        self,
+        script: str | os.PathLike[str],
+        *arguments: str,
+        node: str | None = None,
+        check: bool = True,
+        within_s: float = 120.0,
+    ) -> ScriptResult:
+        """Run PowerShell code, or a script file with its arguments, as `hvlab shell` does.
+
+        A `str` is code and a `Path` is a file. `node` is the node that it runs on. With `check`, an
+        error record or an exit code other than 0 raises `ScriptFailed`. The lab needs no `winrm`.
+
+        ```python
+        assert (await lab.powershell("(Get-ClusterNode node1).State")).output == ["Up"]
+        await lab.powershell(Path("drain.ps1"), "-Node", "node1")
+        ```
+        """
+        if not isinstance(script, str):
+            source = ["--file", os.fspath(script), "--", *arguments]
+        elif arguments:
+            raise ValueError("arguments need a script file: pass it as a Path, not as a str")
+        else:
+            source = ["--command", script]
+        result = await run_shell(
+            ["--name", self.name, *_options({"node": node}), *source], within_s
+        )
+        if check and (result.errors or result.exit_code):
+            raise ScriptFailed(result)
+        return result
+
+    def endpoint(self, node: str) -> WinrmEndpoint:
+        """Return a node's WinRM endpoint. It keeps its port and password when the node restarts."""
+        if not self.endpoints:
+            raise Refused("the lab has no WinRM endpoints: pass winrm=True to Lab or to the marker")
+        for name, endpoint in self.endpoints.items():
+            if name.casefold() == node.casefold():
+                return endpoint
+        known = ", ".join(self.endpoints)
+        raise Refused(f"the lab has no node {node!r}: it has {known}", "unknown-node")
+
+    def inventory(self, connection: str = "winrm", *, groups: Iterable[str] = ()) -> Path:
+        """Write an Ansible inventory, and return its path. It is deleted with the lab.
+
+        `connection` is `winrm` or `psrp`. Each of `groups` gets all nodes.
+
+        ```python
+        subprocess.run(["ansible-playbook", "-i", lab.inventory(), "site.yml"], check=True)
+        ```
+        """
+        options = [word for group in groups for word in ("--group", group)]
+        data = self._command.ask(
+            "inventory", "--name", self.name, "--connection", connection, *options
+        )
+        descriptor, path = tempfile.mkstemp(".json", "inventory-", self.logs.parent)
+        with os.fdopen(descriptor, "w", encoding="utf-8") as file:
+            json.dump(data, file)
+        return Path(path)
 
     async def fault(self, kind: str, target: str, **options: str | float | bool | None) -> None:
         """Inject a fault into a node, the coordinator, the SAN or a link, like `hvlab fault`.
@@ -266,6 +334,19 @@ class Lab:
         """
         rows = await self._api.get("/log", after=after, **filters)
         return [read(Event, row) for row in rows]
+
+
+def _endpoints(winrm: Mapping[str, Any]) -> dict[str, WinrmEndpoint]:
+    """Read the `winrm` field of `hvlab up --json`."""
+    password = Path(winrm["password_file"]).read_text(encoding="utf-8").strip()
+    return {
+        one["node"]: WinrmEndpoint(
+            **{key: one[key] for key in ("node", "host", "port", "url")},
+            user=winrm["user"],
+            password=password,
+        )
+        for one in winrm["endpoints"]
+    }
 
 
 def _options(given: Mapping[str, str | float | bool | None]) -> list[str]:

@@ -1,0 +1,79 @@
+"""How a test reaches the nodes as an administrator would: WinRM endpoints and PowerShell."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from hvlab.errors import LabError
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WinrmEndpoint:
+    """The address and credentials of a node's WinRM endpoint. It speaks HTTP, with NTLM or Basic.
+
+    ```python
+    node1 = lab.endpoint("node1")
+    session = winrm.Session(node1.url, auth=node1.auth, transport="ntlm")
+    ```
+    """
+
+    node: str
+    host: str
+    port: int
+    url: str
+    user: str
+    password: str = field(repr=False)
+
+    @property
+    def auth(self) -> tuple[str, str]:
+        """The user and the password."""
+        return self.user, self.password
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ErrorRecord:
+    """An error that a PowerShell script wrote or threw."""
+
+    code: str
+    message: str
+    command: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ScriptResult:
+    """What a PowerShell script produced."""
+
+    output: list[Any]
+    """The objects of the output stream, as `hvlab shell --json` prints them."""
+
+    errors: tuple[ErrorRecord, ...]
+    warnings: tuple[str, ...]
+    exit_code: int
+
+
+class ScriptFailed(LabError):
+    """A PowerShell script wrote an error or exited with another code than 0."""
+
+    definite = False
+
+    def __init__(self, result: ScriptResult) -> None:
+        messages = "; ".join(error.message for error in result.errors)
+        super().__init__(
+            messages or f"the script exited with code {result.exit_code}",
+            result.errors[0].code if result.errors else "",
+        )
+        self.result = result
+
+
+def script_result(answer: Mapping[str, Any], exit_code: int) -> ScriptResult:
+    """Read the output of `hvlab shell --json`."""
+    errors = tuple(
+        ErrorRecord(code=one["code"], message=one["message"], command=one.get("command") or "")
+        for one in answer["errors"]
+    )
+    return ScriptResult(
+        output=answer["output"],
+        errors=errors,
+        warnings=tuple(answer["warnings"]),
+        exit_code=exit_code,
+    )
