@@ -74,6 +74,6 @@ def script_result(answer: Mapping[str, Any], exit_code: int) -> ScriptResult:
     return ScriptResult(
         output=answer["output"],
         errors=errors,
-        warnings=tuple(answer["warnings"]),
+        warnings=tuple(answer.get("warnings", ())),
         exit_code=exit_code,
     )

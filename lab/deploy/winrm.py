@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
+from cli.pwsh.io.install import require_pwsh
 from lab.deploy.tokens import create_secret
 from lab.errors import LabError, StartFailed
 from lab.fabric.loopback import first_in_use
@@ -43,8 +44,6 @@ async def start_endpoints(
 
     An endpoint keeps its port unless another program has taken it.
     """
-    from cli.pwsh.io.launch import prepare  # slow, and most labs have no endpoints
-
     known = {one.node: one for one in lab.endpoints}
     nodes = [
         node.name
@@ -54,8 +53,7 @@ async def start_endpoints(
     if not nodes:
         return lab
     await kill(known[node].process for node in nodes if node in known)  # what outlived them
-    # Once, so that the endpoints do not each install PowerShell.
-    pwsh = (await asyncio.to_thread(prepare, lab.api)).program
+    pwsh = (await asyncio.to_thread(require_pwsh)).absolute()  # the first call installs it
     if not lab.winrm_password_path.exists():
         create_secret(lab.winrm_password_path)
     taken = {one.port for other in Home.containing(lab).labs() for one in other.endpoints}

@@ -82,8 +82,9 @@ def _host(lab: LabRecord, node: str, pwsh: Path) -> Host:
         folder.mkdir(mode=0o700, exist_ok=True)
     environ = {**os.environ, "HVLAB_HOME": str(Home.containing(lab).root), "HVLAB_PWSH": str(pwsh)}
     apis = ",".join(one.api for one in lab.coordinators)
-    launch = prepare(apis, node=node, cluster="", remote=True, environ=environ)
+    drives = lab.state_dir / "drives"
+    launch = prepare(apis, node=node, remote=True, drives=drives, environ=environ)
     programs = Path(launch.env["PATH"].partition(os.pathsep)[0])
     # Output goes to programs, so it must have no escape sequences.
     environment = {**launch.env, "NO_COLOR": "1", "TERM": "dumb"}
-    return Host(tuple(map(str, launch.argv())), environment, programs, home)
+    return Host(tuple(launch.argv()), environment, programs, home)
