@@ -10,7 +10,6 @@ import pytest
 import requests
 import yaml
 from pypsrp.shell import Process, WinRS
-from tests.support.pwsh import needs_pwsh
 
 from cli.pwsh.io.install import find_pwsh
 from hvlab import WinrmEndpoint
@@ -18,6 +17,7 @@ from lab.polling import until
 from tests.live.cli import WITHIN_S, Cli
 from tests.live.winrm_clients import endpoint_processes, is_alive, pywinrm, winrm_lab, wsman
 from tests.live.wires import needs_rights
+from tests.support.pwsh import needs_pwsh
 
 pytestmark = [needs_pwsh, pytest.mark.slow]
 
