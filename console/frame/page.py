@@ -78,7 +78,8 @@ class Page:
         self._dark_mode = ui.dark_mode(self.dark)
         ui.add_head_html(FOLLOW_HISTORY)
         ui.on("history", lambda event: self._follow_history(str(event.args)))
-        with ui.element().classes("hv-window") as self._window:
+        self.client.page_container.visible = False  # NiceGUI's own <main>
+        with self.client.layout, ui.element().classes("hv-window") as self._window:
             self._build_title_bar()
             with ui.element("nav").classes("hv-tree-pane").props('aria-label="Console tree"'):
                 self._tree = Tree(self)
