@@ -16,8 +16,7 @@ from console.frame.widgets import Notice
 from console.model import targets, validations
 from console.model.cells import GOOD, words
 from console.model.panes import Note
-from console.model.state import Data
-from console.model.tree import PROPERTIES
+from console.model.state import PROPERTIES, Data
 from protocol.naming import same_name
 from protocol.units import plural
 

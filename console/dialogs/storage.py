@@ -13,9 +13,8 @@ from console.frame.page import Page
 from console.frame.registry import Command
 from console.model import targets
 from console.model.cells import size_cell
-from console.model.state import Data
+from console.model.state import PROPERTIES, Data
 from console.model.targets import Target
-from console.model.tree import PROPERTIES
 
 TERMS = (
     "Shared volumes are only for the files of this cluster's virtual machines.",

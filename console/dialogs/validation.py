@@ -136,7 +136,7 @@ async def validate(page: Page, this_cluster: bool) -> None:
         "Select Servers or a Cluster", on_next=check_nodes, applies=lambda: not this_cluster
     ):
         ui.label("If you select a node of a cluster, all nodes of that cluster are tested.")
-        picker = ServerList(wizard, servers, page.state.status["available"] or members)
+        picker = ServerList(wizard, servers, page.state.status.get("available") or members)
     with wizard.step("Testing Options"):
         choices = {"all": "Run all tests (recommended)", "some": "Run only tests I select"}
         options = radio_field("Tests to run", choices, "all")

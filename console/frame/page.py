@@ -13,14 +13,14 @@ from console.frame.widgets import ContextMenu, EntryList, Notices, Tree
 from console.model import entries, migrations, targets, tree
 from console.model.cells import GOOD, ICONS
 from console.model.entries import Entry
-from console.model.state import ClusterState
+from console.model.state import PROPERTIES, ClusterState
 from console.model.targets import Target
 from console.server.api import Api
 from console.server.feed import Feed, Feeds
 
 REDRAW_INTERVAL_S = 0.1
-IDLE_FACTOR = 4
-"""After a redraw, a page waits at least this many times as long as the redraw took."""
+IDLE_FACTOR, IDLE_MAX_S = 4, 0.5
+"""After a slow redraw, a page waits this many times as long as it took, up to the limit."""
 
 THEMES = {"light": False, "dark": True}
 TOGGLE_THEME = """() => {
@@ -218,7 +218,7 @@ class Page:
                 self._show(targets.ROOT)
             else:
                 self._draw()
-        idle_s = max(REDRAW_INTERVAL_S, IDLE_FACTOR * (loop.time() - began))
+        idle_s = max(REDRAW_INTERVAL_S, min(IDLE_FACTOR * (loop.time() - began), IDLE_MAX_S))
         self._next_redraw_at = loop.time() + idle_s
 
     def _draw(self) -> None:
@@ -237,7 +237,7 @@ class Page:
         self._draw_contact()
         needs = set(self._needed_paths())
         if needs - self._needs:
-            self.feed.fetch_soon()
+            self.feed.fetch_now()
         self._needs = needs
 
     def _draw_actions(self) -> None:
@@ -260,8 +260,9 @@ class Page:
     def _needed_paths(self) -> Iterator[str]:
         assert self._view is not None
         yield from self._view.needs
-        if self.state.cluster and not self.state.volumes:
-            yield tree.PROPERTIES  # says whether shared volumes are enabled
+        state = self.state
+        if state.cluster and not state.has_shared_volumes and not state.migrating:
+            yield PROPERTIES
 
     def _label(self, target: Target) -> str:
         extra = {known: label for known, label, _ in self.registry.tree_entries}

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from console.model.cells import BAD, BUSY, WARN, time_cell
 from console.model.entries import Entry
+from console.model.menus import START_CLUSTER
 from console.model.panes import Note
 from console.model.state import ClusterState
 
@@ -18,13 +19,23 @@ def banners(state: ClusterState) -> Iterator[Note]:
             else ""
         )
         text = f"{state.problem[:1].upper()}{state.problem[1:]}. The console keeps trying.{shown}"
-        yield Note(BAD, text, title="No coordinator answers")
+        title = (
+            "The coordinator refuses the console" if state.is_refused else "No coordinator answers"
+        )
+        yield Note(BAD, text, title=title)
         return
     if not status:
         yield Note(BUSY, "Connecting to the coordinator.")
         return
     quorum = status["quorum"]
-    if state.cluster and not quorum["has_quorum"]:
+    if state.is_stopped:
+        text = "Its virtual machines and disks are offline."
+        yield Note(WARN, text, [START_CLUSTER], title="The cluster is shut down")
+    elif status.get("state") == "Stopping":
+        yield Note(
+            BUSY, "Its virtual machines go offline first.", title="The cluster is shutting down"
+        )
+    elif state.cluster and not quorum["has_quorum"]:
         votes = (
             f"{quorum['present']} of {quorum['votes']} votes present, {quorum['needed']} needed."
         )

@@ -11,7 +11,6 @@ from cli.paths import path
 from console.model.entries import Entry, request
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
-from console.model.tree import has_shared_volumes
 
 INSTALLATIONS, DISKS, VOLUMES = "/installations", "/disks", "/volumes"
 
@@ -26,6 +25,14 @@ VALIDATE_CLUSTER = Entry("Validate This Cluster...", "validate", (True,), "fact_
 ENABLE_CSV = Entry("Enable Cluster Shared Volumes...", "enable-csv", icon="folder_shared")
 ADD_NODE = Entry("Add Node...", "add-node", icon="add")
 CONFIGURE_QUORUM = Entry("Configure Cluster Quorum Settings...", "quorum", icon="how_to_vote")
+START_CLUSTER = request("Start Cluster", "POST", "/cluster/start", icon="play_circle")
+SHUT_DOWN_CLUSTER = request(
+    "Shut Down Cluster",
+    "POST",
+    "/cluster/stop",
+    icon="stop_circle",
+    ask="All virtual machines go offline, and the cluster service stops on every node.",
+)
 
 
 def _row(state: ClusterState, api_path: str, key: str, value: str) -> Data | None:
@@ -84,12 +91,13 @@ def cluster(state: ClusterState, target: Target) -> Iterator[Entry]:
     yield CONFIGURE_SERVICE
     yield VALIDATE_CLUSTER
     yield Entry("View Validation Report", "validation-report", icon="description", changes=False)
-    if not has_shared_volumes(state):
+    if not state.has_shared_volumes:
         yield ENABLE_CSV
     yield replace(ADD_NODE, divider=True)
     has_quorum = "The cluster has quorum." if state.has_quorum else ""
     more = (
         CONFIGURE_QUORUM,
+        START_CLUSTER if state.is_stopped else SHUT_DOWN_CLUSTER,
         Entry("Force Cluster Start...", "force-quorum", icon="bolt", disabled=has_quorum),
         Entry("Destroy Cluster...", "destroy-cluster", icon="delete_forever", divider=True),
     )
@@ -213,11 +221,13 @@ def node(state: ClusterState, target: Target) -> Iterator[Entry]:
     unless_member = "" if shown == "Paused" else unless_up
     yield Entry("New virtual machine...", "new-vm", (name,), "add_to_queue", unless_up)
     yield request("Pause", "POST", pause, icon="pause", disabled=unless_up, divider=True)
-    body = {"drain": True}
+    body: Data = {"drain": True}
     yield request("Pause and drain", "POST", pause, body, icon="logout", disabled=unless_member)
     not_paused = "" if shown == "Paused" else f"{name} is not paused."
     resume = path("nodes", name, "resume")
     yield request("Resume", "POST", resume, icon="play_arrow", disabled=not_paused)
+    label, body = "Resume and fail back", {"failback": "Immediate"}
+    yield request(label, "POST", resume, body, icon="login", disabled=not_paused)
     more = (
         request(
             "Start Cluster Service",

@@ -10,6 +10,7 @@ Data = dict[str, Any]
 
 EVENTS_MAX = 1000
 ATTEMPTS_MAX = 50
+PROPERTIES = "/cluster/properties"
 
 
 def _by_name(rows: Iterable[Data]) -> dict[str, Data]:
@@ -41,6 +42,12 @@ class ClusterState:
         self.problem = ""
         """Why no coordinator answers; empty while one does."""
 
+        self.is_refused = False
+        """Whether the `problem` is an answer, such as an unknown cluster or a wrong API token."""
+
+        self.has_shared_volumes = False
+        """Whether Cluster Shared Volumes are known to be enabled. That cannot be undone."""
+
         self.heard_at = 0.0
         """When a coordinator last answered, as a Unix time."""
 
@@ -59,10 +66,17 @@ class ClusterState:
         return bool(self.status and self.status["quorum"]["has_quorum"])
 
     @property
+    def is_stopped(self) -> bool:
+        """Whether an operator has shut the cluster down."""
+        return self.status.get("state") == "Stopped"
+
+    @property
     def stale(self) -> str:
         """Why the data may be out of date; empty if it is current."""
         if self.problem:
             return "No coordinator answers."
+        if self.is_stopped:
+            return ""
         if self.cluster and not self.has_quorum:
             return "The cluster has no quorum."
         if self.cluster and not self.status["leader"]:
@@ -74,6 +88,9 @@ class ClusterState:
         return self.groups.get(name) or self.unclustered.get(name)
 
     def set_status(self, status: Data) -> None:
+        if status["cluster_id"] != self.status.get("cluster_id"):
+            self.has_shared_volumes, self._leader = False, None
+        self.has_shared_volumes |= bool(status["volumes"])
         self.status = status
         self.nodes = _by_name(status["nodes"])
         self.groups = _by_name(status["groups"])
@@ -85,6 +102,11 @@ class ClusterState:
         self.saved = frozenset(status["saved"])
         if status["leader"] and status["cluster"]:
             self._note_leader(status["leader"], status["term"])
+
+    def set_details(self, details: dict[str, Any]) -> None:
+        self.details = details
+        values = {row["name"]: row["value"] for row in details.get(PROPERTIES, ())}
+        self.has_shared_volumes |= values.get("EnableSharedVolumes") == "Enabled"
 
     def _note_leader(self, name: str, term: int) -> None:
         previous, self._leader = self._leader, (name, term)

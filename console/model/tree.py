@@ -79,23 +79,10 @@ def lines(
         return
     yield from folder(targets.SERVICES, "vm", state.groups)
     yield from folder(targets.NODES, "node", state.nodes)
-    if has_shared_volumes(state):
+    if state.has_shared_volumes:
         yield line(targets.VOLUMES, 3, False)
     yield line(targets.STORAGE, 3, False)
     yield from folder(targets.NETWORKS, "network", state.networks)
     yield line(targets.EVENTS, 3, False)
     for target, label, icon in extra:
         yield Line(target, label, icon, 3)
-
-
-PROPERTIES = "/cluster/properties"
-
-
-def cluster_property(state: ClusterState, name: str) -> int | str | None:
-    rows = state.details.get(PROPERTIES, ())
-    return next((row["value"] for row in rows if row["name"] == name), None)
-
-
-def has_shared_volumes(state: ClusterState) -> bool:
-    """Return whether Cluster Shared Volumes are enabled."""
-    return bool(state.volumes) or cluster_property(state, "EnableSharedVolumes") == "Enabled"

@@ -32,8 +32,13 @@ POLL_INTERVAL_S = 0.7
 """Some settings change without an event, so details are also fetched this often."""
 
 POLL_INTERVAL_MIGRATING_S = 3.0
+FETCH_DELAY_MIGRATING_S = 0.6
+"""Every request interrupts the coordinator, so during a migration changes are fetched together."""
+
 IDLE_FACTOR = 10
 """Between two polls, the coordinator is left alone this many times as long as the first took."""
+
+NO_COORDINATOR = "the lab has been removed: start it again with hvlab up"
 
 log = logging.getLogger(__name__)
 
@@ -46,8 +51,8 @@ class Watcher(Protocol):
         """Called when the state has changed. Must not block."""
 
 
-class _LeaderMoved(Exception):
-    """The coordinator at the other end is a follower, and knows a leader."""
+class _Reconnect(Exception):
+    """Nothing is wrong, but another coordinator leads or the event log must be read again."""
 
 
 class Feed:
@@ -64,12 +69,15 @@ class Feed:
         self._watchers: set[Watcher] = set()
         self._task: asyncio.Task[None] | None = None
         self._changed = asyncio.Event()
+        self._awaited = asyncio.Event()
         self._published = asyncio.Event()
         self._wanted_attempts: set[int] = set()
 
     def client(self) -> Client:
         """Return a client for commands, which tries the connected coordinator first."""
         urls = dict.fromkeys(filter(None, (self._url, *self._find_apis())))
+        if not urls:
+            raise NoApi(NO_COORDINATOR)
         return Client(",".join(urls)).for_cluster(self.cluster)
 
     def watch(self, watcher: Watcher) -> None:
@@ -97,7 +105,12 @@ class Feed:
                     await self._published.wait()
 
     def fetch_soon(self) -> None:
-        """Fetch the details again, because they have changed or others are needed."""
+        """Fetch the details again, because they may have changed."""
+        self._changed.set()
+
+    def fetch_now(self) -> None:
+        """Fetch the details, because a view is waiting for one."""
+        self._awaited.set()
         self._changed.set()
 
     def fetch_attempt(self, number: int) -> None:
@@ -113,22 +126,23 @@ class Feed:
 
     async def _run(self) -> None:
         while True:
-            problem = ""
+            problem, is_refused = "", False
             try:
                 await self._connect()
                 async with asyncio.TaskGroup() as group:
                     group.create_task(self._read_stream())
                     group.create_task(self._fetch_details())
                     group.create_task(self._probe())
-            except* _LeaderMoved:
+            except* _Reconnect:
                 pass
             except* CliError as errors:
                 problem = str(errors.exceptions[0]).rstrip(".")
+                is_refused = isinstance(errors.exceptions[0], RequestRefused)
             except* Exception:
                 log.exception("the feed failed")
                 problem = "the console cannot read the coordinator's answer: see its output"
             if problem and problem != self.state.problem:
-                self.state.problem = problem
+                self.state.problem, self.state.is_refused = problem, is_refused
                 self._publish()
             await asyncio.sleep(RECONNECT_S)
 
@@ -152,7 +166,7 @@ class Feed:
         urls = dict.fromkeys(filter(None, (*self._find_apis(), self._leader_url)))
         tasks = [asyncio.create_task(ask(url)) for url in urls]
         best: tuple[str, Data] | None = None
-        error: CliError = NoApi("no coordinator is running")
+        error: CliError = NoApi(NO_COORDINATOR)
         try:
             for next_answer in asyncio.as_completed(tasks):
                 url, status = await next_answer
@@ -201,6 +215,7 @@ class Feed:
                         state.set_attempt(data)
                     case "gap":
                         state.forget_history()
+                        raise _Reconnect
                 self._publish()
         raise NoApi("the coordinator closed the event stream")
 
@@ -210,7 +225,7 @@ class Feed:
             await asyncio.sleep(PROBE_INTERVAL_S)
             if leader_url := self.state.status["leader_api"]:
                 self._leader_url = leader_url.rstrip("/").removesuffix(PREFIX)
-                raise _LeaderMoved
+                raise _Reconnect
             await self._get(self._url, f"{PREFIX}/validation-tests")  # needs no status snapshot
             self.state.heard_at = time.time()
 
@@ -218,6 +233,7 @@ class Feed:
         loop, state = asyncio.get_running_loop(), self.state
         while True:
             self._changed.clear()
+            self._awaited.clear()
             began = loop.time()
             needed = {path for watcher in self._watchers for path in watcher.needs()}
             numbers, self._wanted_attempts = self._wanted_attempts | state.missing_attempts(), set()
@@ -230,14 +246,14 @@ class Feed:
                 else:
                     state.attempts.pop(number, None)
             if attempts or details != state.details:
-                state.details = details
+                state.set_details(details)
                 self._publish()
             idle_s = IDLE_FACTOR * (loop.time() - began)
             poll_s = POLL_INTERVAL_MIGRATING_S if state.migrating else POLL_INTERVAL_S
-            await asyncio.sleep(FETCH_INTERVAL_S)
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(max(poll_s, idle_s)):
-                    await self._changed.wait()
+            await _wait(self._awaited, FETCH_INTERVAL_S)
+            await _wait(self._changed, max(poll_s, idle_s))
+            if state.migrating:
+                await _wait(self._awaited, FETCH_DELAY_MIGRATING_S)
 
     async def _fetch_all(self, paths: Sequence[str]) -> dict[str, Any]:
         """Fetch together, so that one snapshot can answer all. Refused paths are left out."""
@@ -248,6 +264,12 @@ class Feed:
                 raise answer
         pairs = zip(paths, answers, strict=True)
         return {path: body for path, body in pairs if not isinstance(body, BaseException)}
+
+
+async def _wait(event: asyncio.Event, timeout_s: float) -> None:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout_s):
+            await event.wait()
 
 
 class Feeds:

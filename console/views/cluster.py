@@ -9,7 +9,6 @@ from console.model.cells import BAD, GOOD, MUTED, WARN, Cell, Value, named, stat
 from console.model.panes import Facts, Links, Note, Pane, Row, Section, Table, Tile, Tiles
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
-from console.model.tree import has_shared_volumes
 from console.views.common import empty_text
 from console.views.events import event_table
 from protocol.units import plural
@@ -68,7 +67,7 @@ def _server_row(row: Data) -> Row:
 
 def summary(state: ClusterState, target: Target) -> Pane:
     configure = [menus.CONFIGURE_SERVICE, menus.VALIDATE_CLUSTER, menus.ADD_NODE]
-    if not has_shared_volumes(state):
+    if not state.has_shared_volumes:
         configure.insert(2, menus.ENABLE_CSV)
     recent = [event for event in reversed(state.events) if event["level"] != "info"]
     sections: list[Section] = [
@@ -101,7 +100,7 @@ def _tiles(state: ClusterState) -> Iterator[Tile]:
         ("Networks", state.networks, "Up", targets.NETWORKS),
         ("Shared volumes", state.volumes, "direct", targets.VOLUMES),
     ):
-        if target != targets.VOLUMES or has_shared_volumes(state):
+        if target != targets.VOLUMES or state.has_shared_volumes:
             yield Tile(label, f"{len(rows):,}", health(rows.values(), normal), target)
 
 

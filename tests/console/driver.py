@@ -4,6 +4,7 @@ import contextlib
 import re
 import shutil
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -41,6 +42,11 @@ def chromium() -> Iterator[Browser]:
 class ConsoleLab(Cli):
     url = ""
     """The console's address with the full token."""
+
+    def call(self, *words: str) -> tuple[int, str, str]:
+        """Use another thread, because Playwright's event loop occupies this one."""
+        with ThreadPoolExecutor(1) as pool:
+            return pool.submit(super().call, *words).result()
 
     @property
     def read_only_url(self) -> str:

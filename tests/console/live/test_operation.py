@@ -255,7 +255,7 @@ def test_quick_migration_drain_and_preferred_owners(ui, console_lab) -> None:
     ui.action("Pause and drain")
     expect(ui.migrations).to_contain_text("sql01 migrated to node3")
     ui.action("Resume")
-    expect(ui.actions.get_by_role("button", name="Resume")).to_be_disabled()
+    expect(ui.actions.get_by_role("button", name="Resume", exact=True)).to_be_disabled()
 
 
 def test_keyboard_alone_migrates_a_vm(ui, console_lab) -> None:
