@@ -165,8 +165,8 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path) -> None:
                 ui.page.screenshot(path=folder / f"{stem}-{theme}-{width}.png")
 
     folder.mkdir(parents=True, exist_ok=True)
-    lab.data("validate", "--include", "Network")
-    lab.data("migrate", "web01", "--to", "node3")
+    lab.data("validate", "--include", "Network", apart=True)
+    lab.data("migrate", "web01", "--to", "node3", apart=True)
     views(ui, shoot)
     dialogs(ui, shoot)
     migration(ui, lab, shoot)

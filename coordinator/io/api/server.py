@@ -90,6 +90,9 @@ def application(
         page = await asyncio.to_thread(lambda: docs_page(cached_document()))
         return web.Response(text=page, content_type="text/html")
 
+    async def to_docs(request: web.Request) -> web.Response:
+        return web.Response(status=HTTPStatus.FOUND, headers={hdrs.LOCATION: "/api/docs"})
+
     async def events(request: web.Request) -> web.StreamResponse:
         return await _serve_events(request, stream)
 
@@ -103,6 +106,8 @@ def application(
     app.router.add_get(f"{CLUSTER_BASE}/events", cluster_events)
     app.router.add_get("/api/openapi.json", openapi)
     app.router.add_get("/api/docs", docs)
+    for root in ("/", "/api", "/api/", BASE, f"{BASE}/"):
+        app.router.add_get(root, to_docs)
     app.router.add_get("/metrics", MetricsPage(stream).handle)
     app.on_shutdown.append(end_streams)
     return app
