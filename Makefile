@@ -64,10 +64,11 @@ check: $(INSTALLED) ## check lint, formatting, types and the repository rules
 	.venv/bin/mypy
 	.venv/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
 
-docs: $(INSTALLED) ## regenerate the command reference, the state diagrams and the guide's claims
+docs: $(INSTALLED) ## regenerate the command reference, the state diagrams, the guide's claims and the cmdlet tables
 	.venv/bin/python -m lab.command_reference docs/reference/commands.md
 	.venv/bin/python -m lab.diagrams docs/concepts/state-machines.md
 	.venv/bin/python -m tests.guide
+	.venv/bin/python -m tests.cli.pwsh.failoverclusters.reference
 
 sim: $(INSTALLED) ## simulate the partition and step tables, 10,000 seeds and 5,000 storage seeds
 	@.venv/bin/hvlab sim --tables --seeds 10000

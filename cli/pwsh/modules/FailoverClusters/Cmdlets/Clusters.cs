@@ -43,10 +43,10 @@ public sealed class NewClusterCommand : ClusterCmdlet
     [ValidateNotNullOrEmpty]
     public string[] StaticAddress { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public string[] IgnoreNetwork { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public AdminAccessPoint AdministrativeAccessPoint { get; set; }
 
     [Parameter(HelpMessage = "Takes no disk as the witness.")]
@@ -55,12 +55,17 @@ public sealed class NewClusterCommand : ClusterCmdlet
     [Parameter(HelpMessage = "Accepts nodes whose last validation failed.")]
     public SwitchParameter Force { get; set; }
 
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter S2D { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public string ManagementPointNetworkType { get; set; }
+
     private protected override void ProcessInput()
     {
         CheckAddresses();
         if (!ShouldProcess(Name, "Form the cluster"))
             return;
-        Unmodelled.Parameters(this, nameof(IgnoreNetwork), nameof(AdministrativeAccessPoint));
         var nodes = Node is null
             ? Api.Lab.Get($"/status").Strings("available")
             : ClusterNode.PlainNames(Node);

@@ -9,13 +9,12 @@ public sealed class GetClusterAvailableDiskCommand : ScopedCmdlet
     [Parameter(Position = 0, HelpMessage = ClusterHelp), ValidateNotNullOrEmpty]
     public override string Cluster { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public SwitchParameter All { get; set; }
 
     private protected override void Run()
     {
         RequireClusterInput();
-        Unmodelled.Parameters(this, nameof(All));
         foreach (var row in Connection.Quorate.List($"/disks").Where(row => !row.Bool("clustered")))
             WriteObject(new ClusterDiskInfo(Connection, row));
     }

@@ -38,6 +38,15 @@ public sealed class SuspendClusterNodeCommand : ScopedCmdlet
     [Parameter(Position = 2, DontShow = true, HelpMessage = "Receives the number after -Wait.")]
     public string WaitLimit { get; set; }
 
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter RetryDrainOnFailure { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter AvoidPlacement { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public string Reason { get; set; }
+
     /// <summary>Takes the seconds from `-Wait:30` and from splatting, which a switch would lose.</summary>
     sealed class WaitSecondsAttribute : ArgumentTransformationAttribute
     {

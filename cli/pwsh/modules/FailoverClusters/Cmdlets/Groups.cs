@@ -38,6 +38,9 @@ public abstract class GroupCmdlet : WaitingCmdlet
     [Parameter(HelpMessage = NoLocksHelp)]
     public SwitchParameter IgnoreLocked { get; set; }
 
+    [Parameter(HelpMessage = NoEffect)]
+    public string Reason { get; set; }
+
     /// <summary>Runs an action for the row of each group that -WhatIf and -Confirm let through.</summary>
     private protected void EachGroup(string what, Action<string, JsonNode> action, Guid vmId = default) =>
         Each(TargetGroups(Name, vmId), name =>
@@ -52,12 +55,14 @@ public abstract class GroupCmdlet : WaitingCmdlet
 [Help("Brings groups online.", Examples = ["Start-ClusterGroup sql01"])]
 public sealed class StartClusterGroupCommand : GroupCmdlet
 {
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public SwitchParameter ChooseBestNode { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter IgnoreAffinityRule { get; set; }
 
     private protected override void Run() => EachGroup("Bring the group online", (name, _) =>
     {
-        Unmodelled.Parameters(this, nameof(ChooseBestNode));
         PostUnless("vm-on", Api, $"/groups/{name}/start");
         // An empty group, as Available Storage often is, stays Offline.
         Await(Connection.Groups, name, $"Starting {name}",

@@ -10,6 +10,9 @@ public sealed class GetClusterLogCommand : ScopedCmdlet
 {
     const int PageSize = 500;
 
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter Health { get; set; }
+
     /// <summary>The label of each event level, and the lowest ClusterLogLevel that shows it.</summary>
     static readonly Dictionary<string, (string Label, int LogLevel)> Levels = new()
     {

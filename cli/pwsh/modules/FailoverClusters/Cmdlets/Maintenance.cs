@@ -34,6 +34,7 @@ public abstract class MaintenanceCmdlet : DiskCmdlet
 public sealed class SuspendClusterResourceCommand : MaintenanceCmdlet
 {
     [Parameter(HelpMessage = "Sends all I/O through the volume's owner, instead of maintenance mode.")]
+    [Alias("FileSystemRedirectedAccess")]
     public SwitchParameter RedirectedAccess { get; set; }
 
     [Parameter(HelpMessage = "Does not ask before the VMs on a shared volume are taken offline.")]

@@ -9,6 +9,9 @@ public abstract class MoveCmdlet : GroupCmdlet
     [ValidateNotNullOrEmpty]
     public string Node { get; set; }
 
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter IgnoreAffinityRule { get; set; }
+
     private protected string Target => ClusterNode.PlainName(Node);
 
     private protected string ToTarget => $"to {Target ?? "the best node"}";

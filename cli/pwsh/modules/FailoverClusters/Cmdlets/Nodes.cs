@@ -66,6 +66,12 @@ public sealed class RemoveClusterNodeCommand : NodeCmdlet
     [Parameter(HelpMessage = "Does not ask for confirmation.")]
     public SwitchParameter Force { get; set; }
 
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter IgnoreStorageConnectivityLoss { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter CleanupDisks { get; set; }
+
     private protected override void Run() => Each(Nodes, name =>
     {
         if (Confirm(Connection.Nodes.Fetch(name).Str("name"), "Evict the node from the cluster", Force))
@@ -82,6 +88,9 @@ public sealed class ClearClusterNodeCommand : NodeCmdlet
     [Parameter(HelpMessage = "Does not ask for confirmation.")]
     public SwitchParameter Force { get; set; }
 
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter CleanupDisks { get; set; }
+
     private protected override void Run() => Each(Nodes, name =>
     {
         if (!Confirm(name, "Clear the node's cluster configuration", Force))
@@ -97,13 +106,15 @@ public sealed class ClearClusterNodeCommand : NodeCmdlet
     Examples = ["Start-ClusterNode node1", "Start-ClusterNode node1 -ForceQuorum -Force"])]
 public sealed class StartClusterNodeCommand : NodeCmdlet
 {
+    const double ConnectTimeoutS = 30;
+
     [Parameter(HelpMessage = "Runs these nodes even without quorum."), Alias("fq", "FixQuorum")]
     public SwitchParameter ForceQuorum { get; set; }
 
     [Parameter(HelpMessage = "Does not bring groups online if this starts the cluster."), Alias("ips")]
     public SwitchParameter IgnorePersistentState { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect."), Alias("pq")]
+    [Parameter(HelpMessage = NoEffect), Alias("pq")]
     public SwitchParameter PreventQuorum { get; set; }
 
     [Parameter(HelpMessage = "Accepted: nodes are never quarantined."), Alias("cq")]
@@ -114,7 +125,6 @@ public sealed class StartClusterNodeCommand : NodeCmdlet
 
     private protected override void Run()
     {
-        Unmodelled.Parameters(this, nameof(PreventQuorum));
         if (ForceQuorum && !Api.Get($"/quorum").Bool("has_quorum"))
             StartWithoutQuorum(Nodes);
         else
@@ -128,28 +138,29 @@ public sealed class StartClusterNodeCommand : NodeCmdlet
         Each(nodes.Where(name => ShouldProcess(name, "Start the cluster service")), name =>
         {
             var body = new { ignore_persistent_state = IgnorePersistentState.IsPresent };
-            Array.ForEach(Api.Post($"/nodes/{name}/start", body).Strings("warnings"), WriteWarning);
+            var reply = PostUnless("node-not-stopped", Api, $"/nodes/{name}/start", body);
+            Array.ForEach(reply.Strings("warnings"), WriteWarning);
             started.Add(name);
         });
-        Each(started, name => WriteNodeWhen(name, row => row.Str("state") switch
+        Each(started, name =>
         {
-            "Up" or "Paused" => true,
-            "Joining" => !IsQuorumInReach(),
-            _ => row.Bool("connected") ? false : KeepWaitingFor(name),
-        }));
+            if (Wait is null && !AwaitConnection(name))
+            {
+                throw new HvlabException(
+                    "node-unreachable", $"{name} does not answer: it joins once it is running.", target: name);
+            }
+            WriteNodeWhen(name, row => row.Str("state") switch
+            {
+                "Up" or "Paused" => true,
+                "Joining" => !IsQuorumInReach(),
+                _ => false,
+            });
+        });
     }
 
-    /// <summary>A node that restarts its service is disconnected only briefly.</summary>
-    bool KeepWaitingFor(string name)
-    {
-        const double timeoutS = 30;
-        if (Wait is null && !WaitUntil(() => Api.Get($"/nodes/{name}").Bool("connected"), timeoutS))
-        {
-            throw new HvlabException(
-                "node-unreachable", $"{name} does not answer: it joins once it is running.", target: name);
-        }
-        return false;
-    }
+    /// <summary>A node that restarts its service, as it does without quorum, is briefly away.</summary>
+    bool AwaitConnection(string name) =>
+        WaitUntil(() => Api.Get($"/nodes/{name}").Bool("connected"), Wait ?? ConnectTimeoutS);
 
     bool IsQuorumInReach()
     {
@@ -164,6 +175,7 @@ public sealed class StartClusterNodeCommand : NodeCmdlet
             "Force quorum: any other node of the cluster that still runs would run VMs a second time";
         if (!Confirm(string.Join(", ", nodes), action, Force))
             return;
+        Array.ForEach(nodes, name => AwaitConnection(name));
         Api.Post(
             $"/quorum/force",
             new { nodes, oath = true, ignore_persistent_state = IgnorePersistentState.IsPresent });
@@ -177,9 +189,6 @@ public sealed class StartClusterNodeCommand : NodeCmdlet
     Examples = ["Stop-ClusterNode node1"])]
 public sealed class StopClusterNodeCommand : NodeCmdlet
 {
-    [Parameter(HelpMessage = "Accepted: groups always move as their OfflineAction says, not live.")]
-    public SwitchParameter NoDrain { get; set; }
-
     private protected override void Run() => Each(Nodes, name =>
     {
         if (!ShouldProcess(name, "Stop the cluster service"))

@@ -32,19 +32,19 @@ public sealed class SetClusterQuorumCommand : ScopedCmdlet
     [Parameter(HelpMessage = "Only this disk votes."), ValidateNotNullOrEmpty]
     public string DiskOnly { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect: the witness folder needs no account.")]
+    [Parameter(HelpMessage = NoEffect)]
     public PSCredential Credential { get; set; }
 
     [Parameter(HelpMessage = "Not supported.")]
     public SwitchParameter CloudWitness { get; set; }
 
-    [Parameter(HelpMessage = "Not supported.")]
+    [Parameter(HelpMessage = NoEffect)]
     public string AccountName { get; set; }
 
-    [Parameter(HelpMessage = "Not supported.")]
+    [Parameter(HelpMessage = NoEffect)]
     public string AccessKey { get; set; }
 
-    [Parameter(HelpMessage = "Not supported.")]
+    [Parameter(HelpMessage = NoEffect)]
     public string Endpoint { get; set; }
 
     private protected override void Run()
@@ -66,7 +66,6 @@ public sealed class SetClusterQuorumCommand : ScopedCmdlet
         }
         if (!ShouldProcess(Connection.Identity.Str("name"), $"Set the quorum mode to {mode}"))
             return;
-        Unmodelled.Parameters(this, nameof(Credential), nameof(AccountName), nameof(AccessKey), nameof(Endpoint));
         Api.Put($"/quorum", new { mode, witness = kind is null ? null : new { kind, path } });
         var quorum = Poll(() => Connection.Quorum.Fetch(""), row => !row.Bool("pending"), null);
         WriteObject(new ClusterQuorumSettings(Connection, quorum));

@@ -87,14 +87,16 @@ public sealed class StartClusterResourceCommand : ResourceCmdlet
     [Parameter(HelpMessage = NoLocksHelp)]
     public SwitchParameter IgnoreLocked { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public SwitchParameter ChooseBestNode { get; set; }
 
-    private protected override void Run()
-    {
-        Unmodelled.Parameters(this, nameof(ChooseBestNode));
-        Change("Bring the resource online", "start", "Online");
-    }
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter IgnoreAffinityRule { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public string Reason { get; set; }
+
+    private protected override void Run() => Change("Bring the resource online", "start", "Online");
 }
 
 [Cmdlet("Stop", "ClusterResource", SupportsShouldProcess = true)]
@@ -106,6 +108,9 @@ public sealed class StopClusterResourceCommand : ResourceCmdlet
 {
     [Parameter(HelpMessage = NoLocksHelp)]
     public SwitchParameter IgnoreLocked { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public string Reason { get; set; }
 
     private protected override void Run() => Change("Take the resource offline", "stop", "Offline");
 }

@@ -33,14 +33,17 @@ public sealed class TestClusterCommand : ScopedCmdlet
     [Parameter(HelpMessage = "The report's name or path, without .htm."), ValidateNotNullOrEmpty]
     public string ReportName { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public object[] Disk { get; set; }
 
-    [Parameter(HelpMessage = "Has no effect.")]
+    [Parameter(HelpMessage = NoEffect)]
     public object[] Pool { get; set; }
 
     [Parameter(HelpMessage = "Accepted: validation takes nothing offline, and does not ask.")]
     public SwitchParameter Force { get; set; }
+
+    [Parameter(HelpMessage = NoEffect)]
+    public SwitchParameter KeepLocalStoragePoolsOnline { get; set; }
 
     private protected override void Run()
     {
@@ -64,7 +67,6 @@ public sealed class TestClusterCommand : ScopedCmdlet
     {
         if (!ShouldProcess(nodes.Count > 0 ? string.Join(", ", nodes.Distinct()) : "all nodes", "Validate"))
             return;
-        Unmodelled.Parameters(this, nameof(Disk), nameof(Pool));
         var folder = (ReportName ?? "")[..((ReportName ?? "").LastIndexOfAny(['/', '\\']) + 1)];
         var number = Api.Post($"/validations", new
         {

@@ -1,11 +1,15 @@
 using System.Diagnostics;
 using System.IO;
+using System.Reflection;
 
 namespace Microsoft.FailoverClusters.PowerShell;
 
 /// <summary>The base of the module's cmdlets: error records, waiting, and report files.</summary>
 public abstract class ClusterCmdlet : HvlabCmdlet
 {
+    /// <summary>The help of a parameter that hvlab does not model. Passing it gives a warning.</summary>
+    private protected const string NoEffect = "Has no effect.";
+
     private protected const string WaitHelp =
         "Seconds to wait at most; 0 returns at once. Default: wait until it is done.";
 
@@ -21,6 +25,11 @@ public abstract class ClusterCmdlet : HvlabCmdlet
         catch (HvlabException error)
         {
             ThrowTerminatingError(new ClusterCmdletException(error).ToErrorRecord());
+        }
+        foreach (var name in MyInvocation.BoundParameters.Keys)
+        {
+            if (GetType().GetProperty(name)?.GetCustomAttribute<ParameterAttribute>()?.HelpMessage == NoEffect)
+                Unmodelled.Parameters(this, name);
         }
     }
 
@@ -76,14 +85,17 @@ public abstract class ClusterCmdlet : HvlabCmdlet
         }
     }
 
-    /// <summary>Posts a request, and takes the refusal with the given code as success.</summary>
-    private protected static void PostUnless(string code, Api api, FormattableString path)
+    /// <summary>Posts a request, and returns null for the refusal that says it is so already.</summary>
+    private protected static JsonNode PostUnless(string code, Api api, FormattableString path, object body = null)
     {
         try
         {
-            api.Post(path);
+            return api.Post(path, body);
         }
-        catch (HvlabException error) when (error.Code == code) { }
+        catch (HvlabException error) when (error.Code == code)
+        {
+            return null;
+        }
     }
 
     static bool IsOutage(HvlabException error) =>
