@@ -10,7 +10,7 @@ import rich.table
 import uvloop
 
 from lab.bench import Part
-from lab.bench.cluster import failover, scale, shared_link
+from lab.bench.cluster import failover, idle_agents, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
     CONTROL,
@@ -19,7 +19,10 @@ from lab.bench.cluster.heartbeats import (
     full_load,
     measure_heartbeats,
 )
+from lab.bench.cluster.idle_agents import IdleAgents
 from lab.bench.cluster.scale import IdleResult
+from lab.bench.console import browser
+from lab.bench.console import measure as console
 from lab.bench.migration import (
     codecs,
     curves,
@@ -32,7 +35,7 @@ from lab.bench.migration import (
 from lab.bench.migration.migrations import MigrationSample, measure_migrations
 from lab.bench.migration.page_path import format_spread
 from lab.bench.migration.run_goals import measure_goals
-from lab.bench.report import Section, as_rich, from_rich
+from lab.bench.report import Section, Table, as_rich, from_rich
 from lab.bench.storage import guest_io, initiators, redirected
 from protocol.units import exact_size, plural
 
@@ -90,8 +93,9 @@ def run_part(
             samples = run_failovers(min(rounds, FAILOVER_ROUNDS_MAX), note)
             return table_result("failover", failover.as_data(samples), failover_table(samples))
         case Part.SCALE:
-            rest = run_scale(note)
-            return table_result("scale", rest.as_data(), scale_table(rest))
+            rest, idle = run_scale(note), run_idle_agents(note)
+            data = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
+            return table_result("scale", data, scale_table(rest, idle))
         case Part.STORAGE:
             stored = run_guest_io(rounds, note)
             return table_result("storage", stored.as_data(), guest_io.as_table(stored))
@@ -107,6 +111,8 @@ def run_part(
         case Part.EMULATED:
             wired = run_emulated(memory_bytes, rounds, note)
             return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
+        case Part.CONSOLE:
+            return run_console(memory_bytes, min(rounds, console.ROUNDS_MAX), note)
         case Part.GOALS:
             return run_goal_checks(memory_bytes, rounds, note, only)
 
@@ -159,6 +165,17 @@ def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
 def run_emulated(memory_bytes: int, rounds: int, note: Note) -> emulated.EmulatedResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         return uvloop.run(emulated.measure_emulated(memory_bytes, rounds, Path(folder), note))
+
+
+def run_console(memory_bytes: int, rounds: int, note: Note) -> PartResult:
+    if missing := browser.missing_requirement():
+        data: dict[str, Any] = {"not_available": missing}
+        table = Table("The console", ("result",), [(f"not available: {missing}",)])
+    else:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            found = uvloop.run(console.measure_console(memory_bytes, rounds, Path(folder), note))
+        data, table = found.as_data(), console.as_table(found)
+    return PartResult("console", data, [as_rich(table)], [Section("console", "", [table])])
 
 
 def run_goal_checks(memory_bytes: int, rounds: int, note: Note, only: Sequence[str]) -> PartResult:
@@ -242,11 +259,19 @@ def run_scale(note: Callable[[str], None]) -> IdleResult:
         return uvloop.run(scale.measure_idle(scale.FULL, Path(folder), note))
 
 
-def scale_table(rest: IdleResult) -> rich.table.Table:
+def run_idle_agents(note: Note) -> list[IdleAgents]:
+    results = []
+    for size in idle_agents.SIZES:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            results.append(uvloop.run(idle_agents.measure_idle_agents(size, Path(folder), note)))
+    return results
+
+
+def scale_table(rest: IdleResult, idle: Sequence[IdleAgents] = ()) -> rich.table.Table:
     table = rich.table.Table(title="A large idle cluster", caption="median (min - max)")
     table.add_column("what")
     table.add_column("figure", justify="right")
-    for name, figure in scale.table_rows(rest):
+    for name, figure in (*scale.table_rows(rest), *(one.table_row() for one in idle)):
         table.add_row(name, figure)
     return table
 
