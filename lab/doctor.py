@@ -9,6 +9,8 @@ from dataclasses import dataclass
 
 from agent.memory.io.dirty_tracker import probe_kernel
 from agent.memory.io.mapping import probe_huge_pages
+from cli.errors import CliError
+from cli.pwsh.io.install import REMEDY, find_pwsh
 from lab.containers import engine
 from lab.netns.namespaces import CLONE_NEWNET, missing_capabilities
 from lab.netns.rootless import CLONE_NEWNS, CLONE_NEWUSER
@@ -54,6 +56,13 @@ def can_create_user_namespace() -> bool:
     return subprocess.run([sys.executable, "-I", "-c", code], check=False).returncode == 0
 
 
+def powershell_problem() -> str | None:
+    try:
+        return None if find_pwsh() else "not installed"
+    except CliError as error:
+        return str(error)
+
+
 def check_machine() -> list[Check]:
     """Probe every feature. It forks, so call it before starting threads or an event loop."""
     capabilities = " and ".join(missing_capabilities())
@@ -94,6 +103,12 @@ def check_machine() -> list[Check]:
             None if engine.is_installed() else "no local engine with Compose is installed",
             "the lab in compose/ needs an engine elsewhere",
             "install the Debian packages docker.io and docker-compose",
+        ),
+        Check(
+            "pwsh",
+            powershell_problem(),
+            "hvlab shell and WinRM download PowerShell on first use, which needs a network",
+            f"run hvlab shell once, or {REMEDY}",
         ),
         *(
             Check(

@@ -27,4 +27,5 @@ class Part(enum.Enum):
     ONE_WIRE = "one-wire"
     EMULATED = "emulated"
     CONSOLE = "console"
+    SHELL = "shell"
     GOALS = "goals"

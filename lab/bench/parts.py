@@ -9,7 +9,8 @@ from typing import Any
 import rich.table
 import uvloop
 
-from lab.bench import Part
+from cli.pwsh.io.install import NoPowerShell, require_pwsh
+from lab.bench import Part, shell
 from lab.bench.cluster import failover, idle_agents, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
@@ -113,6 +114,8 @@ def run_part(
             return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
         case Part.CONSOLE:
             return run_console(memory_bytes, min(rounds, console.ROUNDS_MAX), note)
+        case Part.SHELL:
+            return run_shell(min(rounds, shell.ROUNDS_MAX), note)
         case Part.GOALS:
             return run_goal_checks(memory_bytes, rounds, note, only)
 
@@ -176,6 +179,19 @@ def run_console(memory_bytes: int, rounds: int, note: Note) -> PartResult:
             found = uvloop.run(console.measure_console(memory_bytes, rounds, Path(folder), note))
         data, table = found.as_data(), console.as_table(found)
     return PartResult("console", data, [as_rich(table)], [Section("console", "", [table])])
+
+
+def run_shell(rounds: int, note: Note) -> PartResult:
+    try:
+        require_pwsh()
+    except NoPowerShell as error:
+        data: dict[str, Any] = {"not_available": str(error)}
+        table = Table("PowerShell", ("result",), [(f"not available: {error}",)])
+    else:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            found = uvloop.run(shell.measure_shell(rounds, Path(folder), note))
+        data, table = found.as_data(), shell.as_table(found)
+    return PartResult("shell", data, [as_rich(table)], [Section("shell", "", [table])])
 
 
 def run_goal_checks(memory_bytes: int, rounds: int, note: Note, only: Sequence[str]) -> PartResult:

@@ -17,18 +17,20 @@ static class Program
     {
         var report = new Report(request.AsJson);
         if (request.AsJson) Environment.SetEnvironmentVariable("HVLAB_JSON", "1");
+        // The parser is slow to start, and so is the runspace.
+        var syntaxError = System.Threading.Tasks.Task.Run(() => SyntaxError(request.Text, request.File));
         using var runner = new Runner(report, entersSessions: request.Mode == "stdin");
         return request.Mode switch
         {
-            "script" => RunScript(runner, report, request),
+            "script" => RunScript(runner, report, request, syntaxError.Result),
             "stdin" => RunInput(runner, report),
             _ => Serve(runner, report),
         };
     }
 
-    static int RunScript(Runner runner, Report report, Request request)
+    static int RunScript(Runner runner, Report report, Request request, ParseError error)
     {
-        if (SyntaxError(request.Text, request.File) is { } error) return report.Refuse("bad-script", Describe(error), HvlabException.ExitUsage);
+        if (error != null) return report.Refuse("bad-script", Describe(error), HvlabException.ExitUsage);
         var code = request.File == null ? runner.RunText(request.Text) : runner.RunFile(request.File, request.Text, request.Arguments);
         if (runner.Interrupted) return report.Refuse("interrupted", "interrupted before completion", HvlabException.ExitFailed);
         report.Finish();
