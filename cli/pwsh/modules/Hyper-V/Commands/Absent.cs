@@ -1,0 +1,58 @@
+// Cmdlets that inventory and setup scripts call for things that a VM of hvlab does not have.
+// Those that list return nothing, which is true. Those that configure find the VM, and then warn.
+
+namespace Microsoft.HyperV.PowerShell.Commands;
+
+[Cmdlet(VerbsCommon.Get, "VMSnapshot", DefaultParameterSetName = ByName), Alias("Get-VMCheckpoint")]
+[Help("Gets the checkpoints of a VM. There are none.")]
+public sealed class GetVMSnapshot : ComponentCmdlet
+{
+    protected override void Process(VirtualMachine vm) => WriteVerbose($"VM {vm.Name} has no checkpoints.");
+}
+
+[Cmdlet(VerbsCommon.Get, "VMDvdDrive", DefaultParameterSetName = ByName)]
+[Help("Gets the DVD drives of a VM. There are none.")]
+public sealed class GetVMDvdDrive : ComponentCmdlet
+{
+    protected override void Process(VirtualMachine vm) => WriteVerbose($"VM {vm.Name} has no DVD drive.");
+}
+
+[Cmdlet(VerbsCommon.Get, "VMReplication")]
+[Help("Gets the replication settings of VMs. No VM is replicated.")]
+public sealed class GetVMReplication : ComputerCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The names of the VMs."), Alias("Name"), SupportsWildcards]
+    public string[] VMName { get; set; } = ["*"];
+
+    [Parameter(ValueFromPipeline = true, HelpMessage = "The VMs.")]
+    public VirtualMachine[] VM { get; set; }
+
+    protected override void Process() => ForEachVM(VM, VMName, vm => WriteVerbose($"VM {vm.Name} is not replicated."));
+}
+
+/// <summary>A cmdlet that changes nothing. It takes any further arguments, so that a setup script can go on.</summary>
+public abstract class NoEffectCmdlet(string reason) : ComponentCmdlet
+{
+    [Parameter(ValueFromRemainingArguments = true, HelpMessage = "The parameters of the real cmdlet.")]
+    public object[] Arguments { get; set; }
+
+    protected override void Process(VirtualMachine vm) => WriteWarning($"{MyInvocation.MyCommand.Name} has no effect on VM {vm.Name}: {reason}.");
+}
+
+[Cmdlet(VerbsCommon.Add, "VMDvdDrive", DefaultParameterSetName = ByName), Help("Warns that a VM has no DVD drive.")]
+public sealed class AddVMDvdDrive() : NoEffectCmdlet("hvlab has no DVD drives");
+
+[Cmdlet(VerbsCommon.Set, "VMDvdDrive", DefaultParameterSetName = ByName), Help("Warns that a VM has no DVD drive.")]
+public sealed class SetVMDvdDrive() : NoEffectCmdlet("hvlab has no DVD drives");
+
+[Cmdlet(VerbsCommon.Set, "VMFirmware", DefaultParameterSetName = ByName), Help("Warns that a VM has no firmware.")]
+public sealed class SetVMFirmware() : NoEffectCmdlet("a guest of hvlab has no firmware");
+
+[Cmdlet(VerbsCommon.Set, "VMNetworkAdapterVlan", DefaultParameterSetName = ByName), Help("Warns that there are no VLANs.")]
+public sealed class SetVMNetworkAdapterVlan() : NoEffectCmdlet("hvlab has no VLANs")
+{
+    [Parameter(ParameterSetName = ByComponent, Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "The adapters.")]
+    public VMNetworkAdapter[] VMNetworkAdapter { get; set; }
+
+    protected override VMComponentObject[] Components => VMNetworkAdapter;
+}

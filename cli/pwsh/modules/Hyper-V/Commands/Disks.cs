@@ -1,0 +1,153 @@
+using Microsoft.Vhd.PowerShell;
+
+namespace Microsoft.HyperV.PowerShell.Commands;
+
+/// <summary>A cmdlet that can select a VM's disks by their place on a controller.</summary>
+public abstract class DriveCmdlet : ComponentCmdlet
+{
+    [Parameter(Position = 1, HelpMessage = "IDE for the first disk, SCSI for the others.")] public ControllerType? ControllerType { get; set; }
+    [Parameter(Position = 2, HelpMessage = "The controller's number, which is 0.")] public int? ControllerNumber { get; set; }
+    [Parameter(Position = 3, HelpMessage = "The place on the controller, from 0.")] public int? ControllerLocation { get; set; }
+
+    protected bool IsSelected(HardDiskDrive drive) =>
+        (ControllerType ?? drive.ControllerType, ControllerNumber ?? drive.ControllerNumber, ControllerLocation ?? drive.ControllerLocation)
+        == (drive.ControllerType, drive.ControllerNumber, drive.ControllerLocation);
+}
+
+[Cmdlet(VerbsCommon.Get, "VMHardDiskDrive", DefaultParameterSetName = ByName), OutputType(typeof(HardDiskDrive))]
+[Help("Gets the virtual disks of a VM.", Examples = ["Get-VM | Get-VMHardDiskDrive | Get-VHD"])]
+public sealed class GetVMHardDiskDrive : DriveCmdlet
+{
+    protected override void Process(VirtualMachine vm) => WriteObject(vm.HardDrives.Where(IsSelected).ToList(), enumerateCollection: true);
+}
+
+[Cmdlet(VerbsCommon.Add, "VMHardDiskDrive", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(HardDiskDrive))]
+[Help("Attaches a virtual disk to a VM that is off.", Examples = [@"Add-VMHardDiskDrive web01 -Path C:\ClusterStorage\Volume1\web01\data.vhd"])]
+public sealed class AddVMHardDiskDrive : DriveCmdlet
+{
+    [Parameter(Position = 4, HelpMessage = "The path of a virtual disk that no VM has.")] public string Path { get; set; }
+    [Parameter(HelpMessage = "Output the drive.")] public SwitchParameter Passthru { get; set; }
+    [Parameter(HelpMessage = "A pass-through disk. It is refused.")] public uint? DiskNumber { get; set; }
+    [Parameter, NoEffect(false), Alias("ShareVirtualDisk")] public SwitchParameter SupportPersistentReservations { get; set; }
+    [Parameter, NoEffect(false)] public SwitchParameter AllowUnverifiedPaths { get; set; }
+    [Parameter, NoEffect(0)] public ulong MaximumIOPS { get; set; }
+    [Parameter, NoEffect(0)] public ulong MinimumIOPS { get; set; }
+    [Parameter, NoEffect] public string QoSPolicyID { get; set; }
+    [Parameter, NoEffect("Primordial")] public string ResourcePoolName { get; set; }
+
+    protected override void Process(VirtualMachine vm)
+    {
+        if (string.IsNullOrEmpty(Path) || DiskNumber != null)
+            throw Unsupported("hvlab has neither empty drives nor pass-through disks: pass only the -Path of a virtual disk", vm);
+        if (!ShouldChange(vm)) return;
+        var path = Paths.OfVhd(new(vm.ComputerName, vm.Api), Path);
+        var row = vm.Api.Post($"/vms/{vm.CurrentName}/disks", new { path });
+        var drive = new HardDiskDrive(vm, row.Rows("disks").Last());
+        if (!IsSelected(drive)) WriteWarning($"hvlab attaches disks in order, so {drive.Path} is the {drive.Name}.");
+        PassThrough(drive);
+    }
+}
+
+[Cmdlet(VerbsCommon.Remove, "VMHardDiskDrive", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(HardDiskDrive))]
+[Help("Detaches a virtual disk from a VM that is off. Its file is kept.", Examples = ["Remove-VMHardDiskDrive web01 SCSI 0 0"])]
+public sealed class RemoveVMHardDiskDrive : DriveCmdlet
+{
+    [Parameter(ParameterSetName = ByComponent, Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "What Get-VMHardDiskDrive returned.")]
+    public HardDiskDrive[] VMHardDiskDrive { get; set; }
+
+    [Parameter(HelpMessage = "Output the drive.")] public SwitchParameter Passthru { get; set; }
+
+    protected override void Process()
+    {
+        if (VMHardDiskDrive != null) ForEach(VMHardDiskDrive, Remove);
+        else if (ControllerType == null || ControllerNumber == null || ControllerLocation == null)
+            throw new HvlabException("bad-request", "name the drive with -ControllerType, -ControllerNumber and -ControllerLocation", ErrorCategory.InvalidArgument);
+        else base.Process();
+    }
+
+    protected override void Process(VirtualMachine vm) => Remove(vm.HardDrives.FirstOrDefault(IsSelected)
+        ?? throw new HvlabException("unknown-vhd", $"VM {vm.Name} has no disk at {ControllerType} {ControllerNumber} {ControllerLocation}", ErrorCategory.ObjectNotFound, vm));
+
+    void Remove(HardDiskDrive drive)
+    {
+        if (!ShouldProcess($"{drive.Path} of {drive.VMName}", "Remove-VMHardDiskDrive")) return;
+        var row = drive.Owner.Refresh();
+        var disk = drive.FindIn(row) ?? throw new HvlabException("unknown-vhd", $"VM {drive.VMName} no longer has {drive.Path}", ErrorCategory.ObjectNotFound, drive);
+        drive.Owner.Api.Delete($"/vms/{row.Str("name")}/disks/{disk.Long("number")}");
+        PassThrough(drive);
+    }
+}
+
+[Cmdlet(VerbsCommon.New, "VHD", DefaultParameterSetName = "DynamicWithoutSource", SupportsShouldProcess = true), OutputType(typeof(VirtualHardDisk))]
+[Help("Creates a virtual disk on a shared volume.", Description = "It is a fixed VHD, whatever its extension, and takes up space once a VM starts with it.",
+    Examples = [@"New-VHD C:\ClusterStorage\Volume1\web01\data.vhd -SizeBytes 64MB -Fixed"])]
+public sealed class NewVHD : ComputerCmdlet
+{
+    [Parameter(Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "The path, ending in .vhd or .vhdx.")]
+    public string[] Path { get; set; }
+
+    [Parameter(ParameterSetName = "DynamicWithoutSource", Position = 1, Mandatory = true, HelpMessage = "The size.")]
+    [Parameter(ParameterSetName = "FixedWithoutSource", Position = 1, Mandatory = true)]
+    [Parameter(ParameterSetName = "Differencing", Position = 2)]
+    public ulong SizeBytes { get; set; }
+
+    [Parameter(ParameterSetName = "FixedWithoutSource", Mandatory = true, HelpMessage = "Create a fixed disk, as hvlab always does.")]
+    public SwitchParameter Fixed { get; set; }
+
+    [Parameter(ParameterSetName = "DynamicWithoutSource"), NoEffect(false)] public SwitchParameter Dynamic { get; set; }
+    [Parameter(ParameterSetName = "Differencing", Position = 1, Mandatory = true, HelpMessage = "A parent disk. It is refused.")] public string ParentPath { get; set; }
+    [Parameter(ParameterSetName = "Differencing", HelpMessage = "It is refused.")] public SwitchParameter Differencing { get; set; }
+    [Parameter(HelpMessage = "Run as a background job.")] public SwitchParameter AsJob { get; set; }
+    [Parameter, NoEffect(0)] public uint BlockSizeBytes { get; set; }
+    [Parameter, NoEffect(512)] public uint LogicalSectorSizeBytes { get; set; }
+    [Parameter, NoEffect(512)] public uint PhysicalSectorSizeBytes { get; set; }
+
+    protected override void Process()
+    {
+        if (ParentPath != null) throw Unsupported("hvlab has no differencing disks: create a disk with -SizeBytes instead", ParentPath);
+        ForEachComputer(computer => ForEach(Path.Select(path => Paths.OfVhd(computer, path)).ToList(), path =>
+        {
+            if (!ShouldProcess(path, "New-VHD")) return;
+            Run(path, _ => new VirtualHardDisk(computer.Name, computer.Cluster.Post($"/vhds", new { path, size = SizeBytes }), false), isOutput: true);
+        }));
+    }
+}
+
+[Cmdlet(VerbsCommon.Get, "VHD", DefaultParameterSetName = "Path"), OutputType(typeof(VirtualHardDisk))]
+[Help("Gets virtual disks by path, or those of a VM.", Examples = [@"Get-VHD C:\ClusterStorage\Volume1\*", "Get-VM | Select-Object VMId | Get-VHD"])]
+public sealed class GetVHD : ComputerCmdlet
+{
+    readonly Dictionary<string, (long Writes, List<JsonNode> Disks, List<VirtualMachine> VMs)> listed = [];
+
+    [Parameter(ParameterSetName = "Path", Position = 0, Mandatory = true, ValueFromPipeline = true, ValueFromPipelineByPropertyName = true, HelpMessage = "The paths.")]
+    [Alias("FullName"), SupportsWildcards]
+    public string[] Path { get; set; }
+
+    [Parameter(ParameterSetName = "VMId", Position = 0, Mandatory = true, ValueFromPipeline = true, ValueFromPipelineByPropertyName = true, HelpMessage = "The Ids of VMs.")]
+    [Alias("Id")]
+    public Guid[] VMId { get; set; }
+
+    protected override void Process() => ForEachComputer(computer =>
+    {
+        if (!listed.TryGetValue(computer.Name, out var all) || all.Writes != Api.WriteCount)
+            all = listed[computer.Name] = (Api.WriteCount, computer.Cluster.RequiringQuorum.List($"/vhds").ToList(), computer.ClusterVMs());
+        void Write(IEnumerable<JsonNode> rows, Func<JsonNode, VirtualMachine> vmOf) => ForEach(rows, row =>
+            WriteObject(new VirtualHardDisk(computer.Name, row, vmOf(row) is { State: not (VMState.Off or VMState.Saved) })));
+        if (ParameterSetName == "Path")
+            ForEach(Path, path => Write(Select(computer, all.Disks, path), row => all.VMs.Find(vm => vm.Name == row.Str("vm"))));
+        else
+            ForEach(VMId, id =>
+            {
+                var vm = all.VMs.Find(one => one.Id == id) ?? throw new HvlabException("unknown-vm", $"there is no VM with the Id {id}", ErrorCategory.ObjectNotFound, id);
+                Write(vm.Row.Rows("disks"), _ => vm);
+            });
+    });
+
+    static List<JsonNode> Select(Computer computer, List<JsonNode> disks, string path)
+    {
+        // The path of a disk on a dedicated cluster disk has no drive letter.
+        var exact = disks.FindAll(row => row.Str("full_path") == path);
+        return exact.Count > 0 ? exact
+            : Names.Select(disks, row => row.Str("full_path"), Paths.OfVhd(computer, path).Replace('/', '\\'), "unknown-vhd", "virtual disk");
+    }
+}

@@ -1,0 +1,87 @@
+namespace Microsoft.HyperV.PowerShell.Commands;
+
+/// <summary>A cmdlet whose first argument is the node.</summary>
+public abstract class HostCmdlet : HyperVCmdlet
+{
+    [Parameter(ParameterSetName = "ComputerName", Position = 0, ValueFromPipeline = true, HelpMessage = "The nodes. Default: the session's node.")]
+    [ValidateNotNullOrEmpty]
+    public string[] ComputerName { get; set; }
+
+    [Parameter(ParameterSetName = "CimSession", Mandatory = true, HelpMessage = "The nodes, as CIM sessions.")]
+    public PSObject[] CimSession { get; set; }
+
+    [Parameter(ParameterSetName = "ComputerName", Position = 1), NoEffect]
+    public PSCredential[] Credential { get; set; }
+}
+
+[Cmdlet(VerbsCommon.Get, "VMHost", DefaultParameterSetName = "ComputerName"), OutputType(typeof(VMHost))]
+[Help("Gets the Hyper-V settings of a node.", Examples = ["Get-VMHost node1, node2"])]
+public sealed class GetVMHost : HostCmdlet
+{
+    protected override void Process() => ForEachComputer(computer => WriteObject(new VMHost(computer)));
+}
+
+[Cmdlet(VerbsCommon.Set, "VMHost", DefaultParameterSetName = "ComputerName", SupportsShouldProcess = true), OutputType(typeof(VMHost))]
+[Help("Changes the default paths of a node, or the migration settings of its cluster.",
+    Examples = [@"Set-VMHost -VirtualMachinePath C:\ClusterStorage\Volume1", "Set-VMHost -MaximumVirtualMachineMigrations 2"])]
+public sealed class SetVMHost : HostCmdlet
+{
+    [Parameter(HelpMessage = "Where New-VM and Import-VM put a VM by default."), ValidateNotNullOrEmpty]
+    public string VirtualMachinePath { get; set; }
+
+    [Parameter(HelpMessage = "The folder of virtual disks that are named by a relative path."), ValidateNotNullOrEmpty]
+    public string VirtualHardDiskPath { get; set; }
+
+    [Parameter(HelpMessage = "The cluster property MigrationsPerNode. It needs the personality 2012 or later.")]
+    public uint? MaximumVirtualMachineMigrations { get; set; }
+
+    [Parameter(HelpMessage = "TCPIP or Compression: the cluster property MigrationCompression. SMB has no effect.")]
+    public VMMigrationPerformance? VirtualMachineMigrationPerformanceOption { get; set; }
+
+    [Parameter(HelpMessage = "Output the settings.")] public SwitchParameter Passthru { get; set; }
+    [Parameter, NoEffect] public uint MaximumStorageMigrations { get; set; }
+    [Parameter, NoEffect(MigrationAuthenticationType.CredSSP)] public MigrationAuthenticationType VirtualMachineMigrationAuthenticationType { get; set; }
+    [Parameter, NoEffect(false)] public bool UseAnyNetworkForMigration { get; set; }
+    [Parameter, NoEffect(true)] public bool NumaSpanningEnabled { get; set; }
+    [Parameter, NoEffect(false)] public bool EnableEnhancedSessionMode { get; set; }
+    [Parameter, NoEffect] public TimeSpan ResourceMeteringSaveInterval { get; set; }
+    [Parameter, NoEffect] public string MacAddressMinimum { get; set; }
+    [Parameter, NoEffect] public string MacAddressMaximum { get; set; }
+    [Parameter, NoEffect] public string FibreChannelWwnn { get; set; }
+    [Parameter, NoEffect] public string FibreChannelWwpnMinimum { get; set; }
+    [Parameter, NoEffect] public string FibreChannelWwpnMaximum { get; set; }
+
+    protected override void Process() => ForEachComputer(computer =>
+    {
+        if (!ShouldProcess(computer.Name, "Set-VMHost")) return;
+        var (vmPath, vhdPath) = (Checked(computer, VirtualMachinePath), Checked(computer, VirtualHardDiskPath));
+        SetMigration(computer);
+        if ((vmPath ?? vhdPath) != null) computer.Cluster.Patch($"/nodes/{computer.Name}/default-paths", new { vm_path = vmPath, vhd_path = vhdPath });
+        PassThrough(new VMHost(computer));
+    });
+
+    /// <summary>The path with backslashes. Throws if it names a shared volume that does not exist.</summary>
+    static string Checked(Computer computer, string path)
+    {
+        if (path != null) VolumePath.Parse(computer.Cluster, path);
+        return path?.Replace('/', '\\');
+    }
+
+    void SetMigration(Computer computer)
+    {
+        var (host, changes) = (new VMHost(computer), new Dictionary<string, object>());
+        if (MaximumVirtualMachineMigrations is { } limit && limit != host.MaximumVirtualMachineMigrations)
+        {
+            if (host.HasMigrationLimit) changes["MigrationsPerNode"] = limit;
+            else WriteWarning("-MaximumVirtualMachineMigrations has no effect: under the personality 2008r2 a node runs one migration at a time.");
+        }
+        if (VirtualMachineMigrationPerformanceOption is { } option && option != host.VirtualMachineMigrationPerformanceOption)
+        {
+            if (option == VMMigrationPerformance.SMB) WriteWarning("-VirtualMachineMigrationPerformanceOption SMB has no effect: hvlab migrates over TCP.");
+            else changes["MigrationCompression"] = option == VMMigrationPerformance.TCPIP ? "off" : "auto";
+        }
+        if (changes.Count == 0) return;
+        computer.Cluster.Patch($"/cluster/properties", changes);
+        WriteWarning($"The migration settings were changed for all nodes of the cluster, not only for {computer.Name}.");
+    }
+}

@@ -1,0 +1,147 @@
+namespace Microsoft.HyperV.PowerShell.Commands;
+
+[Cmdlet(VerbsCommon.Get, "VM", DefaultParameterSetName = "Name"), OutputType(typeof(VirtualMachine))]
+[Help("Gets the VMs of one or more nodes.",
+    Description = "As on Windows, it lists only the VMs of the session's node unless -ComputerName names others.",
+    Examples = ["Get-VM -ComputerName (Get-ClusterNode).Name", "Get-ClusterGroup web01 | Get-VM"])]
+public sealed class GetVM : ComputerCmdlet
+{
+    readonly Dictionary<string, Dictionary<string, VirtualMachine>> vmsByCluster = [];
+
+    [Parameter(ParameterSetName = "Name", Position = 0, ValueFromPipeline = true, HelpMessage = "The names of the VMs.")]
+    [Alias("VMName"), SupportsWildcards, ValidateNotNullOrEmpty]
+    public string[] Name { get; set; } = ["*"];
+
+    [Parameter(ParameterSetName = "Id", Position = 0, ValueFromPipeline = true, ValueFromPipelineByPropertyName = true, HelpMessage = "The VM's Id.")]
+    [ValidateNotNull]
+    public Guid? Id { get; set; }
+
+    [Parameter(ParameterSetName = "ClusterObject", Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "The VM's cluster group or resource.")]
+    [PSTypeName("Microsoft.FailoverClusters.PowerShell.ClusterObject")]
+    public PSObject ClusterObject { get; set; }
+
+    protected override void Process()
+    {
+        if (ParameterSetName == "ClusterObject") WriteObject(OfClusterObject());
+        else if (Id == null) ForEachVM(null, Name, WriteObject);
+        else ForEachComputer(computer => WriteObject(computer.VMs().Find(vm => vm.Id == Id)
+            ?? throw new HvlabException("unknown-vm", $"there is no VM with the Id {Id} on {computer.Name}", ErrorCategory.ObjectNotFound, Id)));
+    }
+
+    VirtualMachine OfClusterObject()
+    {
+        var group = ClusterObject.Properties["OwnerGroup"]?.Value is { } owner ? PSObject.AsPSObject(owner) : ClusterObject;
+        if (group.Properties["GroupType"]?.Value.ToString() != "VirtualMachine")
+            throw new HvlabException("not-a-vm", $"'{ClusterObject}' is not the group or a resource of a VM", ErrorCategory.InvalidArgument, ClusterObject);
+        var cluster = group.Properties["Cluster"].Value.ToString();
+        if (!vmsByCluster.TryGetValue(cluster, out var vms) || !vms.ContainsKey(group.ToString()))
+            vms = vmsByCluster[cluster] = Inventory.Of(Api.For(cluster)).List().ToDictionary(vm => vm.Name);
+        return vms.GetValueOrDefault(group.ToString()) ?? throw HvlabException.Unknown("unknown-vm", "VM", group.ToString(), vms.Keys);
+    }
+}
+
+[Cmdlet(VerbsCommon.New, "VM", DefaultParameterSetName = "No VHD", SupportsShouldProcess = true), OutputType(typeof(VirtualMachine))]
+[Help("Creates a VM that is off and not clustered.",
+    Description = "Its guest is idle. Without -Path it is created in the node's VirtualMachinePath, which is local storage by default.",
+    Examples = [@"New-VM web01 -MemoryStartupBytes 32MB -Path C:\ClusterStorage\Volume1 | Add-ClusterVirtualMachineRole"])]
+public sealed class NewVM : ComputerCmdlet
+{
+    [Parameter(Position = 0, HelpMessage = "The VM's name, which must be unique in the cluster."), Alias("VMName"), ValidateNotNullOrEmpty]
+    public string Name { get; set; } = "New Virtual Machine";
+
+    [Parameter(Position = 1, HelpMessage = "Its memory. Default: 512MB.")]
+    public long MemoryStartupBytes { get; set; } = 512L << 20;
+
+    [Parameter(Position = 2), NoEffect(1), ValidateRange(1, 2)]
+    public short Generation { get; set; }
+
+    [Parameter(HelpMessage = @"Where to create its folder, such as C:\ClusterStorage\Volume1."), ValidateNotNullOrEmpty]
+    public string Path { get; set; }
+
+    [Parameter(HelpMessage = "The virtual switch to connect it to.")]
+    public string SwitchName { get; set; }
+
+    [Parameter(ParameterSetName = "No VHD", HelpMessage = "Give it no virtual disk.")]
+    public SwitchParameter NoVHD { get; set; }
+
+    [Parameter(ParameterSetName = "New VHD", Mandatory = true, HelpMessage = "The path of a virtual disk to create for it.")]
+    public string NewVHDPath { get; set; }
+
+    [Parameter(ParameterSetName = "New VHD", Mandatory = true, HelpMessage = "The size of that disk.")]
+    public ulong NewVHDSizeBytes { get; set; }
+
+    [Parameter(ParameterSetName = "Existing VHD", Mandatory = true, HelpMessage = "The path of a virtual disk that no VM has.")]
+    public string VHDPath { get; set; }
+
+    [Parameter(HelpMessage = "Run as a background job.")] public SwitchParameter AsJob { get; set; }
+    [Parameter(HelpMessage = "Ask no questions.")] public SwitchParameter Force { get; set; }
+    [Parameter, NoEffect] public BootDevice BootDevice { get; set; }
+    [Parameter, NoEffect("5.0")] public Version Version { get; set; }
+
+    protected override void Process() => ForEachComputer(computer =>
+    {
+        if (ShouldProcess(Name, "New-VM")) Run(Name, operation => Create(operation, computer), isOutput: true);
+    });
+
+    VirtualMachine Create(Operation operation, Computer computer)
+    {
+        var api = computer.Cluster;
+        var folder = Path ?? new VMHost(computer).VirtualMachinePath;
+        var vhd = (NewVHDPath ?? VHDPath) is { } given ? Paths.OfVhd(computer, given) : null;
+        var vhdVolume = vhd == null ? null : VolumePath.Require(api, vhd).Volume;
+        var volume = VolumePath.Parse(api, folder)?.Volume ?? vhdVolume;
+        var vm = Inventory.Of(api).Update(api.Post($"/vms", new
+        {
+            name = Name, memory = MemoryStartupBytes, node = computer.Name, start = false, ha = false, volume, local = volume == null,
+            @switch = SwitchName is "" ? null : SwitchName, attach = VHDPath == null ? null : new[] { vhd },
+        }));
+        if (NewVHDPath != null)
+        {
+            try { api.Post($"/vhds", new { path = vhd, size = NewVHDSizeBytes }); }
+            catch (HvlabException)
+            {
+                api.Delete($"/vms/{Name}"); // it has no disks and has never run
+                throw;
+            }
+            api.Post($"/vms/{Name}/disks", new { path = vhd });
+        }
+        if (Paths.Deviation(folder, vm) is { } warning) operation.Warn(warning);
+        return vm;
+    }
+}
+
+[Cmdlet(VerbsCommon.Remove, "VM", DefaultParameterSetName = ByName, SupportsShouldProcess = true)]
+[Help("Deletes a VM that is off or saved, and its cluster group.",
+    Description = "As on Windows, its virtual disks are kept. hvlab vhd delete removes them.", Examples = ["Remove-VM web01 -Force"])]
+public sealed class RemoveVM : VMCmdlet
+{
+    [Parameter(HelpMessage = "Do not ask for confirmation.")] public SwitchParameter Force { get; set; }
+    [Parameter(HelpMessage = "Run as a background job.")] public SwitchParameter AsJob { get; set; }
+
+    protected override void Process(VirtualMachine vm)
+    {
+        if (!Confirm(vm.Name, "Remove-VM", Force)) return;
+        Run(vm.Name, _ =>
+        {
+            var row = vm.Refresh();
+            var name = row.Str("name");
+            if (VirtualMachine.StateOf(row) == VMState.Saved && !row.Bool("shared_storage")) vm.Api.Post($"/vms/{name}/discard-state");
+            return vm.Api.Delete($"/vms/{name}?keep_disks=true");
+        });
+    }
+}
+
+[Cmdlet(VerbsCommon.Rename, "VM", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(VirtualMachine))]
+[Help("Renames a VM that is off or saved, and its cluster group.", Examples = ["Rename-VM web01 -NewName shop01"])]
+public sealed class RenameVM : VMCmdlet
+{
+    [Parameter(Position = 1, Mandatory = true, HelpMessage = "The new name.")] public string NewName { get; set; }
+    [Parameter(HelpMessage = "Output the VM.")] public SwitchParameter Passthru { get; set; }
+
+    protected override void Process(VirtualMachine vm)
+    {
+        if (!ShouldChange(vm)) return;
+        vm.Api.Post($"/vms/{vm.CurrentName}/rename", new { name = NewName });
+        PassThrough(vm);
+    }
+}

@@ -1,0 +1,116 @@
+namespace Microsoft.HyperV.PowerShell.Commands;
+
+[Cmdlet(VerbsCommon.Set, "VM", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(VirtualMachine))]
+[Help("Changes the memory, processor count, notes or name of a VM.", Description = "Only the notes can change while it runs.",
+    Examples = ["Set-VM web01 -MemoryStartupBytes 64MB -Notes 'Front end'"])]
+public sealed class SetVM : VMCmdlet
+{
+    [Parameter(HelpMessage = "Its memory.")] public long? MemoryStartupBytes { get; set; }
+    [Parameter(HelpMessage = "Its number of processors, which is only recorded.")] public long? ProcessorCount { get; set; }
+    [Parameter(HelpMessage = "Any text.")] public string Notes { get; set; }
+    [Parameter(HelpMessage = "Its new name."), ValidateNotNullOrEmpty] public string NewVMName { get; set; }
+    [Parameter(HelpMessage = "Use static memory, as every VM does.")] public SwitchParameter StaticMemory { get; set; }
+    [Parameter(HelpMessage = "Output the VM.")] public SwitchParameter Passthru { get; set; }
+    [Parameter(HelpMessage = "Follows from whether the VM is clustered. Another value warns.")] public StartAction? AutomaticStartAction { get; set; }
+    [Parameter(HelpMessage = "Follows from where its files are. Another value warns.")] public StopAction? AutomaticStopAction { get; set; }
+    [Parameter, NoEffect(false)] public SwitchParameter DynamicMemory { get; set; }
+    [Parameter, NoEffect] public long MemoryMinimumBytes { get; set; }
+    [Parameter, NoEffect] public long MemoryMaximumBytes { get; set; }
+    [Parameter, NoEffect(0)] public int AutomaticStartDelay { get; set; }
+    [Parameter, NoEffect(CriticalErrorAction.Pause)] public CriticalErrorAction AutomaticCriticalErrorAction { get; set; }
+    [Parameter, NoEffect] public int AutomaticCriticalErrorActionTimeout { get; set; }
+    [Parameter, NoEffect(false)] public bool AutomaticCheckpointsEnabled { get; set; }
+    [Parameter, NoEffect(CheckpointType.Disabled)] public CheckpointType CheckpointType { get; set; }
+    [Parameter, NoEffect, Alias("CheckpointFileLocation")] public string SnapshotFileLocation { get; set; }
+    [Parameter, NoEffect] public string SmartPagingFilePath { get; set; }
+    [Parameter, NoEffect(OnOffState.Off)] public OnOffState LockOnDisconnect { get; set; }
+    [Parameter, NoEffect(false)] public bool GuestControlledCacheTypes { get; set; }
+    [Parameter, NoEffect] public uint LowMemoryMappedIoSpace { get; set; }
+    [Parameter, NoEffect] public ulong HighMemoryMappedIoSpace { get; set; }
+    [Parameter, NoEffect] public string EnhancedSessionTransportType { get; set; }
+    [Parameter, NoEffect(false)] public SwitchParameter AllowUnverifiedPaths { get; set; }
+
+    protected override void Process(VirtualMachine vm)
+    {
+        if (!ShouldChange(vm)) return;
+        vm.Change(MemoryStartupBytes, ProcessorCount, notes: MyInvocation.BoundParameters.ContainsKey(nameof(Notes)) ? Notes ?? "" : null);
+        if (NewVMName != null && NewVMName != vm.CurrentName) vm.Api.Post($"/vms/{vm.CurrentName}/rename", new { name = NewVMName });
+        WarnOfProcessors(ProcessorCount);
+        if (AutomaticStartAction != vm.AutomaticStartAction) Unmodelled.Parameters(this, nameof(AutomaticStartAction));
+        if (AutomaticStopAction != vm.AutomaticStopAction) Unmodelled.Parameters(this, nameof(AutomaticStopAction));
+        PassThrough(vm);
+    }
+}
+
+[Cmdlet(VerbsCommon.Get, "VMMemory", DefaultParameterSetName = ByName), OutputType(typeof(VMMemory))]
+[Help("Gets the memory settings of a VM.", Examples = ["Get-VM | Get-VMMemory"])]
+public sealed class GetVMMemory : ComponentCmdlet
+{
+    protected override void Process(VirtualMachine vm) => WriteObject(new VMMemory(vm));
+}
+
+[Cmdlet(VerbsCommon.Set, "VMMemory", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(VMMemory))]
+[Help("Changes the memory of a VM that is off.", Examples = ["Set-VMMemory web01 -StartupBytes 64MB"])]
+public sealed class SetVMMemory : ComponentCmdlet
+{
+    [Parameter(ParameterSetName = ByComponent, Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "What Get-VMMemory returned.")]
+    public VMMemory[] VMMemory { get; set; }
+
+    [Parameter(HelpMessage = "Its memory.")] public long? StartupBytes { get; set; }
+    [Parameter(HelpMessage = "Output the settings.")] public SwitchParameter Passthru { get; set; }
+    [Parameter, NoEffect(false)] public bool DynamicMemoryEnabled { get; set; }
+    [Parameter, NoEffect] public long MinimumBytes { get; set; }
+    [Parameter, NoEffect] public long MaximumBytes { get; set; }
+    [Parameter, NoEffect(20)] public int Buffer { get; set; }
+    [Parameter, NoEffect(50)] public int Priority { get; set; }
+    [Parameter, NoEffect] public long MaximumAmountPerNumaNodeBytes { get; set; }
+    [Parameter, NoEffect("Primordial")] public string ResourcePoolName { get; set; }
+
+    protected override VMComponentObject[] Components => VMMemory;
+
+    protected override void Process(VirtualMachine vm)
+    {
+        if (!ShouldChange(vm)) return;
+        vm.Change(memory: StartupBytes);
+        PassThrough(new VMMemory(vm));
+    }
+}
+
+[Cmdlet(VerbsCommon.Get, "VMProcessor", DefaultParameterSetName = ByName), OutputType(typeof(VMProcessor))]
+[Help("Gets the processor settings of a VM.", Examples = ["Get-VMProcessor web01"])]
+public sealed class GetVMProcessor : ComponentCmdlet
+{
+    protected override void Process(VirtualMachine vm) => WriteObject(new VMProcessor(vm));
+}
+
+[Cmdlet(VerbsCommon.Set, "VMProcessor", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(VMProcessor))]
+[Help("Changes the processor settings of a VM that is off.", Examples = ["Set-VMProcessor web01 -CompatibilityForMigrationEnabled $true"])]
+public sealed class SetVMProcessor : ComponentCmdlet
+{
+    [Parameter(ParameterSetName = ByComponent, Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "What Get-VMProcessor returned.")]
+    public VMProcessor[] VMProcessor { get; set; }
+
+    [Parameter(HelpMessage = "Its number of processors, which is only recorded.")] public long? Count { get; set; }
+    [Parameter(HelpMessage = "Limit it to the features common to a vendor's processors.")] public bool? CompatibilityForMigrationEnabled { get; set; }
+    [Parameter(HelpMessage = "Output the settings.")] public SwitchParameter Passthru { get; set; }
+    [Parameter, NoEffect(false)] public bool CompatibilityForOlderOperatingSystemsEnabled { get; set; }
+    [Parameter, NoEffect(false)] public bool ExposeVirtualizationExtensions { get; set; }
+    [Parameter, NoEffect(false)] public bool EnableHostResourceProtection { get; set; }
+    [Parameter, NoEffect(1)] public long HwThreadCountPerCore { get; set; }
+    [Parameter, NoEffect(100)] public long Maximum { get; set; }
+    [Parameter, NoEffect(0)] public long Reserve { get; set; }
+    [Parameter, NoEffect(100)] public int RelativeWeight { get; set; }
+    [Parameter, NoEffect] public int MaximumCountPerNumaNode { get; set; }
+    [Parameter, NoEffect] public int MaximumCountPerNumaSocket { get; set; }
+    [Parameter, NoEffect("Primordial")] public string ResourcePoolName { get; set; }
+
+    protected override VMComponentObject[] Components => VMProcessor;
+
+    protected override void Process(VirtualMachine vm)
+    {
+        if (!ShouldChange(vm)) return;
+        vm.Change(processors: Count, compatible: CompatibilityForMigrationEnabled);
+        WarnOfProcessors(Count);
+        PassThrough(new VMProcessor(vm));
+    }
+}

@@ -1,0 +1,124 @@
+using System.IO;
+using System.Text.Json;
+
+namespace Microsoft.HyperV.PowerShell.Commands;
+
+static class Transfer
+{
+    const int FailedEvent = 9039;
+
+    /// <summary>Wait for an export or import. A failed import deletes its VM, so the reason then comes from the log.</summary>
+    public static void Follow(Operation operation, Api api, JsonNode started, string kind)
+    {
+        var (name, number) = (started.Str("vm"), started.Long("transfer"));
+        JsonNode transfer;
+        try
+        {
+            transfer = operation.Follow(api, () => api.Get($"/vms/{name}")["transfer"], row =>
+            {
+                operation.ShowCopied(row);
+                return row.Long("transfer") != number || row["outcome"] != null;
+            }, $"/vms/{name}/cancel-transfer");
+        }
+        catch (HvlabException error) when (error.Code == "unknown-vm")
+        {
+            var reason = api.List($"/log?group={name}&id={FailedEvent}&limit=1").LastOrDefault().Str("text");
+            throw new HvlabException($"{kind}-failed", reason ?? error.Message, ErrorCategory.OperationStopped, name);
+        }
+        Operation.RequireCompleted(transfer, $"{kind}-failed", $"The {kind} of VM {name}", name);
+    }
+}
+
+[Cmdlet(VerbsData.Export, "VM", DefaultParameterSetName = ByName, SupportsShouldProcess = true), OutputType(typeof(VirtualMachine))]
+[Help("Copies a VM that is off or saved into a new folder, which has its name.", Examples = [@"Export-VM web01 -Path C:\Temp"])]
+public sealed class ExportVM : VMOperationCmdlet
+{
+    [Parameter(Position = 1, Mandatory = true, HelpMessage = "The parent folder: on drive C: of the VM's node, or on this machine.")]
+    public string Path { get; set; }
+
+    [Parameter, NoEffect] public CaptureLiveState CaptureLiveState { get; set; }
+
+    protected override void Process(VirtualMachine vm)
+    {
+        var folder = Paths.OnMachine(SessionState, vm.ComputerName, Path);
+        Run(vm, operation => Transfer.Follow(operation, vm.Api, vm.Api.Post($"/vms/{vm.CurrentName}/export", new { folder }), "export"));
+    }
+}
+
+[Cmdlet(VerbsData.Import, "VM", DefaultParameterSetName = "Register", SupportsShouldProcess = true), OutputType(typeof(VirtualMachine))]
+[Help("Creates a VM from an export. It is not clustered.", Description = "The files are always copied.",
+    Examples = [@"Import-VM C:\Temp\web01\web01.json -Copy -VirtualMachinePath C:\ClusterStorage\Volume1"])]
+public sealed class ImportVM : ComputerCmdlet
+{
+    const int ExportFormat = 1;
+
+    /// <summary>The fields of an export's configuration that the request passes on unchanged.</summary>
+    static readonly string[] Fields = ["name", "workload", "fill", "seed", "disks", "compatible", "processor", "saved"];
+
+    [Parameter(Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "The export's folder, or the file NAME.json in it.")]
+    public string Path { get; set; }
+
+    [Parameter(ParameterSetName = "Register", HelpMessage = "On Windows, use the files in place. Here they are copied, with a warning.")]
+    public SwitchParameter Register { get; set; }
+
+    [Parameter(ParameterSetName = "Copy", Mandatory = true, HelpMessage = "Copy the files.")]
+    public SwitchParameter Copy { get; set; }
+
+    [Parameter(ParameterSetName = "Copy", Position = 1, HelpMessage = "A path on the shared volume for its files.")]
+    public string VhdDestinationPath { get; set; }
+
+    [Parameter(ParameterSetName = "Copy", HelpMessage = "A path on the shared volume for its files. Default: the node's VirtualMachinePath.")]
+    public string VirtualMachinePath { get; set; }
+
+    [Parameter(HelpMessage = "Run as a background job.")] public SwitchParameter AsJob { get; set; }
+    [Parameter(ParameterSetName = "Copy"), NoEffect(false)] public SwitchParameter GenerateNewId { get; set; }
+    [Parameter(ParameterSetName = "Copy"), NoEffect] public string SnapshotFilePath { get; set; }
+    [Parameter(ParameterSetName = "Copy"), NoEffect] public string SmartPagingFilePath { get; set; }
+    [Parameter(ParameterSetName = "Copy"), NoEffect] public string VhdSourcePath { get; set; }
+
+    protected override void Process() => ForEachComputer(computer =>
+    {
+        var path = Paths.OnMachine(SessionState, computer.Name, Path);
+        var body = ReadExport(File.Exists(path) ? System.IO.Path.GetDirectoryName(path) : path);
+        if (ShouldProcess(body.Str("name"), "Import-VM")) Run(body.Str("name"), operation => Import(operation, computer, body), isOutput: true);
+    });
+
+    JsonObject ReadExport(string folder)
+    {
+        var name = System.IO.Path.GetFileName(folder);
+        var file = System.IO.Path.Join(folder, name + ".json");
+        try
+        {
+            var export = JsonNode.Parse(File.ReadAllText(file)) as JsonObject ?? throw new JsonException("expected an object");
+            if (export.Long("format") > ExportFormat)
+                throw new JsonException($"it has format {export.Long("format")}, but this version supports format {ExportFormat}");
+            if (export.Str("name") != name) throw new JsonException($"it describes VM '{export.Str("name")}', so the folder must have that name");
+            var body = new JsonObject(Fields.Select(field => KeyValuePair.Create(field, export[field]?.DeepClone())))
+            {
+                ["folder"] = folder,
+                ["memory"] = export.Long("memory_bytes"),
+                ["ha"] = false,
+            };
+            if (export.Str("switch") is { Length: > 0 } switchName) body["switch"] = switchName;
+            return body;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException or JsonException or InvalidOperationException)
+        {
+            throw new HvlabException("bad-path", $"{Path} is not a VM that hvlab exported: {error.Message}", ErrorCategory.InvalidArgument, Path);
+        }
+    }
+
+    VirtualMachine Import(Operation operation, Computer computer, JsonObject body)
+    {
+        var api = computer.Cluster;
+        var named = new[] { VirtualMachinePath, VhdDestinationPath }.OfType<string>().Distinct().ToList();
+        if (named.Count == 0) named.Add(new VMHost(computer).VirtualMachinePath);
+        var volume = named.Select(path => VolumePath.Parse(api, path)?.Volume).FirstOrDefault(one => one != null);
+        (body["node"], body["volume"], body["local"]) = (computer.Name, volume, volume == null && !body.Rows("disks").Any());
+        Transfer.Follow(operation, api, api.Post($"/imports", body), "import");
+        var vm = Inventory.Of(api).Update(api.Get($"/vms/{body.Str("name")}"));
+        if (!Copy) operation.Warn($"hvlab cannot use an export in place: VM {vm.Name} was copied to {vm.Path}.");
+        else foreach (var warning in named.Select(path => Paths.Deviation(path, vm)).OfType<string>()) operation.Warn(warning);
+        return vm;
+    }
+}

@@ -1,0 +1,19 @@
+@{
+    RootModule = 'Hyper-V.psm1'
+    ModuleVersion = '2.0.0.0'
+    GUID = '0d0f6a6e-52b1-4c0e-9a47-3f6b8c21d9e4'
+    Description = 'The Hyper-V cmdlets for the VMs of an hvlab cluster.'
+    FormatsToProcess = 'Hyper-V.Format.ps1xml'
+    FunctionsToExport = @()
+    AliasesToExport = @('Get-VMCheckpoint')
+    CmdletsToExport = @(
+        'Add-VMDvdDrive', 'Add-VMHardDiskDrive', 'Connect-VMNetworkAdapter',
+        'Disconnect-VMNetworkAdapter', 'Export-VM', 'Get-VHD', 'Get-VM', 'Get-VMDvdDrive',
+        'Get-VMHardDiskDrive', 'Get-VMHost', 'Get-VMMemory', 'Get-VMNetworkAdapter',
+        'Get-VMProcessor', 'Get-VMReplication', 'Get-VMSnapshot', 'Get-VMSwitch', 'Import-VM',
+        'Move-VM', 'Move-VMStorage', 'New-VHD', 'New-VM', 'Remove-VM', 'Remove-VMHardDiskDrive',
+        'Remove-VMSavedState', 'Rename-VM', 'Restart-VM', 'Save-VM', 'Set-VM', 'Set-VMDvdDrive',
+        'Set-VMFirmware', 'Set-VMHost', 'Set-VMMemory', 'Set-VMNetworkAdapterVlan',
+        'Set-VMProcessor', 'Start-VM', 'Stop-VM'
+    )
+}

@@ -1,0 +1,175 @@
+using System.Net;
+using Newtonsoft.Json;
+
+namespace Microsoft.HyperV.PowerShell;
+
+public sealed class VMMemory : VMComponentObject
+{
+    internal VMMemory(VirtualMachine vm) : base(vm) { }
+
+    public long Startup => Owner.MemoryStartup;
+    [Constant] public override string Name => "Memory";
+    [Constant] public bool DynamicMemoryEnabled => false;
+    [Constant] public long Minimum => Owner.MemoryMinimum;
+    [Constant] public long Maximum => Owner.MemoryMaximum;
+    [Constant] public int Buffer => 20;
+    [Constant] public int Priority => 50;
+    [Constant] public string ResourcePoolName => "Primordial";
+
+    [Hidden, JsonIgnore] public object MaximumPerNumaNode => Missing();
+}
+
+public sealed class VMProcessor : VMComponentObject
+{
+    internal VMProcessor(VirtualMachine vm) : base(vm) { }
+
+    public long Count => Owner.ProcessorCount;
+    public bool CompatibilityForMigrationEnabled => Row.Bool("compatible");
+    [Constant] public override string Name => "Processor";
+    [Constant] public bool CompatibilityForOlderOperatingSystemsEnabled => false;
+    [Constant] public bool ExposeVirtualizationExtensions => false;
+    [Constant] public bool EnableHostResourceProtection => false;
+    [Constant] public long HwThreadCountPerCore => 1;
+    [Constant] public long Maximum => 100;
+    [Constant] public long Reserve => 0;
+    [Constant] public int RelativeWeight => 100;
+    [Constant] public string ResourcePoolName => "Primordial";
+
+    [Hidden, JsonIgnore] public object AllowACountMCount => Missing();
+    [Hidden, JsonIgnore] public object EnableLegacyApicMode => Missing();
+    [Hidden, JsonIgnore] public object EnablePerfmonIpt => Missing();
+    [Hidden, JsonIgnore] public object EnablePerfmonLbr => Missing();
+    [Hidden, JsonIgnore] public object EnablePerfmonPebs => Missing();
+    [Hidden, JsonIgnore] public object EnablePerfmonPmu => Missing();
+    [Hidden, JsonIgnore] public object MaximumCountPerNumaNode => Missing();
+    [Hidden, JsonIgnore] public object MaximumCountPerNumaSocket => Missing();
+    [Hidden, JsonIgnore] public object OperationalStatus => Missing();
+    [Hidden, JsonIgnore] public object StatusDescription => Missing();
+}
+
+/// <summary>A virtual disk of a VM. The first is on IDE, as a boot disk must be, and the others are on SCSI.</summary>
+public sealed class HardDiskDrive : VMComponentObject
+{
+    readonly JsonNode disk;
+
+    internal HardDiskDrive(VirtualMachine vm, JsonNode disk) : base(vm) => this.disk = disk;
+
+    /// <summary>The disk in the VM's row, or null if it was removed. Its number and volume may have changed.</summary>
+    internal JsonNode FindIn(JsonNode vm)
+    {
+        var samePath = vm.Rows("disks").Where(one => one.Str("path") == disk.Str("path")).ToList();
+        return samePath.Find(one => one.Str("volume") == disk.Str("volume")) ?? (samePath.Count == 1 && WasMovedTo(vm) ? samePath[0] : null);
+    }
+
+    bool WasMovedTo(JsonNode vm) => vm.Rows("disks").All(one => one.Str("volume") == vm["storage_move"].Str("to"));
+
+    JsonNode Current => FindIn(Row) ?? disk;
+
+    public string Path => Current.Str("full_path");
+    public ControllerType ControllerType => Current.Long("number") == 1 ? ControllerType.IDE : ControllerType.SCSI;
+    public int ControllerLocation => Math.Max(0, (int)Current.Long("number") - 2);
+    public override string Name => $"Hard Drive on {ControllerType} controller number 0 at location {ControllerLocation}";
+    public override string Id => $@"{base.Id}\{Current.Long("number")}";
+    public override bool IsDeleted => base.IsDeleted || FindIn(Row) == null;
+    [Constant] public int ControllerNumber => 0;
+    [Constant] public int? DiskNumber => null;
+    [Constant] public ulong? MaximumIOPS => 0;
+    [Constant] public ulong? MinimumIOPS => 0;
+    [Constant] public Guid? QoSPolicyID => Guid.Empty;
+    [Constant] public bool? SupportPersistentReservations => false;
+    [Constant] public string PoolName => "Primordial";
+
+    [Hidden, JsonIgnore] public object WriteHardeningMethod => Missing();
+}
+
+/// <summary>The one network adapter that every VM has.</summary>
+public sealed class VMNetworkAdapter : VMComponentObject
+{
+    internal VMNetworkAdapter(VirtualMachine vm) : base(vm) { }
+
+    bool IsActive => Owner.State == VMState.Running;
+
+    public string SwitchName => Row.Str("switch") is { Length: > 0 } name ? name : null;
+    public Guid? SwitchId => Connected ? VMSwitch.IdOf(ComputerName, SwitchName) : null;
+    public bool Connected => SwitchName != null;
+    public string[] IPAddresses => IsActive && Row.Str("address") is { Length: > 0 } address ? [address] : [];
+    public VMNetworkAdapterOperationalStatus[] Status => IsActive ? [VMNetworkAdapterOperationalStatus.Ok] : null;
+    public string[] StatusDescription => IsActive ? ["OK"] : null;
+    public string MacAddress => (string)(KnownMacAddress ?? Missing("only a guest that serves clients on the netns fabric has one"));
+
+    // For the default table. The address is the one that agent/network/io/adapter.py gives the guest.
+    [Hidden, JsonIgnore]
+    public object KnownMacAddress => Row.Str("address") != "" && !Row.Bool("proxied")
+        ? "5256" + Convert.ToHexString(IPAddress.Parse(Row.Str("address")).GetAddressBytes())
+        : IsActive ? null : "000000000000";
+
+    [Constant] public override string Name => "Network Adapter";
+    [Constant] public bool IsManagementOs => false;
+    [Constant] public bool IsExternalAdapter => false;
+    [Constant] public bool IsLegacy => false;
+    [Constant] public bool IsSynthetic => true;
+    [Constant] public bool IsTemplate => false;
+    [Constant] public bool DynamicMacAddressEnabled => true;
+    [Constant] public OnOffState MacAddressSpoofing => OnOffState.Off;
+    [Constant] public OnOffState DhcpGuard => OnOffState.Off;
+    [Constant] public OnOffState RouterGuard => OnOffState.Off;
+    [Constant] public OnOffState AllowTeaming => OnOffState.Off;
+    [Constant] public OnOffState DeviceNaming => OnOffState.Off;
+    [Constant] public OnOffState IeeePriorityTag => OnOffState.Off;
+    [Constant] public uint IovWeight => 0;
+    [Constant] public uint VirtualSubnetId => 0;
+    [Constant] public object[] AclList => [];
+    [Constant] public object[] ExtendedAclList => [];
+    [Constant] public object BandwidthSetting => null;
+
+    [Hidden, JsonIgnore] public object AdapterId => Missing();
+    [Hidden, JsonIgnore] public object AllowPacketDirect => Missing();
+    [Hidden, JsonIgnore] public object BandwidthPercentage => Missing();
+    [Hidden, JsonIgnore] public object ClusterMonitored => Missing();
+    [Hidden, JsonIgnore] public object CurrentIsolationMode => Missing();
+    [Hidden, JsonIgnore] public object DynamicIPAddressLimit => Missing();
+    [Hidden, JsonIgnore] public object FixSpeed10G => Missing();
+    [Hidden, JsonIgnore] public object InterruptModeration => Missing();
+    [Hidden, JsonIgnore] public object IovInterruptModeration => Missing();
+    [Hidden, JsonIgnore] public object IovQueuePairsAssigned => Missing();
+    [Hidden, JsonIgnore] public object IovQueuePairsRequested => Missing();
+    [Hidden, JsonIgnore] public object IovUsage => Missing();
+    [Hidden, JsonIgnore] public object IPsecOffloadMaxSA => Missing();
+    [Hidden, JsonIgnore] public object IPsecOffloadSAUsage => Missing();
+    [Hidden, JsonIgnore] public object IsolationSetting => Missing();
+    [Hidden, JsonIgnore] public object MandatoryFeatureId => Missing();
+    [Hidden, JsonIgnore] public object MandatoryFeatureName => Missing();
+    [Hidden, JsonIgnore] public object MediaType => Missing();
+    [Hidden, JsonIgnore] public object NumaAwarePlacement => Missing();
+    [Hidden, JsonIgnore] public object PacketDirectModerationCount => Missing();
+    [Hidden, JsonIgnore] public object PacketDirectModerationInterval => Missing();
+    [Hidden, JsonIgnore] public object PacketDirectNumProcs => Missing();
+    [Hidden, JsonIgnore] public object PoolName => Missing();
+    [Hidden, JsonIgnore] public object PortMirroringMode => Missing();
+    [Hidden, JsonIgnore] public object RoutingDomainList => Missing();
+    [Hidden, JsonIgnore] public object StormLimit => Missing();
+    [Hidden, JsonIgnore] public object TestReplicaPoolName => Missing();
+    [Hidden, JsonIgnore] public object TestReplicaSwitchName => Missing();
+    [Hidden, JsonIgnore] public object VFDataPathActive => Missing();
+    [Hidden, JsonIgnore] public object VirtualFunction => Missing();
+    [Hidden, JsonIgnore] public object VlanSetting => Missing();
+    [Hidden, JsonIgnore] public object VmmqEnabled => Missing();
+    [Hidden, JsonIgnore] public object VmmqEnabledRequested => Missing();
+    [Hidden, JsonIgnore] public object VMQueue => Missing();
+    [Hidden, JsonIgnore] public object VmqUsage => Missing();
+    [Hidden, JsonIgnore] public object VMQWeight => Missing();
+    [Hidden, JsonIgnore] public object VrssEnabled => Missing();
+    [Hidden, JsonIgnore] public object VrssEnabledRequested => Missing();
+    [Hidden, JsonIgnore] public object VrssExcludePrimaryProcessor => Missing();
+    [Hidden, JsonIgnore] public object VrssExcludePrimaryProcessorRequested => Missing();
+    [Hidden, JsonIgnore] public object VrssIndependentHostSpreading => Missing();
+    [Hidden, JsonIgnore] public object VrssIndependentHostSpreadingRequested => Missing();
+    [Hidden, JsonIgnore] public object VrssMaxQueuePairs => Missing();
+    [Hidden, JsonIgnore] public object VrssMaxQueuePairsRequested => Missing();
+    [Hidden, JsonIgnore] public object VrssMinQueuePairs => Missing();
+    [Hidden, JsonIgnore] public object VrssMinQueuePairsRequested => Missing();
+    [Hidden, JsonIgnore] public object VrssQueueSchedulingMode => Missing();
+    [Hidden, JsonIgnore] public object VrssQueueSchedulingModeRequested => Missing();
+    [Hidden, JsonIgnore] public object VrssVmbusChannelAffinityPolicy => Missing();
+    [Hidden, JsonIgnore] public object VrssVmbusChannelAffinityPolicyRequested => Missing();
+}

@@ -1,0 +1,146 @@
+using Newtonsoft.Json;
+
+namespace Microsoft.HyperV.PowerShell;
+
+/// <summary>A running node, and the API of its cluster. `Api` is null if the node is in no cluster.</summary>
+sealed record Computer(string Name, Api Api)
+{
+    /// <summary>The node that a -ComputerName means. Throws if it does not answer.</summary>
+    public static Computer Resolve(string computerName)
+    {
+        var name = Node.Resolve(computerName);
+        Node.RequireReachable(name);
+        return new(name, Api.OfNode(name));
+    }
+
+    /// <summary>The API, for something that only a member of a cluster has.</summary>
+    public Api Cluster => Api ?? throw new HvlabException("no-cluster",
+        $"{Name} is in no cluster, and in hvlab the cluster keeps the VMs and their settings: run New-Cluster or Add-ClusterNode first", target: Name);
+
+    /// <summary>The VMs of all nodes of its cluster.</summary>
+    public List<VirtualMachine> ClusterVMs() => Api == null ? [] : Inventory.Of(Api).List();
+
+    /// <summary>Its VMs that match a name or wildcard pattern.</summary>
+    public List<VirtualMachine> VMs(string pattern = "*")
+    {
+        var all = ClusterVMs();
+        var own = all.FindAll(vm => vm.ComputerName == Name);
+        if (!own.Exists(vm => Names.Same(vm.Name, pattern)) && all.Find(vm => Names.Same(vm.Name, pattern)) is { } elsewhere)
+            throw new HvlabException("unknown-vm",
+                $"there is no VM '{pattern}' on {Name}: it is on {elsewhere.ComputerName}, so pass -ComputerName {elsewhere.ComputerName}",
+                ErrorCategory.ObjectNotFound, pattern);
+        return Names.Select(own, vm => vm.Name, pattern, "unknown-vm", "VM");
+    }
+
+    public List<VMSwitch> Switches() => Cluster.RequiringQuorum.List($"/switches")
+        .Where(row => row.Strings("nodes").Contains(Name)).Select(row => new VMSwitch(Name, row.Str("name"))).ToList();
+}
+
+/// <summary>The Hyper-V settings of a node when it was read. The migration settings are those of its cluster.</summary>
+public sealed class VMHost : VirtualizationObject
+{
+    internal const string LocalVirtualMachinePath = @"C:\ProgramData\Microsoft\Windows\Hyper-V";
+    internal const string LocalVirtualHardDiskPath = @"C:\Users\Public\Documents\Hyper-V\Virtual Hard Disks";
+
+    readonly JsonNode node;
+    readonly Dictionary<string, JsonNode> properties;
+
+    internal VMHost(Computer computer)
+    {
+        var api = computer.Cluster.RequiringQuorum;
+        node = api.Get($"/nodes/{computer.Name}");
+        properties = api.List($"/cluster/properties").ToDictionary(row => row.Str("name"));
+    }
+
+    /// <summary>False under the personality 2008r2, which runs one migration at a time.</summary>
+    internal bool HasMigrationLimit => properties.ContainsKey("MigrationsPerNode");
+
+    public string Name => node.Str("name");
+    public override string ComputerName => Name;
+    public long MemoryCapacity => node.Long("memory_bytes");
+    public int LogicalProcessorCount => Environment.ProcessorCount;
+    public string VirtualMachinePath => node.Str("vm_path") is { Length: > 0 } path ? path : LocalVirtualMachinePath;
+    public string VirtualHardDiskPath => node.Str("vhd_path") is { Length: > 0 } path ? path : LocalVirtualHardDiskPath;
+    public uint MaximumVirtualMachineMigrations => HasMigrationLimit ? (uint)properties["MigrationsPerNode"].Long("value") : 1;
+
+    public VMMigrationPerformance VirtualMachineMigrationPerformanceOption =>
+        properties["MigrationCompression"].Str("value") == "off" ? VMMigrationPerformance.TCPIP : VMMigrationPerformance.Compression;
+
+    [Constant] public string FullyQualifiedDomainName => Node.Domain;
+    [Constant] public bool VirtualMachineMigrationEnabled => true;
+    [Constant] public bool UseAnyNetworkForMigration => false;
+    [Constant] public MigrationAuthenticationType VirtualMachineMigrationAuthenticationType => MigrationAuthenticationType.CredSSP;
+    [Constant] public bool NumaSpanningEnabled => true;
+    [Constant] public bool EnableEnhancedSessionMode => false;
+    [Constant] public bool IovSupport => false;
+    [Constant] public TimeSpan ResourceMeteringSaveInterval => TimeSpan.FromHours(1);
+    [Constant] public string[] SupportedVmVersions => ["5.0"];
+
+    [Hidden, JsonIgnore] public object ExternalNetworkAdapters => Missing();
+    [Hidden, JsonIgnore] public object FibreChannelWwnn => Missing();
+    [Hidden, JsonIgnore] public object FibreChannelWwpnMaximum => Missing();
+    [Hidden, JsonIgnore] public object FibreChannelWwpnMinimum => Missing();
+    [Hidden, JsonIgnore] public object HostNumaStatus => Missing();
+    [Hidden, JsonIgnore] public object InternalNetworkAdapters => Missing();
+    [Hidden, JsonIgnore] public object IovSupportReasons => Missing();
+    [Hidden, JsonIgnore] public object MacAddressMaximum => Missing();
+    [Hidden, JsonIgnore] public object MacAddressMinimum => Missing();
+    [Hidden, JsonIgnore] public object MaximumStorageMigrations => Missing();
+    [Hidden, JsonIgnore] public object NumaStatus => Missing();
+    [Hidden, JsonIgnore] public object SecureBootTemplates => Missing();
+
+    public override string ToString() => $"VMHost (Name = '{Name}')";
+}
+
+/// <summary>A virtual switch of one node. The topology defines it.</summary>
+public sealed class VMSwitch : VirtualizationObject
+{
+    internal VMSwitch(string node, string name) => (ComputerName, Name) = (node, name);
+
+    internal static Guid IdOf(string node, string name) => Names.StableId("switch", node, name.ToUpperInvariant());
+
+    public string Name { get; }
+    public Guid Id => IdOf(ComputerName, Name);
+    public override string ComputerName { get; }
+    [Constant] public VMSwitchType SwitchType => VMSwitchType.External;
+    [Constant] public string Notes => "";
+    [Constant] public bool AllowManagementOS => true;
+    [Constant] public VMSwitchBandwidthMode BandwidthReservationMode => VMSwitchBandwidthMode.None;
+    [Constant] public bool EmbeddedTeamingEnabled => false;
+    [Constant] public bool IovEnabled => false;
+    [Constant] public bool IovSupport => false;
+    [Constant] public bool PacketDirectEnabled => false;
+
+    [Hidden, JsonIgnore] public object AvailableIPSecSA => Missing();
+    [Hidden, JsonIgnore] public object AvailableVMQueues => Missing();
+    [Hidden, JsonIgnore] public object BandwidthPercentage => Missing();
+    [Hidden, JsonIgnore] public object DefaultFlowMinimumBandwidthAbsolute => Missing();
+    [Hidden, JsonIgnore] public object DefaultFlowMinimumBandwidthWeight => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVmmqEnabled => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVmmqEnabledRequested => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssEnabled => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssEnabledRequested => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssExcludePrimaryProcessor => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssExcludePrimaryProcessorRequested => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssMaxQueuePairs => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssMaxQueuePairsRequested => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssMinQueuePairs => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssMinQueuePairsRequested => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssQueueSchedulingMode => Missing();
+    [Hidden, JsonIgnore] public object DefaultQueueVrssQueueSchedulingModeRequested => Missing();
+    [Hidden, JsonIgnore] public object Extensions => Missing();
+    [Hidden, JsonIgnore] public object IovQueuePairCount => Missing();
+    [Hidden, JsonIgnore] public object IovQueuePairsInUse => Missing();
+    [Hidden, JsonIgnore] public object IovSupportReasons => Missing();
+    [Hidden, JsonIgnore] public object IovVirtualFunctionCount => Missing();
+    [Hidden, JsonIgnore] public object IovVirtualFunctionsInUse => Missing();
+    [Hidden, JsonIgnore] public object NetAdapterInterfaceDescription => Missing();
+    [Hidden, JsonIgnore] public object NetAdapterInterfaceDescriptions => Missing();
+    [Hidden, JsonIgnore] public object NetAdapterInterfaceGuid => Missing();
+    [Hidden, JsonIgnore] public object NumberIPSecSAAllocated => Missing();
+    [Hidden, JsonIgnore] public object NumberVmqAllocated => Missing();
+    [Hidden, JsonIgnore] public object PacketDirectInUse => Missing();
+    [Hidden, JsonIgnore] public object SoftwareRscEnabled => Missing();
+
+    public override string ToString() => $"VMSwitch (Name = '{Name}') [Id = '{Id}']";
+}

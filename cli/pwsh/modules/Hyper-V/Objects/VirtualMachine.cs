@@ -1,0 +1,166 @@
+using Newtonsoft.Json;
+
+namespace Microsoft.HyperV.PowerShell;
+
+/// <summary>A VM. As on Windows, its properties follow the VM as it changes.</summary>
+public sealed class VirtualMachine : VirtualizationObject
+{
+    readonly Inventory inventory;
+    readonly string id;
+    JsonNode lastRow;
+
+    internal VirtualMachine(Inventory inventory, JsonNode row) => (this.inventory, id, lastRow) = (inventory, row.Str("guid"), row);
+
+    internal Api Api => inventory.Api;
+    internal JsonNode Row => lastRow = Unmodelled.Guard(() => inventory.Find(id)) ?? lastRow;
+
+    /// <summary>The row as it is now, for a change or while waiting for one.</summary>
+    internal JsonNode Refresh()
+    {
+        try
+        {
+            var row = Api.RequiringQuorum.Get($"/vms/{lastRow.Str("name")}");
+            if (row.Str("guid") == id) return lastRow = inventory.Update(row).lastRow;
+        }
+        catch (HvlabException error) when (error.Code == "unknown-vm") { } // it may have been renamed
+        return lastRow = inventory.Find(id, mustBeFresh: true)
+            ?? throw new HvlabException("unknown-vm", $"VM '{lastRow.Str("name")}' has been deleted", ErrorCategory.ObjectNotFound, this);
+    }
+
+    /// <summary>The name to use in a request. After a rename or deletion, the last known one may be another VM's.</summary>
+    internal string CurrentName => Refresh().Str("name");
+
+    /// <summary>Change the settings that are not null.</summary>
+    internal void Change(long? memory = null, long? processors = null, bool? compatible = null, string switchName = null, string notes = null)
+    {
+        if ((memory, processors, compatible, switchName, notes) is (null, null, null, null, null)) return;
+        var row = Refresh();
+        if (compatible == row.Bool("compatible")) compatible = null;
+        // The name of the switch is repeated so that the request is never empty.
+        Api.Patch($"/vms/{row.Str("name")}", new { memory, processor_count = processors, compatible, @switch = switchName ?? row.Str("switch"), notes });
+    }
+
+    bool HoldsMemory => State is not (VMState.Off or VMState.Saved);
+
+    public string Name => Row.Str("name");
+    public string VMName => Name;
+    public Guid Id => Guid.Parse(id);
+    public Guid VMId => Id;
+    public override string ComputerName => Row.Str("node");
+    public override bool IsDeleted => Unmodelled.Guard(() => inventory.Find(id)) == null;
+    public VMState State => StateOf(Row);
+    public bool IsClustered => Row.Bool("clustered");
+    public string Notes => Row.Str("notes");
+    public long ProcessorCount => Row.Long("processor_count");
+    public long MemoryStartup => Row.Long("memory_bytes");
+    public long MemoryAssigned => HoldsMemory ? MemoryStartup : 0;
+    public string Path => Row.Str("path") is { Length: > 0 } path ? path : VMHost.LocalVirtualMachinePath;
+    public string ConfigurationLocation => Path;
+    public string SnapshotFileLocation => Path;
+    public string CheckpointFileLocation => Path;
+    public string SmartPagingFilePath => Path;
+    public HardDiskDrive[] HardDrives => Row.Rows("disks").Select(disk => new HardDiskDrive(this, disk)).ToArray();
+    public List<VMNetworkAdapter> NetworkAdapters => [new(this)];
+    public StartAction AutomaticStartAction => IsClustered ? StartAction.Nothing : StartAction.StartIfRunning;
+    public StopAction AutomaticStopAction => Row.Bool("shared_storage") ? StopAction.Save : StopAction.TurnOff;
+
+    internal static VMState StateOf(JsonNode row) => Enum.TryParse(row.Str("power_state"), out VMState state) ? state : VMState.Other;
+
+    public TimeSpan? Uptime => (TimeSpan?)(KnownUptime ?? Missing("an earlier version started this VM"));
+
+    public DateTime? CreationTime => Row["created_at"] == null
+        ? (DateTime?)Missing("an earlier version created this VM")
+        : DateTime.UnixEpoch.AddSeconds(Row.Double("created_at")).ToLocalTime();
+
+    public int? CPUUsage => (int?)(KnownCPUUsage ?? Missing("the processor time of a busy guest is not measured"));
+
+    // The default table shows these two, which are empty where the properties above would warn.
+    [Hidden, JsonIgnore] public object KnownCPUUsage => !HoldsMemory || Row.Str("workload") == "idle" ? 0 : null;
+
+    [Hidden, JsonIgnore]
+    public object KnownUptime => !HoldsMemory ? TimeSpan.Zero
+        : Row["uptime_s"] == null ? null : TimeSpan.FromMilliseconds(Math.Round(Row.Double("uptime_s") * 1000));
+
+    public VMHeartbeatStatus? Heartbeat => State switch
+    {
+        VMState.Running => VMHeartbeatStatus.OkApplicationsUnknown,
+        VMState.Paused or VMState.PausedCritical => VMHeartbeatStatus.Paused,
+        VMState.Other => VMHeartbeatStatus.LostCommunication,
+        VMState.Off or VMState.Saved => null,
+        _ => VMHeartbeatStatus.NoContact,
+    };
+
+    (VMOperationalStatus Primary, VMOperationalStatus? Secondary, string Text) Condition => Row switch
+    {
+        var row when StateOf(row) == VMState.Other =>
+            (VMOperationalStatus.Degraded, VMOperationalStatus.CommunicationFailed, $"Node {row.Str("node")} does not answer"),
+        var row when StateOf(row) == VMState.PausedCritical =>
+            (VMOperationalStatus.Degraded, VMOperationalStatus.CriticalIoError, "Disk(s) encountered critical IO errors"),
+        var row when row.Str("state") == "Failed" => (VMOperationalStatus.Degraded, null, row.Str("reason")),
+        var row when row.Str("reason") != "" => (VMOperationalStatus.InService, VMOperationalStatus.WaitingToStart, row.Str("reason")),
+        var row when row["attempt"] != null => (VMOperationalStatus.InService, VMOperationalStatus.MigratingVirtualMachine, "Migrating Virtual Machine"),
+        var row when row["storage_move"] is { } move && move.Str("state") != "Closed" =>
+            (VMOperationalStatus.InService, VMOperationalStatus.StorageMigrationPhaseOne, "Moving Storage"),
+        var row when row["transfer"] is { } transfer && transfer["outcome"] == null => transfer.Str("kind") == "export"
+            ? (VMOperationalStatus.InService, VMOperationalStatus.ExportingVirtualMachine, "Exporting")
+            : (VMOperationalStatus.InService, null, "Importing"),
+        _ => (VMOperationalStatus.Ok, null, "Operating normally"),
+    };
+
+    public string Status => Condition.Text;
+    public VMOperationalStatus? PrimaryOperationalStatus => Condition.Primary;
+    public VMOperationalStatus? SecondaryOperationalStatus => Condition.Secondary;
+    public VMOperationalStatus[] OperationalStatus => Condition is (var first, { } second, _) ? [first, second] : [Condition.Primary];
+    public string PrimaryStatusDescription => Condition.Primary == VMOperationalStatus.InService ? "In service" : Status;
+    public string SecondaryStatusDescription => Condition.Secondary == null ? null : Status;
+    public string[] StatusDescriptions => new[] { PrimaryStatusDescription, Status }.Distinct().ToArray();
+
+    [Constant] public int Generation => 1;
+    [Constant] public VirtualMachineType VirtualMachineType => VirtualMachineType.RealizedVirtualMachine;
+    [Constant] public VirtualMachineSubType VirtualMachineSubType => VirtualMachineSubType.Generation1;
+    [Constant] public string Version => "5.0";
+    [Constant] public bool DynamicMemoryEnabled => false;
+    [Constant] public long MemoryMinimum => Math.Min(MemoryStartup, 512L << 20);
+    [Constant] public long MemoryMaximum => 1L << 40;
+    [Constant] public long MemoryDemand => 0;
+    [Constant] public string MemoryStatus => "";
+    [Constant] public bool SmartPagingFileInUse => false;
+    [Constant] public int AutomaticStartDelay => 0;
+    [Constant] public CriticalErrorAction AutomaticCriticalErrorAction => CriticalErrorAction.Pause;
+    [Constant] public bool AutomaticCheckpointsEnabled => false;
+    [Constant] public CheckpointType CheckpointType => CheckpointType.Disabled;
+    [Constant] public Guid? ParentSnapshotId => null;
+    [Constant] public string ParentSnapshotName => null;
+    [Constant] public Guid? ParentCheckpointId => null;
+    [Constant] public string ParentCheckpointName => null;
+    [Constant] public VMReplicationHealthState ReplicationHealth => VMReplicationHealthState.NotApplicable;
+    [Constant] public VMReplicationMode ReplicationMode => VMReplicationMode.None;
+    [Constant] public VMReplicationState ReplicationState => VMReplicationState.Disabled;
+    [Constant] public bool ResourceMeteringEnabled => false;
+    [Constant] public bool GuestControlledCacheTypes => false;
+    [Constant] public OnOffState? LockOnDisconnect => OnOffState.Off;
+    [Constant] public int NumaNodesCount => 1;
+    [Constant] public int NumaSocketCount => 1;
+    [Constant] public object[] DVDDrives => [];
+    [Constant] public object[] FibreChannelHostBusAdapters => [];
+    [Constant] public object[] Groups => [];
+    [Constant] public object RemoteFxAdapter => null;
+
+    [Hidden, JsonIgnore] public object AutomaticCriticalErrorActionTimeout => Missing();
+    [Hidden, JsonIgnore] public object BatteryPassthroughEnabled => Missing();
+    [Hidden, JsonIgnore] public object ComPort1 => Missing();
+    [Hidden, JsonIgnore] public object ComPort2 => Missing();
+    [Hidden, JsonIgnore] public object EnhancedSessionTransportType => Missing();
+    [Hidden, JsonIgnore] public object FloppyDrive => Missing();
+    [Hidden, JsonIgnore] public object HighMemoryMappedIoSpace => Missing();
+    [Hidden, JsonIgnore] public object IntegrationServicesState => Missing();
+    [Hidden, JsonIgnore] public object IntegrationServicesVersion => Missing();
+    [Hidden, JsonIgnore] public object LowMemoryMappedIoSpace => Missing();
+    [Hidden, JsonIgnore] public object NumaAligned => Missing();
+    [Hidden, JsonIgnore] public object SizeOfSystemFiles => Missing();
+    [Hidden, JsonIgnore] public object VMIntegrationService => Missing();
+
+    public override string ToString() => $"VirtualMachine (Name = '{Name}') [Id = '{Id}']";
+    public override bool Equals(object other) => other is VirtualMachine vm && vm.id == id;
+    public override int GetHashCode() => id.GetHashCode();
+}
