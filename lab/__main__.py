@@ -8,15 +8,17 @@ from cli.app import COMMAND_MODULES as CLI_MODULES
 from cli.app import build
 from cli.errors import CliError
 from cli.io import runner
-from lab.commands.labs import find_api
+from lab.commands.labs import find_api, find_folder
 from lab.errors import LabError
 
 COMMAND_MODULES = {
     **CLI_MODULES,
     "lab.commands.labs": ("up", "down", "list", "logs", "schema"),
+    "lab.commands.console": ("console",),
     "lab.commands.batch": ("batch",),
     "lab.commands.faults": ("fault",),
     "lab.commands.inject": ("fault",),
+    "lab.commands.power": ("power",),
     "lab.commands.clients": ("client",),
     "lab.commands.scenarios": ("play",),
     "lab.commands.chaos": ("chaos",),
@@ -41,7 +43,7 @@ def program(command: str = "") -> typer.Typer:
 
 
 def main() -> None:
-    runner.main(program, runner.LiveRunner(find_api), (CliError, LabError))
+    runner.main(program, runner.LiveRunner(find_api, find_folder=find_folder), (CliError, LabError))
 
 
 if __name__ == "__main__":
