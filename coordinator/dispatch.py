@@ -11,7 +11,7 @@ from coordinator.groups.operations import (
     StartVmGroup,
     hashable,
 )
-from coordinator.groups.reconfigure import Reconfigure, Rename
+from coordinator.groups.reconfigure import ChangeDefaultPaths, Reconfigure, Rename, Reregister
 from coordinator.groups.roles import AddRole, RemoveRole
 from coordinator.groups.saving import Discard, Save, TakeOffline
 from coordinator.groups.transfers import EndTransfer, Export, Import
@@ -61,6 +61,7 @@ from coordinator.requests import (
     MigrateVm,
     MoveClusterDisk,
     MoveGroup,
+    MoveStoppedVm,
     MoveVmStorage,
     PauseNode,
     RedirectVolume,
@@ -74,6 +75,7 @@ from coordinator.requests import (
     Request,
     ResumeNode,
     SaveVm,
+    SetDefaultPaths,
     SetGroup,
     SetInstallation,
     SetMigrationNetworks,
@@ -227,6 +229,10 @@ def _vm_plan(request: RequestId, body: Request) -> Plan | None:
             return Reconfigure(request, body)
         case RenameVm(vm, name):
             return Rename(request, vm, name)
+        case MoveStoppedVm(vm, node):
+            return Reregister(request, vm, node)
+        case SetDefaultPaths():
+            return ChangeDefaultPaths(request, body)
         case SetVmRole(vm, clustered):
             return AddRole(request, vm) if clustered else RemoveRole(request, vm)
         case AddVmDisk():

@@ -516,6 +516,23 @@ class RenameVm:
 
 
 @dataclass(frozen=True, slots=True)
+class MoveStoppedVm:
+    """Give a VM that is off to another node."""
+
+    vm: VmName
+    node: NodeName
+
+
+@dataclass(frozen=True, slots=True)
+class SetDefaultPaths:
+    """Set-VMHost: change those of a node's default folders that are not None."""
+
+    node: NodeName
+    vm_path: str | None = None
+    vhd_path: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class SetVmRole:
     """Make a VM a cluster group, or remove its group and keep the VM."""
 
@@ -564,6 +581,8 @@ VmRequest = (
     | CancelTransfer
     | SetVm
     | RenameVm
+    | MoveStoppedVm
+    | SetDefaultPaths
     | SetVmRole
     | AddVmDisk
     | RemoveVmDisk

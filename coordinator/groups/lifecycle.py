@@ -82,7 +82,8 @@ def _attachments(state: CoreState, body: CreateVm) -> dict[str, VmDisk] | Declin
 def _new_row(state: CoreState, body: CreateVm, spec: VmSpec, node: NodeName) -> VmRow:
     # Nodes and volumes reject epochs they have seen, including those of an earlier VM.
     epoch = max(namesakes.highest_epoch(state, name) for name in {body.vm, spec.folder_of(body.vm)})
-    return VmRow(body.vm, spec, node, epoch=epoch, clustered=body.clustered, notes=body.notes)
+    row = VmRow(body.vm, spec, node, epoch=epoch, created_at=state.wall)
+    return replace(row, clustered=body.clustered, notes=body.notes)
 
 
 @dataclass(frozen=True, slots=True)

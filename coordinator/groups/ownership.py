@@ -66,6 +66,7 @@ def assign_owner(state: CoreState, vm: VmRow, node: NodeName) -> VmRow:
         failed="",
         waiting="",
         saves=None,
+        started_at=state.wall,
     )
 
 

@@ -1,4 +1,4 @@
-"""Plans that change the settings or the name of a VM. Each is a single transaction."""
+"""Plans that change a VM's settings, name or node while it is off, and a node's default paths."""
 
 from dataclasses import dataclass, replace
 from typing import Any
@@ -6,19 +6,20 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import vm_checks
+from coordinator.groups import processors, vm_checks
 from coordinator.groups.lifecycle import group_keys
+from coordinator.groups.operations import Relocate
 from coordinator.groups.placement import free_bytes
 from coordinator.networks import switches
 from coordinator.networks.vm_addresses import NEEDS_ADDRESS
-from coordinator.requests import Declined, SetVm
-from coordinator.storage.vm import namesakes, requirements
+from coordinator.requests import Declined, SetDefaultPaths, SetVm
+from coordinator.storage.vm import files, namesakes, requirements
 from coordinator.store.group_rows import group_key
-from coordinator.store.rows import VmRow, vm_key
+from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import deleted_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.names import VmName
+from protocol.names import NodeName, VmName
 from protocol.units import exact_size, format_size
 from protocol.workload import SERVICE_BYTES_MIN
 
@@ -158,3 +159,63 @@ class Rename(RequestPlan):
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"vm": self.name}
+
+
+@dataclass(frozen=True, slots=True)
+class Reregister(RequestPlan):
+    """Move-VM of a VM that is off or saved: only its owner changes."""
+
+    request: RequestId
+    vm: VmName
+    node: NodeName
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        vm = preconditions.vm_to_change(core_state, self.vm, "its node", may_be_saved=True)
+        if isinstance(vm, Declined):
+            return vm
+        if vm.clustered:
+            return Relocate(self.request, vm.name, self.node).prepare(core_state)
+        if self.node == vm.owner:
+            message = f"VM {vm.name} is already on node {vm.owner}: choose another node."
+            return Declined(409, "same-node", message)
+        refusal = (
+            requirements.check_may_migrate(core_state, vm, self.node)
+            or vm_checks.check_accepts_vms(core_state, self.node)
+            or switches.check(core_state, self.node, vm.name, vm.spec)
+            or files.check_node_access(core_state, self.node, vm.spec)
+            or (processors.check(core_state, self.node, vm) if vm.spec.saved else None)
+        )
+        if refusal is not None:
+            return refusal
+        if free_bytes(core_state, self.node) < vm.spec.memory_bytes:
+            return vm_checks.insufficient_memory(core_state, self.node, vm.spec.memory_bytes)
+        return WriteSet(
+            read_set=(VIEW,),
+            puts=((vm_key(vm.name), replace(vm, owner=self.node).data()),),
+            log_entries=(
+                entries.group_configured(vm.name, f"VM {vm.name}", f"node = {self.node}"),
+            ),
+        )
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        return {"vm": self.vm}
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeDefaultPaths(RequestPlan):
+    """Record the folders that New-VM and New-VHD use on a node when they are given none."""
+
+    request: RequestId
+    body: SetDefaultPaths
+
+    def prepare(self, core_state: CoreState) -> WriteSet | Declined:
+        body = self.body
+        node = core_state.cache.nodes.get(body.node)
+        if node is None:
+            return preconditions.unknown_node(core_state, body.node)
+        row = replace(node, **_given(vm_path=body.vm_path, vhd_path=body.vhd_path))
+        return WriteSet(puts=((node_key(row.name), row.data()),))
+
+    def answer(self, state: CoreState) -> dict[str, object]:
+        row = state.cache.nodes[self.body.node]
+        return {"node": row.name, "vm_path": row.vm_path, "vhd_path": row.vhd_path}

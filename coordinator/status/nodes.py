@@ -61,6 +61,8 @@ def _node(
         "id": row.id,
         "guid": ids.guid(state.cache, "node", f"{name}/{row.joined_at!r}"),
         "weight": row.weight,
+        "vm_path": row.vm_path,
+        "vhd_path": row.vhd_path,
         "stopped": row.stopped,
         "draining": row.draining,
         **_drain(row),

@@ -12,6 +12,7 @@ from coordinator.groups.groups import (
     resources,
     vm_state,
 )
+from coordinator.groups.saving import saves_on_stop
 from coordinator.leadership.leading import Phase, unavailable_message
 from coordinator.membership.shutdown import run_state
 from coordinator.membership.views import acked_by
@@ -39,7 +40,7 @@ from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import CoreState
-from protocol.names import AttemptId, GroupState, ResourceState, VmName
+from protocol.names import AttemptId, GroupState, Hold, ResourceState, VmName
 from protocol.naming import resolve
 
 MIGRATION_STATES: Mapping[type[machine.State], str] = {
@@ -177,6 +178,10 @@ def build_snapshot(
             {key: n[key] for key in ("name", "state", "role", "metric", "subnet")} for n in networks
         ],
         "groups": [{key: g[key] for key in ("name", "state", "owner", "epoch")} for g in groups],
+        "unclustered": [
+            {key: summary[key] for key in ("name", "state", "owner")}
+            for summary in (_group_summary(state, row) for row in rows if not row.clustered)
+        ],
         "volumes": [{key: v[key] for key in ("name", "state", "owner", "path")} for v in volumes],
         "leader_api": None,
         "followers": [],
@@ -246,6 +251,7 @@ def _vm(state: CoreState, row: VmRow) -> Data:
     report = None if owner is None else owner.vms.get(row.name)
     shown = vm_state(state, row)
     fresh = report is not None and report.epoch == row.epoch and shown is not ResourceState.UNKNOWN
+    holds = report.holds if report is not None and fresh else Hold.NONE
     work = row.spec.workload
     return {
         "name": row.name,
@@ -263,6 +269,11 @@ def _vm(state: CoreState, row: VmRow) -> Data:
         **vm_files(state, row),
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),
+        "power_state": _power_state(state, row, shown, holds),
+        "created_at": row.created_at,
+        "uptime_s": max(0.0, state.wall - row.started_at)
+        if row.live and row.started_at is not None
+        else None,
         "notes": row.notes,
         "processor_count": row.processor_count,
         "home": row.spec.home,
@@ -275,7 +286,7 @@ def _vm(state: CoreState, row: VmRow) -> Data:
         "fill": row.spec.fill.value,
         "seed": row.spec.seed,
         "running": bool(report is not None and fresh and report.running),
-        "holds": [hold.name for hold in report.holds] if report is not None and fresh else [],
+        "holds": [hold.name for hold in holds],
         "wish": "on" if row.on else "off",
         "attempt": row.attempt,
         "reason": row.failed or row.waiting,
@@ -284,6 +295,21 @@ def _vm(state: CoreState, row: VmRow) -> Data:
         "storage_move": storage_move(state, row),
         "transfer": transfer(state, row),
     }
+
+
+def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold) -> str:
+    """Return the VM's state in Hyper-V's terms. The pause of a live migration is not shown."""
+    match shown:
+        case ResourceState.UNKNOWN:
+            return "Unknown"
+        case ResourceState.OFFLINE_PENDING:
+            return "Saving" if saves_on_stop(row, state.cache.group(row.name)) else "Stopping"
+        case ResourceState.OFFLINE | ResourceState.FAILED:
+            return "Off" if row.spec.saved is None else "Saved"
+        case _ if holds & (Hold.FAULT | Hold.LEASE):
+            return "PausedCritical" if Hold.FAULT in holds else "Paused"
+        case _:
+            return "Running" if shown is ResourceState.ONLINE else "Starting"
 
 
 def _attempts(state: CoreState, active: Mapping[AttemptId, ActiveAttempt]) -> tuple[Data, ...]:

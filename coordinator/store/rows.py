@@ -231,6 +231,10 @@ class NodeRow:
     approval: str = ""
     """Result of that validation."""
 
+    vm_path: str = ""
+    vhd_path: str = ""
+    """Hyper-V's default folders for VMs and virtual disks, as Windows paths. Empty if never set."""
+
     drain: Drain | None = None
     failback_result: str = ""
     """Completed or Failed, once the failback of the latest resume has ended."""
@@ -280,6 +284,9 @@ class VmRow:
 
     notes: str = ""
     processor_count: int = 1
+    created_at: float | None = None
+    started_at: float | None = None
+    """Wall-clock time of its last start. A live migration keeps it. None in older rows."""
 
     @property
     def folder(self) -> VmName:
@@ -313,6 +320,8 @@ class VmRow:
             **({} if self.clustered else {"clustered": False}),
             **({"notes": self.notes} if self.notes else {}),
             **({"processor_count": self.processor_count} if self.processor_count != 1 else {}),
+            **({} if self.created_at is None else {"created_at": self.created_at}),
+            **({} if self.started_at is None else {"started_at": self.started_at}),
         }
 
     @staticmethod
@@ -335,6 +344,8 @@ class VmRow:
             clustered=data.get("clustered", True),
             notes=data.get("notes", ""),
             processor_count=data.get("processor_count", 1),
+            created_at=data.get("created_at"),
+            started_at=data.get("started_at"),
         )
 
 

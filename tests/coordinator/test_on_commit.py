@@ -87,6 +87,8 @@ REQUESTS: list[Request] = [
     CancelTransfer(SQL),
     SetVm(SQL, compatible=True),
     requests.RenameVm(SQL, "web01"),
+    requests.MoveStoppedVm(SQL, B),
+    requests.SetDefaultPaths(A, "C:"),
     requests.SetVmRole(SQL, True),
     requests.SetVmRole(SQL, False),
     requests.AddVmDisk(SQL, 512),

@@ -11,8 +11,11 @@ from coordinator.io.api.schemas.requests import CreateBody
 from coordinator.io.api.schemas.vms import (
     AddVmDiskBody,
     CreateVhdBody,
+    DefaultPaths,
+    DefaultPathsBody,
     DeleteVmQuery,
     HighAvailabilityReport,
+    MoveVmBody,
     RemoveVmDiskQuery,
     RenameVmBody,
     Vhd,
@@ -27,9 +30,11 @@ from coordinator.requests import (
     CreateVm,
     DeleteVhd,
     DeleteVm,
+    MoveStoppedVm,
     MoveVmStorage,
     RemoveVmDisk,
     RenameVm,
+    SetDefaultPaths,
     SetVm,
     SetVmRole,
     StartVm,
@@ -87,6 +92,17 @@ class VmHandlers:
         body: RenameVmBody = call.body
         request = RenameVm(VmName(call.path_params["vm"]), VmName(body.name))
         return self._with_vm(await self._core.ask(request, HTTPStatus.OK), body.name)
+
+    async def move(self, call: Call) -> Reply:
+        body: MoveVmBody = call.body
+        vm = VmName(call.path_params["vm"])
+        request = MoveStoppedVm(vm, NodeName(body.to))
+        return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
+
+    async def set_default_paths(self, call: Call) -> Reply:
+        body: DefaultPathsBody = call.body
+        request = SetDefaultPaths(NodeName(call.path_params["node"]), body.vm_path, body.vhd_path)
+        return await self._core.ask(request, HTTPStatus.OK)
 
     async def make_ha(self, call: Call) -> Reply:
         return await self._core.ask(SetVmRole(VmName(call.path_params["vm"]), True), HTTPStatus.OK)
@@ -262,6 +278,26 @@ def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
 
 def _change_routes(handlers: VmHandlers) -> tuple[Route, ...]:
     return (
+        Route(
+            "POST",
+            "/vms/{vm}/move",
+            "moveStoppedVm",
+            "Move a stopped VM to another node",
+            responses.Vm,
+            handlers.move,
+            body=MoveVmBody,
+            error_statuses=(NOT_FOUND, CONFLICT),
+        ),
+        Route(
+            "PATCH",
+            "/nodes/{node}/default-paths",
+            "setDefaultPaths",
+            "Set the folders that New-VM and New-VHD use on a node",
+            DefaultPaths,
+            handlers.set_default_paths,
+            body=DefaultPathsBody,
+            error_statuses=(NOT_FOUND,),
+        ),
         Route(
             "POST",
             "/vms/{vm}/rename",

@@ -144,6 +144,8 @@ class Node(NodeInStatus):
     connected: bool
     incarnation: str | None
     memory_bytes: int
+    vm_path: str = Field(description="where New-VM puts a VM by default; empty for local storage")
+    vhd_path: str = Field(description="the folder of relative paths in New-VHD; empty if unset")
     memory_free_bytes: int = Field(description="memory available for VMs, including cached images")
     memory_kept_bytes: int = Field(
         description="cached memory images of VMs that left; evicted when VMs need the space"
@@ -356,6 +358,12 @@ class MigrationInStatus(Answered):
     state: str
 
 
+class UnclusteredVm(Answered):
+    name: str
+    state: GroupState
+    owner: str
+
+
 class Status(Answered):
     cluster: str | None
     cluster_id: str | None
@@ -367,6 +375,7 @@ class Status(Answered):
     nodes: list[NodeInStatus]
     networks: list[NetworkInStatus]
     groups: list[GroupInStatus]
+    unclustered: list[UnclusteredVm] = Field(description="VMs that are not cluster groups")
     volumes: list[VolumeInStatus]
     waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
@@ -431,6 +440,12 @@ class Vm(Answered):
     path: str = Field(description="the folder as Windows shows it; empty if the VM is local")
     clustered: bool = Field(description="the VM is a cluster group")
     highly_available: bool = Field(description="it is clustered, and its files are not local")
+    power_state: str = Field(
+        description="Running, Off, Saved, Starting, Stopping, Saving, Paused (its node has no "
+        "lease), PausedCritical (its disk fails) or Unknown"
+    )
+    created_at: float | None = Field(description="null if version 0.1.0 created it")
+    uptime_s: float | None = Field(description="null if it is off, or version 0.1.0 started it")
     notes: str
     processor_count: int = Field(description="recorded only: a guest has one thread")
     compatible: bool = Field(description="limited to the features common to a vendor's processors")

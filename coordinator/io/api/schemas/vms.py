@@ -1,11 +1,11 @@
 """Requests and responses for the role, name and virtual disks of a VM."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
 from coordinator.io.api.schemas.base import Answered
-from coordinator.io.api.schemas.requests import Body, DiskSize, Name, Query, VhdPath
+from coordinator.io.api.schemas.requests import PATH_CHARS_MAX, Body, DiskSize, Name, Query, VhdPath
 
 PATH_DESCRIPTION = r"a path such as Volume1/data.vhd or C:\ClusterStorage\Volume1\data.vhd"
 SIZE_DESCRIPTION = "a multiple of 512 bytes, such as 64MiB or a number of bytes"
@@ -15,6 +15,27 @@ class RenameVmBody(Body):
     name: Name = Field(
         description="1 to 64 letters, digits, spaces, hyphens, underscores and dots, such as sql01"
     )
+
+
+class MoveVmBody(Body):
+    to: Name = Field(description="the name of another node that is Up")
+
+
+DefaultPath = Annotated[str, Field(max_length=PATH_CHARS_MAX, pattern=r"^[^\x00-\x1f]*$")]
+FOLDER_DESCRIPTION = (
+    r"a folder such as C:\ClusterStorage\Volume1, or an empty string for the default"
+)
+
+
+class DefaultPathsBody(Body):
+    vm_path: DefaultPath | None = Field(None, description=FOLDER_DESCRIPTION)
+    vhd_path: DefaultPath | None = Field(None, description=FOLDER_DESCRIPTION)
+
+
+class DefaultPaths(Answered):
+    node: str
+    vm_path: str
+    vhd_path: str
 
 
 class DeleteVmQuery(Query):
