@@ -16,7 +16,15 @@ from tests.coordinator.stage import WEB, Stage
 
 # The words of the contract for scripts: stable, in this order where people read them.
 STATUS = ["cluster", "leader", "term", "quorum", "nodes", "networks", "groups", "volumes"]
-STATUS_SINCE = ["cluster_id", "leader_api", "followers", "waits", "out_of_space", "state"]
+STATUS_SINCE = [
+    "cluster_id",
+    "leader_api",
+    "followers",
+    "waits",
+    "out_of_space",
+    "state",
+    "unclustered",
+]
 QUORUM = ["mode", "votes", "present", "needed", "has_quorum", "forced", "may_fail", "witness"]
 NODE = ["name", "state", "votes", "vms"]
 NETWORK = ["name", "state", "role", "metric", "subnet"]

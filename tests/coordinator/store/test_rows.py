@@ -85,6 +85,7 @@ VM = VmRow(
         compatible=True,
         processor=DEFAULT_PROCESSOR,
         saved=SavedState(Epoch(3), NODE),
+        folder="old",
     ),
     NODE,
     LIFE,
@@ -97,6 +98,11 @@ VM = VmRow(
     MOVE,
     saves=True,
     transfer=Transfer(2, "/srv", True, NODE, LIFE, 1.5, Outcome.FAILED, "no room", 3.5),
+    clustered=False,
+    notes="n",
+    processor_count=2,
+    created_at=0.5,
+    started_at=2.5,
 )
 ATTEMPT = AttemptRow(
     AttemptId(3),

@@ -1,0 +1,203 @@
+"""The PowerShell module Hyper-V, against one lab. Each test uses VMs of its own."""
+
+import pytest
+
+from tests.live.cli import Cli
+from tests.support import hyperv_tables
+from tests.support.pwsh import PowerShell, needs_pwsh
+
+pytestmark = [pytest.mark.live, needs_pwsh]
+
+TOPOLOGY = """\
+name: hyperv
+personality: 2012r2
+timing: {delay: 250ms, threshold: 40}
+networks:
+  management: {subnet: 10.0.1.0/24, gateway: true}
+  storage: {subnet: 10.0.8.0/24, role: None}
+nodes:
+  node1: {memory: 128MiB, switches: [external]}
+  node2: {memory: 128MiB, switches: [external]}
+coordinator: {networks: [management]}
+san:
+  luns: [{name: data1, size: 64MiB, use: volume}, {name: data2, size: 64MiB, use: volume}]
+vms:
+  vm1: {memory: 4MiB, node: node1}
+  vm2: {memory: 2MiB, node: node2, workload: "uniform:rate=10KB/s"}
+"""
+V1, V2 = r"C:\ClusterStorage\Volume1", r"C:\ClusterStorage\Volume2"
+
+
+@pytest.fixture(scope="module")
+def ps(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("lab")
+    lab = Cli(folder, TOPOLOGY)
+    try:
+        api = lab.data("up", str(lab.topology), apart=True)["api"]
+        with PowerShell(api, default_node="node1", drives=folder / "c", environ=lab.env) as ps:
+            yield ps
+    finally:
+        lab.data("down", "--all", apart=True)
+
+
+def quiet(ps, script):
+    """Return the output of a script that must write neither errors nor warnings."""
+    result = ps.run(script)
+    assert (result.errors, result.warnings) == ([], []), script
+    return result.output
+
+
+def error_of(ps, script):
+    (error,) = ps.run(script).errors
+    return error["code"], error["message"]
+
+
+def test_get_vm_lists_the_vms_of_the_named_nodes(ps):
+    assert quiet(ps, "(Get-VM).Name") == ["vm1"]
+    assert quiet(ps, "(Get-VM v* -ComputerName (Get-ClusterNode)).ComputerName") == [
+        "node1",
+        "node2",
+    ]
+    assert quiet(
+        ps,
+        """$vm = 'VM1' | Get-VM
+        $vm.GetType().FullName; [int]$vm.State; $vm.MemoryAssigned; $vm.IsClustered; $vm.Status
+        $vm.Uptime -gt [TimeSpan]::Zero; $vm.CreationTime -lt (Get-Date)
+        (Get-VM -Id $vm.VMId).Name; ($vm | Get-ClusterGroup | Get-VM) -eq $vm
+        (Get-ClusterResource 'Virtual Machine vm2' | Get-VM).Name""",
+    ) == [
+        *("Microsoft.HyperV.PowerShell.VirtualMachine", 2, 4 << 20, True, "Operating normally"),
+        *(True, True, "vm1", True, "vm2"),
+    ]
+
+
+def test_default_tables_have_the_columns_of_windows_and_do_not_warn(ps):
+    (text,) = quiet(
+        ps,
+        """$vms = Get-VM -ComputerName node1, node2
+        $vms, ($vms | Get-VMMemory), ($vms | Get-VMProcessor), ($vms | Get-VMNetworkAdapter),
+            (Get-VMHost), (Get-VMSwitch) | ForEach-Object { $_ | Out-String -Width 200 } |
+            Join-String""",
+    )
+    header, _, first, *_ = text.strip().splitlines()
+    columns = ["Name", "State", "CPUUsage(%)", "MemoryAssigned(M)", "Uptime", "Status", "Version"]
+    assert header.split() == columns
+    assert first.split()[:4] == ["vm1", "Running", "0", "4"]
+    assert all(word in text for word in ("Startup(M)", "MemoryCapacity(M)", "External"))
+
+
+def test_unknown_names_are_errors_with_a_hint(ps):
+    assert "vm1" in error_of(ps, "Get-VM vn1")[1]
+    assert "-ComputerName node2" in error_of(ps, "Start-VM vm2")[1]
+    assert error_of(ps, "Get-VM -ComputerName nod2")[0] == "unknown-node"
+    assert error_of(ps, "Get-ClusterGroup 'Cluster Group' | Get-VM")[0] == "not-a-vm"
+    assert error_of(ps, "Get-VM '../nodes?x=$y\"'")[0] == "unknown-vm"
+    assert error_of(ps, "New-VM 'a/b$c' 1MB")[0] == "bad-name"
+    assert error_of(ps, rf"Get-VHD {V1}\none.vhd")[0] == "unknown-vhd"
+    assert quiet(ps, "Get-VM none*") == []
+
+
+@pytest.mark.parametrize(
+    ("script", "name"),
+    [
+        ("(Get-VM vm1).ComPort1", "ComPort1"),
+        ("Get-VM vm2 -ComputerName node2 | Select-Object CPUUsage", "CPUUsage"),
+        ("Set-VM vm1 -DynamicMemory", "DynamicMemory"),
+        ("Set-VMProcessor vm1 -Reserve 10 -Maximum 100", "Reserve"),
+        ("Set-VMHost -VirtualMachineMigrationPerformanceOption SMB", "SMB"),
+        ("Set-VMNetworkAdapterVlan -VMName vm1 -Access -VlanId 7", "VLAN"),
+        ("Get-VM vm1 | Set-VMFirmware -EnableSecureBoot Off", "firmware"),
+        ("Start-VM vm1", "already"),
+    ],
+)
+def test_what_is_not_modelled_warns(ps, script, name):
+    result = ps.run(script)
+    (warning,) = result.warnings
+    assert (result.errors, name in warning) == ([], True)
+
+
+def test_what_if_changes_nothing(ps):
+    (writes,) = quiet(ps, "[Hvlab.Api]::WriteCount")
+    ps(rf"""$WhatIfPreference = $true
+        New-VM x 1MB; Stop-VM vm1; Save-VM vm1; Restart-VM vm1; Remove-VM vm1; Rename-VM vm1 x
+        Move-VM vm1 node2; Move-VMStorage vm1 {V2}; Export-VM vm1 C:\Temp; New-VHD {V1}\x.vhd 1MB
+        Set-VM vm1 -Notes x; Set-VMMemory vm1 -StartupBytes 1MB; Set-VMProcessor vm1 -Count 2
+        Add-VMHardDiskDrive vm1 -Path {V1}\x.vhd; Connect-VMNetworkAdapter vm1 -SwitchName external
+        Set-VMHost -VirtualMachinePath {V1}""")
+    assert quiet(ps, "[Hvlab.Api]::WriteCount") == [writes]
+
+
+def test_new_vm_is_configured_clustered_and_migrated(ps):
+    assert quiet(
+        ps,
+        rf"""$global:web = New-VM 'Web 01' 2MB -Path {V1} -NewVHDSizeBytes 1MB `
+            -NewVHDPath '{V1}\Web 01\Virtual Hard Disks\os.vhdx'
+        "$($web.State)"; $web.IsClustered; $id = $web.Id
+        $web | Set-VM -MemoryStartupBytes 3MB -Notes '<b>$x</b>' -NewVMName shop
+        $web | Get-VMProcessor | Set-VMProcessor -CompatibilityForMigrationEnabled $true
+        $web | Get-VMNetworkAdapter | Connect-VMNetworkAdapter -SwitchName external
+        $web.Name; (Get-VMMemory shop).Startup; $web.Notes; $web.Path; (Get-VM shop).Id -eq $id
+        (Get-VMProcessor shop).CompatibilityForMigrationEnabled; $web.NetworkAdapters.SwitchName""",
+    ) == ["Off", False, "shop", 3 << 20, "<b>$x</b>", rf"{V1}\Web 01", True, True, "external"]
+
+    assert quiet(
+        ps,
+        """($web | Move-VM -DestinationHost node2 -Passthru).ComputerName
+        $null = Start-VM $web -AsJob | Wait-Job; "$($web.State)"
+        Move-VM shop node1 -ComputerName node2; $web.ComputerName
+        $null = $web | Add-ClusterVirtualMachineRole; $web.IsClustered""",
+    ) == ["node2", "Running", "node1", True]
+    assert error_of(ps, "Set-VMMemory shop -StartupBytes 4MB")[0] == "vm-on"
+    assert error_of(ps, "Remove-VM shop -Force")[0] == "vm-on"
+    assert error_of(ps, "Export-VM shop C:\\Temp -AsJob | Receive-Job -Wait")[0] == "vm-on"
+
+    (vhd,) = quiet(ps, f"Move-VMStorage shop {V2}; $web | Get-VMHardDiskDrive | Get-VHD")
+    assert (vhd["Path"], vhd["Size"]) == (rf"{V2}\Web 01\Virtual Hard Disks\os.vhdx", 1 << 20)
+    assert (vhd["VhdType"], vhd["Attached"]) == ("Fixed", True)
+
+
+def test_disks_outlive_their_vm(ps):
+    assert quiet(
+        ps,
+        rf"""$vm = New-VM data 1MB -Path {V1} -VHDPath (New-VHD {V1}\a.vhd 1MB -Fixed).Path
+        'b', 'c' | ForEach-Object {{
+            Add-VMHardDiskDrive data SCSI -Path (New-VHD "c:/clusterstorage/volume1/$_.vhd" 1MB).Path
+        }}
+        (Get-VMHardDiskDrive data SCSI).ControllerLocation
+        Get-VMHardDiskDrive data SCSI | Remove-VMHardDiskDrive
+        ($vm | Select-Object VMId | Get-VHD).Path
+        Remove-VM data -Force; $vm.IsDeleted; (Get-VHD {V1}\?.vhd).Count""",
+    ) == [0, 1, rf"{V1}\a.vhd", True, 3]
+    code, _ = error_of(ps, rf"New-VM data2 1MB -NewVHDPath {V1}\a.vhd -NewVHDSizeBytes 1MB")
+    assert (code, quiet(ps, "Get-VM data*")) == ("file-exists", [])
+    assert error_of(ps, r"New-VHD D:\a.vhd 1MB")[0] == "bad-path"
+    assert error_of(ps, rf"New-VHD {V1}\big.vhd 40GB")[0] == "no-space"
+
+
+def test_local_vm_is_saved_exported_and_imported_to_the_default_path(ps):
+    assert quiet(ps, "(New-VM local 1MB | Start-VM -Passthru | Save-VM -Passthru).State") == [
+        "Saved"
+    ]
+    assert error_of(ps, "Add-ClusterVirtualMachineRole -VMName local")[0] == "local-storage"
+    assert quiet(
+        ps,
+        rf"""Export-VM local C:\Temp; Remove-VM local -Force
+        Set-VMHost -VirtualMachinePath {V2}; (Get-VMHost node1, node2).VirtualMachinePath
+        $vm = Import-VM C:\Temp\local\local.json -Copy
+        "$($vm.State)"; $vm.Path; ($vm | Start-VM -Passthru | Stop-VM -Passthru).State""",
+    ) == [V2, r"C:\ProgramData\Microsoft\Windows\Hyper-V", "Saved", rf"{V2}\local", "Off"]
+    assert error_of(ps, r"Import-VM C:\Temp\local -Copy")[0] == "vm-exists"
+    assert error_of(ps, r"Import-VM C:\Temp -Copy")[0] == "bad-path"
+
+
+def test_host_migration_settings_are_cluster_properties(ps):
+    result = ps.run("""Set-VMHost -MaximumVirtualMachineMigrations 3 `
+            -VirtualMachineMigrationPerformanceOption Compression
+        (Get-Cluster).MigrationsPerNode; (Get-VMHost node2).VirtualMachineMigrationPerformanceOption""")
+    assert (result.output, result.errors) == ([3, "Compression"], [])
+    assert "all nodes" in result.warnings[0]
+
+
+def test_help_and_the_reference_page_match_the_module(ps):
+    assert "not clustered" in ps.one("(Get-Help New-VM).Synopsis")
+    assert hyperv_tables.updated_page(ps) == hyperv_tables.PAGE.read_text(), "run make docs"
