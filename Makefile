@@ -68,6 +68,7 @@ docs: $(INSTALLED) ## regenerate the command reference, the state diagrams and t
 	.venv/bin/python -m lab.command_reference docs/reference/commands.md
 	.venv/bin/python -m lab.diagrams docs/concepts/state-machines.md
 	.venv/bin/python -m tests.guide
+	.venv/bin/python -m tests.support.hyperv_tables
 
 sim: $(INSTALLED) ## simulate the partition and step tables, 10,000 seeds and 5,000 storage seeds
 	@.venv/bin/hvlab sim --tables --seeds 10000

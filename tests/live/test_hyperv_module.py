@@ -91,7 +91,7 @@ def test_unknown_names_are_errors_with_a_hint(ps):
     assert "-ComputerName node2" in error_of(ps, "Start-VM vm2")[1]
     assert error_of(ps, "Get-VM -ComputerName nod2")[0] == "unknown-node"
     assert error_of(ps, "Get-ClusterGroup 'Cluster Group' | Get-VM")[0] == "not-a-vm"
-    assert error_of(ps, "Get-VM '../nodes?x=$y\"'")[0] == "unknown-vm"
+    assert error_of(ps, "Get-VM '../nodes#$y\"'")[0] == "unknown-vm"
     assert error_of(ps, "New-VM 'a/b$c' 1MB")[0] == "bad-name"
     assert error_of(ps, rf"Get-VHD {V1}\none.vhd")[0] == "unknown-vhd"
     assert quiet(ps, "Get-VM none*") == []
@@ -161,7 +161,8 @@ def test_disks_outlive_their_vm(ps):
         ps,
         rf"""$vm = New-VM data 1MB -Path {V1} -VHDPath (New-VHD {V1}\a.vhd 1MB -Fixed).Path
         'b', 'c' | ForEach-Object {{
-            Add-VMHardDiskDrive data SCSI -Path (New-VHD "c:/clusterstorage/volume1/$_.vhd" 1MB).Path
+            $vhd = New-VHD "c:/clusterstorage/volume1/$_.vhd" 1MB
+            Add-VMHardDiskDrive data SCSI -Path $vhd.Path
         }}
         (Get-VMHardDiskDrive data SCSI).ControllerLocation
         Get-VMHardDiskDrive data SCSI | Remove-VMHardDiskDrive
@@ -193,7 +194,8 @@ def test_local_vm_is_saved_exported_and_imported_to_the_default_path(ps):
 def test_host_migration_settings_are_cluster_properties(ps):
     result = ps.run("""Set-VMHost -MaximumVirtualMachineMigrations 3 `
             -VirtualMachineMigrationPerformanceOption Compression
-        (Get-Cluster).MigrationsPerNode; (Get-VMHost node2).VirtualMachineMigrationPerformanceOption""")
+        (Get-Cluster).MigrationsPerNode
+        (Get-VMHost node2).VirtualMachineMigrationPerformanceOption""")
     assert (result.output, result.errors) == ([3, "Compression"], [])
     assert "all nodes" in result.warnings[0]
 
