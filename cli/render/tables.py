@@ -63,6 +63,9 @@ def status(data: Row) -> Renderables:
     if data["groups"]:
         saved = set(data.get("saved") or ())
         parts.append(groups({**row, "saved": row["name"] in saved} for row in data["groups"]))
+    if data.get("unclustered"):
+        rows = [_cells(one, "name", "state", "owner") for one in data["unclustered"]]
+        parts.append(table("VMs without a group", ("name", "state", "node"), rows))
     if data.get("migrations"):
         fields = ("attempt", "vm", "source", "target", "state")
         rows = [_cells(one, *fields) for one in data["migrations"]]
@@ -170,6 +173,7 @@ def vm(row: Row) -> rich.table.Table:
             ]
             for number, disk in enumerate(row.get("disks", ()), start=1)
         ),
+        *([] if row.get("disks") else [["disks", "-"]]),
         ["switch", text(row.get("switch"))],
         *([["notes", escape_controls(row["notes"])]] if row.get("notes") else []),
         *([["address", text(row["address"])]] if row.get("address") else []),

@@ -340,6 +340,11 @@ def vm_deleted(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(9111, "info", f"VM {vm}, which had no role, was deleted.", node, vm)
 
 
+def role_added(vm: VmName, node: NodeName) -> LogEntry:
+    text = f"VM {vm} was made highly available: its group was created with its two resources."
+    return LogEntry(9114, "info", text, node, vm)
+
+
 def role_removed(vm: VmName, node: NodeName) -> LogEntry:
     text = f"Group {vm} was deleted. Its VM stays on node {node} and is no longer highly available."
     return LogEntry(9031, "info", text, node, vm)

@@ -45,7 +45,7 @@ class AddRole(RequestPlan):
             return refusal
         return WriteSet(
             puts=((vm_key(vm.name), replace(vm, clustered=True).data()),),
-            log_entries=(entries.group_created(vm.name, vm.owner),),
+            log_entries=(entries.role_added(vm.name, vm.owner),),
         )
 
     def answer(self, state: CoreState) -> dict[str, Any]:

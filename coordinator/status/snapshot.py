@@ -179,7 +179,7 @@ def build_snapshot(
         ],
         "groups": [{key: g[key] for key in ("name", "state", "owner", "epoch")} for g in groups],
         "unclustered": [
-            {key: summary[key] for key in ("name", "state", "owner")}
+            {key: summary[key] for key in ("name", "state", "owner", "epoch")}
             for summary in (_group_summary(state, row) for row in rows if not row.clustered)
         ],
         "volumes": [{key: v[key] for key in ("name", "state", "owner", "path")} for v in volumes],

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from coordinator.why.causes import Answer, Cause, Record, as_sentence
 from coordinator.why.event_ids import (
     CREATED,
+    CREATED_WITHOUT_ROLE,
     FAILED,
     FAILS_OVER,
     MIGRATED,
@@ -14,7 +15,7 @@ from coordinator.why.event_ids import (
     to_evidence,
 )
 
-PLACEMENT_EVENTS = (CREATED, STARTING, MIGRATED)
+PLACEMENT_EVENTS = (CREATED, CREATED_WITHOUT_ROLE, STARTING, MIGRATED)
 """Group events that name the group's new owner."""
 
 RELOCATION_EVENTS = (FAILED, FAILS_OVER, MOVING, NOT_PLACED)
@@ -53,7 +54,7 @@ def _migration_cause(event: Record, attempts: Sequence[Record]) -> Cause:
 
 def _start_cause(event: Record, log: Sequence[Record]) -> Cause:
     """Return the cause for a VM that was created on its node, or restarted there."""
-    if event["id"] == CREATED:
+    if event["id"] in (CREATED, CREATED_WITHOUT_ROLE):
         return Cause(
             "created", "It was created there and has not moved.", evidence=(to_evidence(event),)
         )

@@ -97,7 +97,7 @@ class ApiRecorder:
         self._changes.write_if_changed(
             "", Leader(at=at, name=status["leader"], term=status["term"])
         )
-        for row in status["groups"]:
+        for row in (*status["groups"], *status.get("unclustered", ())):
             self._record_owner("vm", row)
         if (view := status["view"]) is None:
             return

@@ -404,3 +404,23 @@ def test_a_number_of_authority_is_bounded_far_from_the_end_of_ints(number: int) 
     with pytest.raises(BadFrame):
         encode(Ping(ClusterId("lab"), Term(number), 17))
     assert encode(Ping(ClusterId("lab"), Term(NUMBER_MAX), 2**63 - 1))
+
+
+def test_optional_fields_are_sent_only_when_they_are_set() -> None:
+    @dataclass(frozen=True)
+    class Order:
+        name: str
+        keep: tuple[str, ...] = field(default=(), metadata={"optional": True})
+        is_file: bool = field(default=False, metadata={"optional": True})
+
+    serializer = schema.Schema(1).serializer(Order)
+    for order, plain in (
+        (Order("a"), ["a"]),
+        (Order("a", ("b",)), ["a", ["b"]]),
+        (Order("a", is_file=True), ["a", [], True]),
+    ):
+        assert serializer.pack(order) == plain
+        assert serializer.unpack(plain) == order
+    for malformed in ([], ["a", [], True, 1], ["a", 7]):
+        with pytest.raises(BadFrame):
+            serializer.unpack(malformed)

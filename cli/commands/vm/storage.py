@@ -13,8 +13,7 @@ from protocol.units import exact_size
 
 def _format_progress(row: Data) -> str:
     copied, total = int(row["copied_bytes"]), int(row["total_bytes"])
-    share = 100 * copied // total if total else 100
-    return f"{share} % of {exact_size(total)} copied"
+    return f"{100 * copied // total} % of {exact_size(total)} copied" if total else "being copied"
 
 
 async def _follow_move(session: Session, name: str, number: int) -> Data:

@@ -15,6 +15,7 @@ from coordinator.requests import (
     DeleteVhd,
     DeleteVm,
     MigrateVm,
+    MoveStoppedVm,
     MoveVmStorage,
     RemoveVmDisk,
     RenameVm,
@@ -24,6 +25,7 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
+from coordinator.storage.vm import namesakes, usage
 from coordinator.store import database
 from coordinator.store.rows import VmRow
 from protocol.messages import CancelTransfer, RemoveFiles, TransferEnded, TransferFiles
@@ -31,6 +33,7 @@ from protocol.names import NO_VOLUME, SavedState, Verify, VmDisk, Workload
 from tests.coordinator.driver import another
 from tests.coordinator.ground import spec
 from tests.coordinator.storage.stories import DETECTED_S, SQL, A, B, shared
+from tests.mutants import instead
 
 MIB = 1 << 20
 WITH_DISK = replace(spec(), disks=(VmDisk(NO_VOLUME, "", MIB),))
@@ -86,6 +89,8 @@ def vhds(world):
 def test_vm_without_role_does_not_fail_over_until_it_is_made_highly_available(world):
     create(world, start=True, clustered=False)
     assert refuse(world, MigrateVm(SQL, B, "2008r2", Verify.OFF)).code == "not-highly-available"
+    status = world.core.snapshot().status
+    assert (status["groups"], [vm["name"] for vm in status["unclustered"]]) == ([], [SQL])
     world.die("a")
     world.after(DETECTED_S + 20)
     assert (row(world).owner, row(world).live) == (A, False)
@@ -311,3 +316,23 @@ def test_interrupted_copy_leaves_the_vm_with_its_old_files(world, cause):
     assert (row(world).spec.volumes, row(world).is_moving_storage) == (("Volume1",), False)
     target = next(d.id for d in cache_of(world).disks.values() if d.volume == "Volume2")
     assert {disk for _, disk, _, _ in world.san.removed} == {target}
+
+
+def test_under_2008r2_only_a_clustered_vm_moves_while_it_is_off(world):
+    create(world, clustered=False)
+    assert refuse(world, MoveStoppedVm(SQL, B)).code == "not-highly-available"
+    accept(world, SetVmRole(SQL, True))
+    accept(world, MoveStoppedVm(SQL, B))
+    assert (row(world).owner, row(world).on) == (B, False)
+
+
+def test_mutant_that_keeps_no_files_loses_a_detached_disk(world):
+    mutant = instead(usage, "files_to_keep", lambda original: lambda *args: ())
+    with mutant, pytest.raises(AssertionError):
+        test_deleting_a_vm_can_keep_its_disks(world)
+
+
+def test_mutant_that_reuses_the_folder_of_a_renamed_vm_is_caught(world):
+    mutant = instead(namesakes, "choose_folder", lambda original: lambda state, vm: vm)
+    with mutant, pytest.raises(AssertionError):
+        test_later_vm_of_the_old_name_has_its_own_folder_and_higher_epochs(world)

@@ -358,12 +358,6 @@ class MigrationInStatus(Answered):
     state: str
 
 
-class UnclusteredVm(Answered):
-    name: str
-    state: GroupState
-    owner: str
-
-
 class Status(Answered):
     cluster: str | None
     cluster_id: str | None
@@ -375,7 +369,7 @@ class Status(Answered):
     nodes: list[NodeInStatus]
     networks: list[NetworkInStatus]
     groups: list[GroupInStatus]
-    unclustered: list[UnclusteredVm] = Field(description="VMs that are not cluster groups")
+    unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
     volumes: list[VolumeInStatus]
     waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")

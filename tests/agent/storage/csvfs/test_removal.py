@@ -3,7 +3,7 @@ import itertools
 import pytest
 
 from agent.storage.csvfs.filesystem import Filesystem
-from agent.storage.csvfs.removal import remove_folder
+from agent.storage.csvfs.removal import remove_file, remove_folder
 from agent.storage.errors import BatchFull
 from protocol.names import Epoch, VmName
 from tests.agent.storage.csvfs.ground import Image, carry_out, formatted, owned
@@ -80,3 +80,19 @@ def fill_the_record(filesystem: Filesystem, length: int) -> None:
     for letter in itertools.cycle("ab"):
         filesystem.rename(f"/{name}", f"/{letter * length}")
         name = letter * length
+
+
+def test_kept_files_stay_with_their_folders_until_they_are_removed_singly() -> None:
+    filesystem = owned(formatted(), 1)
+    for folder in ("/sql01", "/sql01/disks", "/sql01/saved"):
+        filesystem.make_folder(folder)
+    for file in ("/sql01/os.vhd", "/sql01/disks/Data.vhd", "/sql01/saved/memory.vhd"):
+        filesystem.create(file, 4096)
+
+    remove_folder(filesystem, "/sql01", VM, Epoch(1), keep=("SQL01/disks/data.vhd",))
+    assert [entry.name for entry in filesystem.list("/sql01")] == ["disks"]
+    assert filesystem.exists("/sql01/disks/Data.vhd")
+
+    for _ in range(2):
+        remove_file(filesystem, "/sql01/disks/data.vhd")
+    assert not filesystem.list("/sql01/disks")

@@ -112,3 +112,18 @@ async def test_a_node_without_shared_storage_or_a_vm_without_a_disk_says_so(
         await storage.open(VM, Epoch(1), ON_DISK, boot=True)
     with pytest.raises(Refused, match="the VM has none"):
         await storage.open(VM, Epoch(1), replace(ON_DISK, disks=()), boot=True)
+
+
+async def test_disk_that_is_added_at_the_path_of_a_deleted_one_is_created(tmp_path: Path) -> None:
+    volume = ModelVolume()
+    storage = VmStorage(tmp_path, volume, SameLoop())
+    await storage.open(VM, Epoch(1), ON_DISK, boot=True)
+    del volume.disks["/sql01/data.vhd"]
+
+    added = replace(ON_DISK, disks=(replace(ON_DISK.disks[0], serial=9),), folder=VM)
+    await storage.open(VmName("renamed"), Epoch(2), added, boot=True)
+    assert list(volume.texts) == ["/sql01/sql01.json"]
+
+    del volume.disks["/sql01/data.vhd"]
+    with pytest.raises(Refused, match="no file"):
+        await storage.open(VmName("renamed"), Epoch(3), added, boot=True)
