@@ -14,6 +14,7 @@ from pathlib import Path
 from playwright.sync_api import expect
 
 from console.model.menus import LIVE_MIGRATE
+from tests.console import live_screenshots
 from tests.console.driver import Console, ConsoleLab, chromium, open_console, running_lab
 
 README_IMAGE = Path(__file__).parents[2] / "docs/images/console.png"
@@ -170,6 +171,8 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path) -> None:
     views(ui, shoot)
     dialogs(ui, shoot)
     migration(ui, lab, shoot)
+    live_screenshots.watched_migration(ui, lab, shoot)
+    live_screenshots.faults(ui, shoot)
     outage(ui, lab, shoot)
 
 
@@ -190,7 +193,7 @@ def main() -> None:
     args = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as home,
-        running_lab(Path(home), TOPOLOGY) as lab,
+        running_lab(Path(home), TOPOLOGY, "--relay") as lab,
         chromium() as browser,
         open_console(browser, lab.url) as ui,
     ):

@@ -66,6 +66,7 @@ def test_first_line_is_the_address_and_no_coordinator_is_needed(cli, closed_port
 def test_console_of_up_is_started_once_and_ends_with_the_lab(cli) -> None:
     try:
         first = cli.data("up", str(cli.topology), "--console", apart=True)
+        cli.data("fault", "kill", "node1")
         again = cli.data("up", "--name", "one", "--console", apart=True)
         process, url = running_console(Path(first["state_dir"]))
         page = fetch(url)
