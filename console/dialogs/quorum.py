@@ -113,9 +113,9 @@ async def force(page: Page) -> None:
         Notice(page).show(Note(BAD, warning))
         ui.label("Run the cluster without quorum on these nodes:")
         remarks = {
-            row["name"]: "connected" if row["connected"] else "not connected" for row in nodes
+            row["name"]: "connected" if row["incarnation"] else "not connected" for row in nodes
         }
-        picker = CheckList("Nodes", remarks, [row["name"] for row in nodes if row["connected"]])
+        picker = CheckList("Nodes", remarks, [row["name"] for row in nodes if row["incarnation"]])
         oath = check_field(f"I have checked that {QUORUM_PHRASE}")
 
 

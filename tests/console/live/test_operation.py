@@ -170,7 +170,7 @@ def test_refusal_is_shown_and_the_input_is_kept(ui, console_lab) -> None:
     ui.dialog.get_by_label("Name").fill("web 01")
     ui.choose("Location", "local disk")
     ui.finish("Create")
-    expect(ui.title).to_have_text("web 01")
+    expect(ui.centre).to_contain_text("Summary of web 01")
 
 
 def test_local_vm_is_made_highly_available_after_its_files_have_moved(ui, console_lab) -> None:
