@@ -69,6 +69,19 @@ def test_markup_in_a_name_stays_text(ui) -> None:
     ui.finish("Cancel")
 
 
+def test_root_folder_of_shared_volumes_is_renamed(ui, console_lab) -> None:
+    """This lab has no VM, whose files would prevent it."""
+    console_lab.data("csv", "enable")
+    ui.menu(ui.item("Cluster Shared Volumes"), "Rename the root folder")
+    expect(ui.dialog.get_by_label("New name")).to_have_value("ClusterStorage")
+    ui.dialog.get_by_label("New name").fill("Shared")
+    ui.finish("Rename")
+
+    ui.menu(ui.item(MARKUP), "Properties")
+    expect(ui.dialog.get_by_label("SharedVolumesRoot")).to_have_value("Shared")
+    ui.finish("Cancel")
+
+
 def test_console_follows_the_takeover_from_a_frozen_leader(ui, console_lab) -> None:
     leader = console_lab.data("status")["leader"]
     ui.select("Nodes")
