@@ -16,7 +16,7 @@ help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s%s\n", $$1, $$2}' Makefile
 
-setup: $(INSTALLED) bytecode ## create .venv from requirements.lock; as root, install system-packages.txt
+setup: $(INSTALLED) bytecode ## create .venv and get PowerShell; as root, install system-packages.txt
 	@names=$$(sed 's/#.*//' system-packages.txt | xargs); missing=; \
 	if [ -z "$$names" ]; then echo "setup: no system packages are needed"; exit 0; fi; \
 	for name in $$names; do \
@@ -32,6 +32,7 @@ setup: $(INSTALLED) bytecode ## create .venv from requirements.lock; as root, in
 	@if [ "$$(id -u)" = 0 ] && [ "$$(dpkg --print-architecture 2>/dev/null)" = amd64 ]; then \
 		$(MAKE) -s $(LINUX) || echo "setup: could not fetch a kernel for the QEMU guest; one test needs it"; \
 	fi
+	@.venv/bin/python -m cli.pwsh.io.install >/dev/null || echo "setup: the PowerShell tests will be skipped"
 
 # Where PYTHONDONTWRITEBYTECODE is set, every process of every lab would compile its modules again.
 bytecode: $(INSTALLED)

@@ -53,7 +53,7 @@ async def with_validation_override(
         ):
             raise
         session.stderr.print(str(exc), markup=False, highlight=False, soft_wrap=True)
-        answer = await session.read_line("Continue anyway? [y/N] ", lambda typed: [])
+        answer = await session.ask("Continue anyway? [y/N]")
         if answer is None or answer.strip().lower() not in ("y", "yes"):
             raise
         return await request(True)

@@ -3,7 +3,7 @@
 Also defines the options that all commands share. The implementations are in `cli.io`.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, Any, Protocol
@@ -18,18 +18,6 @@ if TYPE_CHECKING:
 
 Data = dict[str, Any]
 
-
-@dataclass(frozen=True, slots=True)
-class Choice:
-    """A completion: `text` replaces the last `replaces` characters, and `about` describes it."""
-
-    text: str
-    replaces: int
-    about: str = ""
-
-
-Complete = Callable[[str], Sequence[Choice]]
-"""Returns the completions for the text before the cursor."""
 
 Renderables = Sequence[rich.console.RenderableType]
 
@@ -110,24 +98,12 @@ class Session(Protocol):
     def write(self, file: str, text: str, append: bool) -> None:
         """Write or append text to a file. Raises OSError."""
 
-    async def read_line(self, prompt: str, complete: Complete) -> str | None:
-        """Read a line with history and completion.
-
-        Return None at end of input; raise Interrupted on Ctrl-C.
-        """
-
     async def ask(self, question: str) -> str | None:
         """Ask a question and read the answer from the terminal or a pipe.
 
         Returns None at end of input and raises Interrupted on Ctrl-C. A piped answer is echoed, so
         the output reads the same either way.
         """
-
-    def run_in_background(self, work: Callable[[], object]) -> None:
-        """Run `work` in a thread while the user types, for example to preload modules."""
-
-    async def run_interruptible(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run `work`. Ctrl-C cancels only this work, and raises Interrupted."""
 
     def interrupts(self) -> AbstractContextManager[InterruptCounter]:
         """Return a context in which Ctrl-C is counted instead of ending the command."""

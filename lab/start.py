@@ -6,7 +6,7 @@ GC_THRESHOLD = 200_000
 """The garbage collector's generation 0 threshold.
 
 A command's imports allocate about half this many objects, none of them garbage. Scanning them would
-take an eighth of the time until `hvlab shell` shows its prompt.
+take an eighth of the time that a short command takes.
 """
 
 

@@ -37,8 +37,6 @@ TOO_HEAVY_FOR_AGENT = {"aiohttp", "pydantic", "rich", "structlog"}
 # The `hvlab` command starts here. It is the only import that the public package may make.
 ENTRY_POINT = (Path("hvlab/_root.py"), "lab.start.main")
 MAX_MODULES_PER_FOLDER = 22
-# The PowerShell interpreter and its cmdlets form one flat package.
-MAY_EXCEED_MAX_MODULES = {"cli/powershell"}
 # Tests of the virtual clock must sleep. All other tests wait for an event.
 MAY_SLEEP = {"tests/support/test_virtual_time.py"}
 ASSERTION_NAME = re.compile(r"(assert|check|expect|raises|warns|deprecated_call|fail)(_|$)")
@@ -212,7 +210,7 @@ def crowded_folders(root: Path) -> list[str]:
     return [
         f"{folder}/ has {count} modules (limit {MAX_MODULES_PER_FOLDER}): split it by subject"
         for folder, count in sorted(counts.items())
-        if count > MAX_MODULES_PER_FOLDER and folder not in MAY_EXCEED_MAX_MODULES
+        if count > MAX_MODULES_PER_FOLDER
     ]
 
 
@@ -364,7 +362,7 @@ def test_valid_examples_are_accepted(rule: Rule, tmp_path: Path) -> None:
 
 
 def test_folder_over_the_module_limit_is_rejected(tmp_path: Path) -> None:
-    for folder, count in {"agent": 22, "agent/vm": 23, "cli/powershell": 23, "tests": 23}.items():
+    for folder, count in {"agent": 22, "agent/vm": 23, "tests": 23}.items():
         (tmp_path / folder).mkdir(parents=True)
         for name in ("__init__", *(f"module{number}" for number in range(count))):
             (tmp_path / folder / f"{name}.py").touch()

@@ -104,10 +104,7 @@ class LiveRunner:
     def run_shell(self, call: CommonOptions, options: ShellOptions) -> None:
         from cli.pwsh.io.command import run_shell  # deferred: it imports this module
 
-        url = self.api_for(call)
-        raise typer.Exit(
-            run_shell(url, self._cluster, self.find_folder(url), options, call.as_json)
-        )
+        raise typer.Exit(run_shell(self, call, self._cluster, options))
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:

@@ -7,7 +7,7 @@ import json
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -15,14 +15,11 @@ import rich.console
 
 from cli.errors import Interrupted, UsageError
 from cli.io.client import Client
-from cli.session import CommonOptions, Complete, Renderables, UpdateView
+from cli.session import CommonOptions, Renderables, UpdateView
 from protocol.io.text_file import read_input_line, read_text_file
 
 FILE_BYTES_MAX = 4 * 2**20
 POLL_INTERVAL_S = 0.1
-
-BACKGROUND_DELAY_S = 0.2
-"""Background work starts after this delay, by when the prompt is usually on screen."""
 
 
 @contextlib.contextmanager
@@ -74,7 +71,6 @@ class LiveSession:
         self.api, self.options, self.out, self.stderr = api, options, out, stderr
         self.poll_interval_s = look_every_s
         self._presses: CtrlCCounter | None = None
-        self._read_line: Callable[[str, Complete], Awaitable[str | None]] | None = None
 
     def for_cluster(self, cluster: str) -> "LiveSession":
         other = copy.copy(self)
@@ -118,15 +114,6 @@ class LiveSession:
         with Path(file).open("a" if append else "w") as opened:
             opened.write(text)
 
-    async def read_line(self, prompt: str, complete: Complete) -> str | None:
-        if not sys.stdin.isatty():
-            return _read_stdin() or None
-        if self._read_line is None:
-            from cli.io.prompt import Prompt  # slow to import, and rarely needed
-
-            self._read_line = Prompt().read_line
-        return await self._read_line(prompt, complete)
-
     async def ask(self, question: str) -> str | None:
         answer = ""
         with interruptible_read():
@@ -137,25 +124,6 @@ class LiveSession:
                 if not (answer and sys.stdin.isatty()):  # a terminal has already echoed it
                     self.out.print(answer.strip(), markup=False, highlight=False, soft_wrap=True)
         return answer or None
-
-    def run_in_background(self, work: Callable[[], object]) -> None:
-        loop = asyncio.get_running_loop()
-        loop.call_later(BACKGROUND_DELAY_S, loop.run_in_executor, None, work)
-
-    async def run_interruptible(self, work: Coroutine[Any, Any, None]) -> None:
-        loop = asyncio.get_running_loop()
-        previous_handler = signal.getsignal(signal.SIGINT)
-        task = asyncio.ensure_future(work)
-        loop.add_signal_handler(signal.SIGINT, task.cancel)
-        try:
-            await task
-        except asyncio.CancelledError:
-            if not task.cancelled():
-                raise  # the whole shell is being cancelled
-            raise Interrupted("stopped") from None
-        finally:
-            loop.remove_signal_handler(signal.SIGINT)
-            signal.signal(signal.SIGINT, previous_handler)
 
     @contextlib.contextmanager
     def interrupts(self) -> Iterator[CtrlCCounter]:

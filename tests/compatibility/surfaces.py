@@ -23,7 +23,6 @@ import hvlab.plugin
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
 from agent.storage.errors import error_from_code
 from cli.errors import CliError, Inconclusive, Interrupted, NoApi, UsageError, error_json
-from cli.powershell.catalogue import ALL
 from coordinator.migration.machine import State
 from lab.__main__ import program
 from lab.bench.testbed import NotAvailable
@@ -49,6 +48,7 @@ from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.topology import builtin_names, topology_schema
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
+from tests.support.pwsh import PowerShell
 
 CLI_ERRORS = (
     CliError,
@@ -240,7 +240,8 @@ def simulated_faults():
 
 
 def cmdlets():
-    yield from (cmdlet.name for cmdlet in ALL)
+    with PowerShell("http://127.0.0.1:1") as ps:  # listing commands makes no request
+        yield from ps("(Get-Command -CommandType Cmdlet, Function, Alias).Name")
 
 
 def _parameters(function, path):

@@ -1,4 +1,4 @@
-"""Public surfaces that can be checked without starting a process."""
+"""Public surfaces that can be checked without a lab."""
 
 import pytest
 
@@ -7,11 +7,14 @@ from lab.scenarios.script_checks import find_error
 from tests.compatibility import wire
 from tests.compatibility.pins import PINNED, assert_kept, pinned
 from tests.compatibility.surfaces import SURFACES
+from tests.support.pwsh import needs_pwsh
 
 SCENARIOS = (PINNED / "scenarios.txt").read_text(encoding="utf-8").split("\n\n")
 
+MARKS = {"cmdlets": (needs_pwsh, pytest.mark.live)}
 
-@pytest.mark.parametrize("name", SURFACES)
+
+@pytest.mark.parametrize("name", [pytest.param(one, marks=MARKS.get(one, ())) for one in SURFACES])
 def test_nothing_was_removed_or_renamed(name):
     assert_kept(pinned(name), SURFACES[name]())
 

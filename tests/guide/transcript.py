@@ -14,20 +14,19 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-import rich.console
-
-from cli.io.client import Client
-from cli.io.runner import run
-from cli.io.session import LiveSession
-from cli.powershell.conversing import converse
-from cli.session import CommonOptions, Complete
+from hvlab._root import child_environment
 from tests.live.cli import ROOT, WITHIN_S, Cli
 
 PARTS = re.compile(r"^## ([^\n]+)$|^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 PROMPT = re.compile(r"(\$ |(?:\[[\w-]+\]: )?PS [\w-]*> )(.*)")
 QUESTION = re.compile(r"(?:select an option|\(Y\)es or \(N\)o): (.+)$", re.MULTILINE)
 SHELL = "hvlab shell"
-WIDTH = 110
+END = "<end of output>"
+SHOW_PROMPT = (
+    f"Write-Host ('{END}' + ($env:HVLAB_SESSION -eq 'remote' ? \"[$env:COMPUTERNAME]: \" : '')"
+    " + [Hvlab.Windows.Prompt]::Text())\n"
+)
+"""Piped input gets no prompts, so this statement follows each command and prints one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,29 +72,14 @@ def clean(said: str) -> str:
     return "".join(f"{line.rstrip()}\n" for line in said.splitlines() if line.strip())
 
 
-class Typist(LiveSession):
-    """Feeds the page's commands to one PowerShell session and records the output."""
-
-    lines: deque[Typed]
-    answers: list[tuple[Typed, str]]
-    paper: io.StringIO
-
-    async def read_line(self, prompt: str, complete: Complete) -> str | None:
-        self.turn_over()
-        if not self.lines or self.lines[0].prompt == "$ ":
-            return None
-        now = self.lines.popleft()
-        sys.stdin = io.StringIO(now.replies)
-        self.answers.append((now, "" if now.prompt == prompt else f"(the prompt is {prompt})\n"))
-        return now.line
-
-    def turn_over(self) -> None:
-        """Attribute the buffered output to the previous command."""
-        if self.answers:
-            now, said = self.answers.pop()
-            self.answers.append((now, said + clean(self.paper.getvalue())))
-        self.paper.seek(0)
-        self.paper.truncate()
+def until_prompt(shell: subprocess.Popen[str], typed: str) -> tuple[str, str]:
+    """Type into the shell. Return its output and its next prompt, which is "" once it has ended."""
+    shell.stdin.write(typed + SHOW_PROMPT)
+    shell.stdin.flush()
+    output = ""
+    while (line := shell.stdout.readline()) and not line.startswith(END):
+        output += line
+    return output, line.removeprefix(END).removesuffix("\n")
 
 
 @contextlib.contextmanager
@@ -155,17 +139,23 @@ class Terminal:
 
     def converse(self, lines: deque[Typed]) -> Sequence[tuple[Typed, str]]:
         """Run one PowerShell session, up to the page's next `$` prompt."""
-        (lab,) = self.cli.home.labs()
-        paper = io.StringIO()
-        console = rich.console.Console(file=paper, width=WIDTH)
-
-        async def talk() -> Typist:
-            api = Client(lab.api)
-            typist = Typist(api, CommonOptions(), console, console)
-            typist.lines, typist.answers, typist.paper = lines, [], paper
-            await converse(typist)
-            typist.turn_over()
-            return typist
-
-        with typing(""), contextlib.chdir(self.cli.topology.parent):  # where reports are written
-            return run(talk()).answers
+        answers = []
+        with subprocess.Popen(
+            self.cli.argv("shell"),
+            cwd=self.cli.topology.parent,  # where reports are written
+            env=child_environment(self.cli.env),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as shell:
+            output, prompt = until_prompt(shell, "")
+            assert prompt, output
+            while prompt and lines and lines[0].prompt != "$ ":
+                now = lines.popleft()
+                note = "" if now.prompt == prompt else f"(the prompt is {prompt})\n"
+                output, prompt = until_prompt(shell, f"{now.line}\n{now.replies}")
+                answers.append((now, note + output))
+                if not fits(now.answer, note + output):
+                    break
+        return answers

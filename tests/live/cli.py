@@ -33,6 +33,7 @@ class Cli:
         self.topology = folder / "lab.yaml"
         self.topology.write_text(topology)
         kept = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
+        kept |= {key: value for key, value in os.environ.items() if key == "HVLAB_PWSH"}
         self.env = {**kept, "HVLAB_HOME": str(self.home.root)}
 
     def argv(self, *words: str) -> list[str]:

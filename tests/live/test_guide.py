@@ -6,6 +6,9 @@ import pytest
 
 from tests.guide.transcript import Terminal, Typed, fits, typed
 from tests.live.cli import ROOT, Cli
+from tests.support.pwsh import needs_pwsh
+
+pytestmark = needs_pwsh
 
 TEXT = (ROOT / "docs/tutorial/live-migration-guide.md").read_text(encoding="utf-8")
 LINES = list(typed(TEXT))

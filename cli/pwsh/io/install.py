@@ -76,7 +76,8 @@ def _download(prefix: Path, environ: Mapping[str, str]) -> None:
     else:
         if done.returncode == 0:
             return
-        reason = " ".join(done.stderr.split()) or f"exit code {done.returncode}"
+        root_cause = done.stderr.rpartition("Caused by:")[2]
+        reason = " ".join(root_cause.split()) or f"exit code {done.returncode}"
     raise NoPowerShell(
         f"cannot install PowerShell from {CHANNEL} ({reason}): connect to the network, or {REMEDY}"
     )

@@ -38,22 +38,26 @@ class Request:
             yield file.fileno()
 
 
-def run_request(launch: Launch, request: Request) -> int:
-    """Run the request on this process's standard streams, and return the exit code."""
+def run_request(launch: Launch, request: Request, out: IO[str], err: IO[str]) -> int:
+    """Run the request on this process's standard input, and return the exit code."""
     with request.descriptor() as descriptor:
         env = {**launch.env, "HVLAB_REQUEST": str(descriptor)}
-        return _run(launch.argv(), env, (descriptor,))
+        return _run(launch.argv(), env, (descriptor,), out, err)
 
 
 def run_prompt(launch: Launch) -> int:
     """Run PowerShell's own console, with its line editor."""
     print(GREETING, file=sys.stderr)
-    return _run(launch.argv("-NoExit", "-Command", PROMPT_SETUP), launch.env, ())
+    return _run(
+        launch.argv("-NoExit", "-Command", PROMPT_SETUP), launch.env, (), sys.stdout, sys.stderr
+    )
 
 
-def _run(argv: list[str], env: dict[str, str], descriptors: tuple[int, ...]) -> int:
+def _run(
+    argv: list[str], env: dict[str, str], descriptors: tuple[int, ...], out: IO[str], err: IO[str]
+) -> int:
     """Run pwsh to its end. Streams that are not files, as in `hvlab batch --json`, are copied."""
-    stdin, stdout, stderr = map(_descriptor_or_pipe, (sys.stdin, sys.stdout, sys.stderr))
+    stdin, stdout, stderr = map(_descriptor_or_pipe, (sys.stdin, out, err))
     typed = sys.stdin.read() if isinstance(sys.stdin, io.StringIO) else None
     with (
         subprocess.Popen(
@@ -62,8 +66,8 @@ def _run(argv: list[str], env: dict[str, str], descriptors: tuple[int, ...]) -> 
         ) as process,
         _forwarding_signals(process),
     ):  # fmt: skip
-        out, err = process.communicate(typed)
-    for stream, text in ((sys.stdout, out), (sys.stderr, err)):
+        printed = process.communicate(typed)
+    for stream, text in zip((out, err), printed, strict=True):
         if text:
             stream.write(text)
     return process.returncode if process.returncode >= 0 else EXIT_FAILED

@@ -12,7 +12,7 @@ from cli.app import build
 from lab.__main__ import COMMAND_MODULES, program
 
 SAYS_WHAT_IS_LOADED = """
-import sys, lab.__main__, cli.powershell.conversing
+import sys, lab.__main__, cli.pwsh.io.command
 lab.__main__.program("shell")
 print(*sys.modules)
 """
