@@ -14,6 +14,7 @@ from coordinator.groups import holding
 from coordinator.groups.lifecycle import TurnOff, clear_persistent_state
 from coordinator.groups.ownership import group_puts
 from coordinator.requests import Declined
+from coordinator.storage.vm import requirements
 from coordinator.store.group_properties import OfflineAction
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
@@ -92,6 +93,10 @@ class TakeOffline(RequestPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is not None and not vm.clustered:
             return not_clustered(vm)
+        group = core_state.cache.group(self.vm)
+        if vm is not None and not vm.on and group.configuration_online_at == vm.epoch:
+            offline = replace(group, configuration_online_at=None)
+            return WriteSet(puts=tuple(group_puts(core_state, offline)))
         if (
             vm is not None
             and saves_on_stop(vm, core_state.cache.group(vm.name))
@@ -109,7 +114,7 @@ def offline_row(state: CoreState, vm: VmRow) -> VmRow:
 
 @dataclass(frozen=True, slots=True)
 class RecordSaveFailure(InternalPlan):
-    """Record a failed save. The VM keeps running, or is turned off if its service is stopping."""
+    """Record a failed save. The VM keeps running, unless it has to go offline anyway."""
 
     vm: VmName
     incarnation: Incarnation
@@ -120,9 +125,7 @@ class RecordSaveFailure(InternalPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None or not _is_live_at(vm, self.incarnation, self.epoch) or vm.saves is False:
             return None
-        group, node = core_state.cache.group(vm.name), core_state.cache.nodes.get(vm.owner)
-        is_stopping = node is not None and node.stopped
-        stays = not is_stopping and not holding.is_stopped_with_cluster(core_state, vm)
+        group, stays = core_state.cache.group(vm.name), not _must_go_offline(core_state, vm)
         row = replace(vm, on=True, saves=None) if stays else replace(vm, saves=False)
         log_entry = entries.save_failed(vm.name, vm.owner, vm.epoch, self.reason, stays)
         puts = (
@@ -130,6 +133,15 @@ class RecordSaveFailure(InternalPlan):
             *group_puts(core_state, replace(group, move_to=None)),
         )
         return WriteSet(puts=puts, log_entries=(log_entry,))
+
+
+def _must_go_offline(state: CoreState, vm: VmRow) -> bool:
+    """Return whether an operator stops the VM's node, cluster or disk, or drains it by force."""
+    node = state.cache.nodes.get(vm.owner)
+    if node is not None and (node.stopped or (node.draining and node.drain and node.drain.force)):
+        return True
+    disks = requirements.rows_for(state, vm.spec)
+    return holding.is_stopped_with_cluster(state, vm) or any(d and d.offline for d in disks)
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,6 +107,8 @@ def start_blocker(state: CoreState, spec: VmSpec) -> str:
             return f"there is no shared volume {volume}, where it has files"
         if row.maintenance:
             return f"{volume}, where it has files, is in maintenance mode"
+        if row.offline and not group_disks.is_dedicated(row):
+            return f"{volume}, where it has files, is offline until {row.name} is started"
         if unfenced := fencing.pending_fences(state, row):
             names = ", ".join(incarnation.incarnation for incarnation in unfenced)
             return f"{names} may still write to {volume}, because fencing has not completed"

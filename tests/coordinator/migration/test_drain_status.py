@@ -1,0 +1,171 @@
+"""Drains as a script sees them: status, target, force, priority and failback."""
+
+import pytest
+
+from coordinator.requests import (
+    FailbackMode,
+    PauseNode,
+    ResumeNode,
+    SetResource,
+    StopNode,
+)
+from tests.coordinator.driver import another, formed
+from tests.coordinator.ground import MIB
+from tests.coordinator.operating import accepted, add_vm, placement, refusal
+from tests.coordinator.storage.stories import DETECTED_S, shared
+
+
+def status(world, what="drain"):
+    return world.node("a")[f"{what}_status"]
+
+
+def pin(world, vm, *nodes):
+    accepted(world, SetResource(f"Virtual Machine {vm}", (("PossibleOwners", list(nodes)),)), 0)
+
+
+def test_the_status_follows_the_drain_and_the_node_ends_up_owning_nothing():
+    world = formed()
+    add_vm(world, "runs")
+    add_vm(world, "off", start=False)
+    world["a"].consents = False
+    assert status(world) == "NotInitiated"
+
+    accepted(world, PauseNode("a", True))
+    assert status(world) == "InProgress"
+    world["a"].consent(world["a"].sources[1])
+    world.after(3)
+    assert (status(world), world.node("a")["vms"]) == ("Completed", [])
+    assert placement(world, "runs", "off") == ["Online@b", "Offline@c"]
+
+    accepted(world, ResumeNode("a"))
+    assert (status(world), world.node("a")["vms"]) == ("NotInitiated", [])
+
+
+def test_a_failed_drain_names_the_vm_and_the_cause_and_can_be_repeated():
+    world = formed()
+    add_vm(world, "stays")
+    pin(world, "stays", "a")
+    accepted(world, PauseNode("a", True), 5)
+
+    assert status(world) == "Failed"
+    assert "stays: No other node is a possible owner" in world.node("a")["drain_reason"]
+    pin(world, "stays")
+    accepted(world, PauseNode("a", True))
+    assert (status(world), world.node("a")["drain_reason"]) == ("Completed", "")
+
+
+def test_a_drain_that_a_stop_of_the_node_interrupts_has_failed():
+    world = formed()
+    add_vm(world, "stays")
+    pin(world, "stays", "a")
+    accepted(world, PauseNode("a", True), 0)
+    accepted(world, StopNode("a"), 0)
+
+    assert status(world) == "Failed"
+
+
+def test_a_target_gets_everything_that_it_can_run():
+    world = formed()
+    for name in ("one", "two", "other"):
+        add_vm(world, name)
+    pin(world, "other", "a", "b")
+    accepted(world, PauseNode("a", True, "c"), 8)
+
+    assert world.running() == {"a": ["other"], "b": [], "c": ["one", "two"]}
+    assert (status(world), world.node("a")["drain_target"]) == ("Failed", "c")
+    assert placement(world, "Cluster Group") == ["Online@c"]
+
+
+def test_bad_targets_are_refused_before_the_node_is_paused():
+    world = formed()
+    requests = (PauseNode("a", True, "a"), PauseNode("a", True, "x"), PauseNode("a", False, "b"))
+
+    codes = [refusal(world, request).code for request in requests]
+    assert codes == ["same-node", "unknown-node", "bad-request"]
+    assert world.node("a")["state"] == "Up"
+
+
+def test_a_forced_drain_saves_what_cannot_move():
+    world, _, _ = shared()
+    add_vm(world, "stays", shared=True)
+    pin(world, "stays", "a")
+    accepted(world, PauseNode("a", True, force=True), 8)
+
+    assert (status(world), world["a"].vms, world.vm("stays")["saved"]) == ("Completed", {}, True)
+
+
+def test_groups_drain_by_priority():
+    world = formed()
+    for name, priority in (("a-low", 1000), ("b-medium", 2000), ("c-high", 3000)):
+        add_vm(world, name, Priority=priority)
+    accepted(world, PauseNode("a", True), 5)
+
+    assert [world.attempt(n)["vm"] for n in (1, 2, 3)] == ["c-high", "b-medium", "a-low"]
+
+
+def test_after_a_failover_the_higher_priority_gets_the_memory():
+    world = formed(b={"memory_bytes": 600 * MIB}, c={"memory_bytes": 32 * MIB})
+    add_vm(world, "a-low", memory_bytes=400 * MIB, Priority=1000)
+    add_vm(world, "b-high", memory_bytes=400 * MIB, Priority=3000)
+    world.die("a")
+    world.after(DETECTED_S)
+
+    assert world.running()["b"] == ["b-high"]
+
+
+def test_a_group_with_priority_0_fails_over_without_starting():
+    world, _, _ = shared()
+    add_vm(world, "manual", shared=True, Priority=0)
+    world.die("a")
+    world.after(DETECTED_S)
+
+    assert placement(world, "manual") == ["Offline@b"]
+    assert world["b"].vms == {}
+
+
+@pytest.mark.parametrize(
+    ("mode", "returned", "result"),
+    [
+        (FailbackMode.NONE, [], "NotInitiated"),
+        (FailbackMode.POLICY, ["allows"], "Completed"),
+        (FailbackMode.IMMEDIATE, ["allows", "off", "plain"], "Completed"),
+    ],
+)
+def test_failback_returns_only_drained_groups(mode, returned, result):
+    world = formed()
+    add_vm(world, "plain")
+    add_vm(world, "allows", AutoFailbackType=1)
+    add_vm(world, "off", start=False)
+    add_vm(world, "foreign", "b", AutoFailbackType=1)
+    accepted(world, PauseNode("a", True), 5)
+    accepted(world, ResumeNode("a", mode), 8)
+
+    assert (world.node("a")["vms"], status(world, "failback")) == (returned, result)
+
+
+def test_failback_survives_a_restart_of_the_node_and_a_new_leader():
+    world = formed()
+    add_vm(world, "sql01")
+    accepted(world, PauseNode("a", True))
+    world.die("a")
+    world.after(DETECTED_S)
+    accepted(world, ResumeNode("a", FailbackMode.IMMEDIATE), 60)
+    assert status(world, "failback") == "InProgress"
+
+    world["a"].reborn()
+    world.all_hear_all()
+    second = another(world)
+    second.begin()
+    second.connect()
+    second.after(DETECTED_S)
+    assert (second.running()["a"], status(second, "failback")) == (["sql01"], "Completed")
+
+
+def test_a_failback_that_is_impossible_ends_as_failed():
+    world = formed()
+    add_vm(world, "sql01")
+    accepted(world, PauseNode("a", True))
+    pin(world, "sql01", "b", "c")
+    accepted(world, ResumeNode("a", FailbackMode.IMMEDIATE), 15)
+
+    assert (status(world, "failback"), world.events()[-1]) == ("Failed", 9131)

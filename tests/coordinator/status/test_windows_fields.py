@@ -1,0 +1,146 @@
+"""What the status offers to the PowerShell module: GUIDs, migration state and volume state."""
+
+import uuid
+from dataclasses import replace
+
+import pytest
+
+from coordinator.requests import (
+    CancelAttempt,
+    CreateVm,
+    DeleteVm,
+    MigrateVm,
+    MoveGroup,
+    MoveType,
+    RedirectVolume,
+    RenameVm,
+    SetResource,
+)
+from protocol.names import Personality, Verify
+from tests.coordinator.driver import another, formed, with_vm
+from tests.coordinator.ground import spec
+from tests.coordinator.operating import (
+    accepted,
+    add_vm,
+    formed_as,
+    group,
+    placement,
+    refusal,
+    resource,
+)
+from tests.coordinator.storage.stories import shared
+
+
+def guids(world):
+    seen = world.core.snapshot()
+    interfaces = [one for network in seen.networks for one in network["interfaces"]]
+    kinds = (seen.nodes, seen.networks, interfaces, seen.vms, seen.groups, seen.core_groups())
+    rows = [seen.identity, *seen.all_resources, *(row for kind in kinds for row in kind)]
+    return sorted(str(uuid.UUID(row["guid"])) for row in rows)
+
+
+def migrate(vm, node):
+    return MigrateVm(vm, node, "2008r2", Verify.OFF)
+
+
+def migration(world, vm="sql01"):
+    found = resource(world, f"Virtual Machine {vm}")["parameters"]
+    return found["MigrationState"], found["MigrationFailureReason"]
+
+
+def test_guids_are_distinct_and_survive_a_move_a_rename_and_a_new_leader():
+    world, _, _ = shared()
+    add_vm(world, "sql01", start=False, shared=True)
+    before = guids(world)
+    assert len(set(before)) == len(before)
+
+    accepted(world, MoveGroup("sql01", "b"))
+    accepted(world, RenameVm("sql01", "sql02"))
+    second = another(world)
+    second.begin()
+    second.connect()
+    second.after(2)
+    assert guids(second) == before
+
+
+def test_a_vm_that_is_created_again_has_another_guid():
+    world = with_vm(formed(), start=False)
+    before = world.vm("sql01")["guid"]
+    accepted(world, DeleteVm("sql01"))
+    accepted(world, CreateVm("sql01", replace(spec(), seed=99), "a", False))
+
+    assert world.vm("sql01")["guid"] != before
+
+
+def test_migration_state_shows_progress_a_busy_node_and_a_cancellation():
+    world = with_vm(with_vm(formed()), "web01")
+    world["a"].consents = False
+    assert migration(world) == (0, 0)
+
+    accepted(world, migrate("sql01", "b"), 0)
+    assert migration(world)[0] in (2, 3)
+    assert group(world, "sql01")["migration"] == {"attempt": 1, "queued": False}
+    assert refusal(world, migrate("web01", "c")).code == "node-busy"
+    assert migration(world, "web01") == (5, 0x800700AA)
+
+    accepted(world, CancelAttempt(1))
+    assert migration(world) == (4, 0x800704C7)
+    world["a"].consents = True
+    accepted(world, migrate("sql01", "b"))
+    assert (migration(world), world.attempt(3)["hresult"]) == ((0, 0), None)
+
+
+@pytest.mark.parametrize("personality", [Personality.V2012, Personality.R2012])
+def test_later_personalities_queue_by_group_priority(personality):
+    world = formed_as(personality)
+    for name, priority in (("first", 2000), ("low", 1000), ("high", 3000)):
+        add_vm(world, name, Priority=priority)
+    world["a"].consents = False
+    for name in ("first", "low", "high"):
+        accepted(world, migrate(name, "b"), 0)
+    assert group(world, "low")["migration"] == {"attempt": 2, "queued": True}
+    assert refusal(world, migrate("first", "c")).code == "vm-busy"
+
+    world["a"].consents = True
+    world["a"].consent(world["a"].sources[1])
+    world.after(5)
+    orders = [one.vm for one in world["b"].heard if type(one).__name__ == "Reserve"]
+    assert list(dict.fromkeys(orders)) == ["first", "high", "low"]
+
+
+@pytest.mark.parametrize(
+    ("move_type", "offline_action", "how"),
+    [(MoveType.QUICK, 0, "saved"), (MoveType.TURN_OFF, 1, "cold"), (None, 1, "saved")],
+)
+def test_the_move_type_overrides_the_offline_action(move_type, offline_action, how):
+    world, _, _ = shared()
+    add_vm(world, "sql01", shared=True)
+    accepted(world, SetResource("Virtual Machine sql01", (("OfflineAction", offline_action),)))
+
+    assert accepted(world, MoveGroup("sql01", "b", move_type))["how"] == how
+    assert placement(world, "sql01") == ["Online@b"]
+    assert any(type(one).__name__ == "SaveVm" for one in world["a"].heard) == (how == "saved")
+
+
+def test_a_quick_migration_needs_shared_storage():
+    world = with_vm(formed())
+
+    assert refusal(world, MoveGroup("sql01", "b", MoveType.QUICK)).code == "not-highly-available"
+
+
+def test_volume_state_tells_a_lost_path_from_redirection_on_request():
+    world, san, disk = shared()
+
+    def seen():
+        (volume,) = world.core.snapshot().volumes
+        node = volume["nodes"][2]
+        keys = ("state_info", "file_system_reason", "block_reason")
+        return volume["fault_state"], *(node[key] for key in keys)
+
+    assert seen() == ("NoFaults", "Direct", "NotFileSystemRedirected", "NotBlockRedirected")
+    san.pathless.add(("c", disk))
+    san.report(world["c"])
+    world.after(1)
+    assert seen()[1:] == ("BlockRedirected", "NotFileSystemRedirected", "NoDiskConnectivity")
+    accepted(world, RedirectVolume("Volume1", True))
+    assert seen()[:3] == ("NoDirectIO", "FileSystemRedirected", "UserRequest")
