@@ -14,12 +14,25 @@ public static class Unmodelled
 
     public static object Read(object owner, string why = null, [CallerMemberName] string property = null)
     {
-        Warn($"{TypeName(owner)}.{property} is not modelled by hvlab and reads as $null{Because(why)}");
+        var message = $"{TypeName(owner)}.{property} is not modelled by hvlab";
+        if (IsSerializing()) return $"({message})";
+        Warn($"{message} and reads as $null{Because(why)}");
         return null;
     }
 
+    /// <summary>Whether remoting or Export-Clixml is reading all properties. The copy then says what it lacks.</summary>
+    static bool IsSerializing() =>
+        new System.Diagnostics.StackTrace().GetFrames().Any(frame => frame.GetMethod()?.DeclaringType?.Name == "InternalSerializer");
+
     public static void Write(object owner, string why = null, [CallerMemberName] string property = null) =>
         Warn($"Setting {TypeName(owner)}.{property} has no effect in hvlab{Because(why)}");
+
+    /// <summary>Give a custom object a hidden property whose getter warns. Both names must be plain identifiers.</summary>
+    public static void AddProperty(PSObject target, string typeName, string name)
+    {
+        target.Properties.Add(new PSScriptProperty(name, ScriptBlock.Create($"[Hvlab.Unmodelled]::Read('{typeName}', [NullString]::Value, '{name}')")));
+        Internals.Hide(target.Properties[name]);
+    }
 
     public static void Parameters(PSCmdlet cmdlet, params string[] names)
     {
