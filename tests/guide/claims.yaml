@@ -117,6 +117,7 @@ Processor compatibility:
   - claim: The setting belongs to the VM's processor.
     tests:
       - tests/cli/test_commands.py::test_what_a_vm_uses_of_a_processor_is_turned_on_and_off
+      - tests/console/live/test_guide.py::test_guide_by_mouse[set-processor-compatibility]
   - claim: With the setting, the VM gets only the features common to all of the vendor's virtualization-capable processors.
     tests:
       - tests/coordinator/groups/test_processors.py::test_a_guest_goes_on_wherever_all_that_it_was_given_is
@@ -158,6 +159,7 @@ Steps for implementing live migration:
     tests:
       - tests/coordinator/membership/test_installations.py::test_no_cluster_is_formed_with_such_a_node
       - tests/live/test_guide.py::test_the_guide_is_played[steps-for-implementing-live-migration]
+      - tests/console/live/test_guide.py::test_guide_by_mouse[install-the-feature]
   - claim: A configuration menu on the node installs the feature.
     tests:
       - tests/cli/test_sconfig.py::test_the_feature_is_installed_after_its_question
@@ -174,6 +176,7 @@ Steps for implementing live migration:
     tests:
       - tests/cli/powershell/test_forming.py::test_each_is_one_request
       - tests/live/test_forming.py::test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms
+      - tests/console/live/test_guide.py::test_guide_by_mouse[create-a-cluster]
 
 Validate the cluster configuration:
   - claim: All validation tests should be run before a cluster is formed.
@@ -185,7 +188,7 @@ Validate the cluster configuration:
       - tests/coordinator/validation/test_catalogue.py::test_every_test_that_judges_has_something_that_spoils_it
   - claim: A wizard can run the tests.
     tests:
-      - tests/cli/commands/test_validate.py::test_it_tells_what_it_does_and_what_wants_a_look
+      - tests/console/live/test_guide.py::test_guide_by_mouse[validate-a-configuration]
   - claim: PowerShell can run the tests.
     tests:
       - tests/cli/powershell/test_diagnosing.py::test_the_line_of_the_guide_validates_and_answers_with_the_report
@@ -248,52 +251,68 @@ Configure Cluster Shared Volumes:
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-shared-volumes]
   - claim: In the snap-in, the cluster is selected first if it is not already shown.
     tests:
-      - tests/cli/powershell/test_looking.py::test_what_there_is_not_is_told_in_a_sentence
+      - tests/console/live/test_guide.py::test_guide_by_mouse[manage-a-cluster]
   - claim: Shared volumes can be enabled in the snap-in.
     tests:
-      - tests/cli/commands/test_storage.py::test_enabling_shared_volumes_sets_the_property_of_the_field
+      - tests/console/live/test_guide.py::test_guide_by_mouse[enable-shared-volumes]
   - claim: Terms must be accepted before they are enabled.
-    none: These are Microsoft's terms. hvlab has none.
+    tests:
+      - tests/console/live/test_guide.py::test_guide_by_mouse[enable-shared-volumes]
+  - claim: In the snap-in, Cluster Shared Volumes is selected in the tree, and Add storage is under Actions.
+    tests:
+      - tests/console/live/test_guide.py::test_guide_by_mouse[add-storage]
   - claim: A disk is added by choosing from the available disks.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-shared-volumes]
+      - tests/console/live/test_guide.py::test_guide_by_mouse[add-storage]
   - claim: The disk then appears among the shared volumes.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-shared-volumes]
+      - tests/console/live/test_guide.py::test_guide_by_mouse[add-storage]
   - claim: The root folder is the same on all nodes.
     tests:
       - tests/coordinator/storage/volumes/test_plans.py::test_a_volume_is_on_every_node_under_the_same_name_and_epoch
   - claim: The root folder can be renamed.
     tests:
       - tests/coordinator/storage/volumes/test_plans.py::test_the_folder_of_all_volumes_is_renamed_before_vms_have_files_there
+      - tests/console/live/test_coordinators.py::test_root_folder_of_shared_volumes_is_renamed
   - claim: Each volume has its own subfolder.
     tests:
       - tests/agent/storage/csv/io/test_volume_files.py::test_the_folder_of_a_volume_says_what_it_is
   - claim: The volumes can be listed.
     tests:
       - tests/cli/commands/test_storage.py::test_volumes_are_listed_and_shown_with_how_each_node_reaches_them
+      - tests/console/live/test_guide.py::test_guide_by_mouse[add-storage]
 
 Set up a virtual machine for live migration:
   - claim: To migrate, a VM must be created on shared storage and be highly available.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[set-up-a-virtual-machine-for-live-migration]
       - tests/coordinator/storage/test_high_availability.py::test_to_move_it_is_refused_with_one_sentence
+      - tests/console/live/test_guide.py::test_guide_by_mouse[create-a-virtual-machine]
+      - tests/console/live/test_guide.py::test_guide_by_mouse[make-it-highly-available]
   - claim: Its files should be under ClusterStorage from the start.
     tests:
       - tests/coordinator/storage/volumes/test_placement.py::test_it_is_the_volume_with_the_most_room_and_of_equals_the_first
+      - tests/console/live/test_guide.py::test_guide_by_mouse[create-a-virtual-machine]
 
 Configure cluster networks for live migration:
   - claim: Networks are configured for live migration automatically.
     tests:
       - tests/coordinator/networks/test_networks.py::test_the_default_order_has_each_network_of_the_cluster_once_and_csv_last
       - tests/live/test_guide.py::test_the_guide_is_played[configure-cluster-networks-for-live-migration]
+  - claim: In the snap-in, the VM is selected under Services and applications, and its resource's Properties have a tab Network for live migration.
+    tests:
+      - tests/console/live/test_guide.py::test_guide_by_mouse[order-the-migration-networks]
   - claim: One or more networks can be selected.
     tests:
       - tests/coordinator/networks/test_networks.py::test_an_order_that_was_set_is_kept_and_what_is_excluded_is_left_out
+      - tests/console/live/test_guide.py::test_guide_by_mouse[order-the-migration-networks]
   - claim: The networks can be ordered, and a private network should come first.
     tests:
       - tests/cli/commands/test_networks.py::test_order_sets_what_is_named
       - tests/coordinator/networks/test_network_plans.py::test_warnings_name_a_gateway_a_lone_network_and_role_0
+      - tests/console/live/test_guide.py::test_guide_by_mouse[order-the-migration-networks]
   - claim: By default, networks without a default gateway come first.
     tests:
       - tests/coordinator/networks/test_networks.py::test_private_networks_come_before_those_with_a_gateway_whatever_their_metric
@@ -313,9 +332,11 @@ Configure cluster networks for live migration:
   - claim: The selection applies to all VMs, even if it is made for one.
     tests:
       - tests/coordinator/networks/test_network_plans.py::test_one_order_counts_for_the_next_migration_of_any_vm
+      - tests/console/live/test_guide.py::test_guide_by_mouse[order-the-migration-networks]
   - claim: With more than one network, the order should separate live migration from shared volume traffic.
     tests:
       - tests/coordinator/networks/test_network_plans.py::test_the_answer_tells_the_order_and_warns_where_csv_shares_it
+      - tests/console/live/test_guide.py::test_guide_by_mouse[order-the-migration-networks]
 
 Initiate a live migration:
   - claim: A live migration can be started from the snap-in or from PowerShell.
@@ -358,13 +379,19 @@ Initiate a live migration:
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
   - claim: The snap-in lists the VM under its node.
     tests:
-      - tests/cli/powershell/test_looking.py::test_an_object_in_the_pipeline_says_of_what
+      - tests/console/live/test_guide.py::test_guide_by_mouse[live-migrate]
+  - claim: The VM's context menu in the centre pane starts the live migration.
+    tests:
+      - tests/console/live/test_guide.py::test_guide_by_mouse[live-migrate]
+      - tests/console/live/test_guide.py::test_guide_by_mouse[cancel-a-live-migration]
   - claim: The target node can be chosen.
     tests:
       - tests/live/test_cli.py::test_a_migration_and_a_drain_move_a_working_vm
+      - tests/console/live/test_guide.py::test_guide_by_mouse[live-migrate]
   - claim: When the migration completes, the VM runs on the target.
     tests:
       - tests/live/test_migration.py::test_a_busy_guest_moves_without_losing_a_byte_and_goes_on_where_it_was
   - claim: The VM's owner then shows the new node.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
+      - tests/console/live/test_guide.py::test_guide_by_mouse[live-migrate]
