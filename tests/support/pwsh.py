@@ -31,18 +31,12 @@ class Result:
 class PowerShell:
     """A session against the API at `url`. Each snippet runs in a child scope of its own."""
 
-    def __init__(self, url, *, node="", cluster="", default_node="", drives=None, environ=None):
-        launch = prepare(
-            url,
-            node=node,
-            cluster=cluster,
-            default_node=default_node,
-            drives=drives,
-            environ=environ or os.environ,
-        )
+    def __init__(self, url, *, prefix=(), environ=None, **options):
+        """`options` are those of `prepare`. `prefix` goes before pwsh on the command line."""
+        launch = prepare(url, environ=environ or os.environ, **options)
         with Request("serve", as_json=True).descriptor() as descriptor:
             self.process = subprocess.Popen(
-                launch.argv(),
+                [*prefix, *launch.argv()],
                 env={**launch.env, "HVLAB_REQUEST": str(descriptor)},
                 pass_fds=(descriptor,),
                 stdin=subprocess.PIPE,

@@ -25,10 +25,23 @@ public static class Modules
     {
         // A failed auto-load would hide the reason, so then the cmdlet reports the missing feature itself.
         if (Path.GetFileName(assembly) == "FailoverClusters.dll" && Node.IsChosen && !Internals.IsAutoLoading(engine))
-            Node.RequireClusteringFeature();
+            RequireFeature();
         var help = assembly + "-Help.xml";
         if (!File.Exists(help)) HelpFile.Write(Assembly.LoadFrom(assembly), help);
         return assembly;
+    }
+
+    static void RequireFeature()
+    {
+        try
+        {
+            Node.RequireClusteringFeature();
+        }
+        catch (HvlabException error)
+        {
+            error.ErrorRecord.CategoryInfo.Activity = "Import-Module";
+            throw;
+        }
     }
 
     const ulong FnvOffset = 14695981039346656037, FnvPrime = 1099511628211;

@@ -1,0 +1,227 @@
+"""The base assembly in one session against a fake API: the client, errors, --json, the surround."""
+
+import pytest
+
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_NO_API, EXIT_OK, EXIT_USAGE
+from tests.cli.fake_api import FakeApi, error, serving
+from tests.support.pwsh import PowerShell, needs_pwsh
+
+pytestmark = needs_pwsh
+
+SETUP = """
+function global:Path($format) {
+    [Runtime.CompilerServices.FormattableStringFactory]::Create($format, $args)
+}
+"""
+
+
+def installation(node, clustering=True, remote=True):
+    return {
+        "node": node,
+        "member": clustering,
+        "failover_clustering": clustering,
+        "remote_management": {"PowerShell": remote},
+        "addresses": {"management": f"127.0.1.{node[-1]}"},
+    }
+
+
+@pytest.fixture(scope="module")
+def server():
+    with serving(FakeApi()) as fake:
+        yield fake
+
+
+@pytest.fixture(scope="module")
+def session(server, tmp_path_factory):
+    drives = tmp_path_factory.mktemp("drives")
+    with PowerShell(server.url, default_node="node1", drives=drives) as ps:
+        ps(SETUP)
+        yield ps
+
+
+@pytest.fixture
+def ps(session, server):
+    server.answers.clear()
+    server.asked.clear()
+    nodes = [
+        installation("node1"),
+        installation("bare2", False),
+        installation("shut3", True, False),
+    ]
+    server.say("GET /installations", (200, nodes))
+    members = [{"name": name} for name in ("node1", "shut3", "dead4")]
+    server.say("GET /clusters", (200, [{"name": "C1", "nodes": members}]))
+    session(f"$env:HVLAB_API = '{server.url}'; $env:HVLAB_TOKEN = ''")
+    return session
+
+
+def codes(result):
+    return [one["code"] for one in result.errors]
+
+
+@pytest.mark.parametrize("name", ["a/b", "..", "a?b=c#d", "it's $x *", "100%2F", "größe", "a\rb"])
+def test_names_stay_one_segment_of_the_path(ps, server, name):
+    server.say(f"GET /vms/{name}/why", (200, {}))
+    quoted = name.replace("'", "''")
+
+    ps(f"[Hvlab.Api]::Lab.Get((Path '/vms/{{0}}/why' '{quoted}'))")
+
+    assert server.asked == [(f"GET /vms/{name}/why", {})]
+
+
+@pytest.mark.parametrize(
+    ("status", "code", "exit_code", "attempts"),
+    [
+        (409, "node-busy", EXIT_FAILED, 1),
+        (422, "bad-request", EXIT_USAGE, 1),
+        (504, "unknown-outcome", EXIT_INCONCLUSIVE, 1),
+        (0, "inconclusive", EXIT_INCONCLUSIVE, 1),
+        (503, None, EXIT_OK, 2),
+    ],
+)
+def test_write_is_repeated_only_if_nothing_was_done(ps, server, status, code, exit_code, attempts):
+    server.say("POST /x", (status, error(code or "no-leader", "No.")), (200, {}))
+
+    result = ps.run("[Hvlab.Api]::Lab.Post((Path /x), $null)")
+
+    assert (codes(result), result.exit_code) == ([code] if code else [], exit_code)
+    assert len(server.bodies("POST /x")) == attempts
+
+
+def test_client_finds_the_leader_and_sends_the_token(ps, server):
+    with serving(FakeApi()) as follower:
+        follower.say("GET /status", (200, {"leader": "a", "leader_api": server.url}))
+        follower.say("POST /x", (421, error("not-leader", "No.")))
+        server.say("GET /status", (200, {"leader": "a"}))
+        server.say("POST /x", (200, {}))
+        for urls in (follower.url, f"http://127.0.0.1:1, {follower.url},{server.url}/api/v1/"):
+            ps(f"$env:HVLAB_API = '{urls}'; $env:HVLAB_TOKEN = ' secret '")
+            ps("[Hvlab.Api]::Lab.Post((Path /x), $null)")
+
+    assert (len(follower.bodies("POST /x")), len(server.bodies("POST /x"))) == (1, 2)
+    assert server.credentials == "Bearer secret"
+
+
+def test_missing_api_exits_with_3_and_hides_credentials(ps):
+    result = ps.run("$env:HVLAB_API = 'http://me:secret@127.0.0.1:1'; Get-Service")
+
+    assert (codes(result), result.exit_code) == (["no-api"], EXIT_NO_API)
+    assert "secret" not in result.errors[0]["message"]
+
+
+@pytest.mark.parametrize(
+    ("script", "exit_code"),
+    [("Get-Item /nothing; 1", 0), ("1; Get-Item /nothing", 1), ("throw 'x'; 1", 1), ("exit 9", 9)],
+)
+def test_exit_code_is_that_of_the_last_statement(ps, script, exit_code):
+    assert ps.run(script).exit_code == exit_code
+
+
+def test_json_shows_enums_as_words_and_layouts_as_text(ps):
+    output = ps("""
+        [pscustomobject]@{Day = [DayOfWeek]1; List = 1, 2.5, $null; Table = @{a = $true}}
+        [double]::NaN; [uint64]::MaxValue; [pscustomobject]@{A = 1} | Format-Table
+        $loop = @{}; $loop.Self = $loop; $loop
+    """)
+
+    assert output[0] == {"Day": "Monday", "List": [1, 2.5, None], "Table": {"a": True}}
+    assert output[1:4] == ["NaN", 2**64 - 1, "A\n-\n1\n"]
+    assert "Self" in output[4]
+
+
+def test_power_cmdlets_are_hvlabs_in_every_runspace(ps):
+    """Only looks the commands up. tests/live/test_pwsh_node.py runs them, without root's rights."""
+    output = ps("""
+        $look = {
+            $names = 'Restart-Computer', 'Stop-Computer'
+            $names += $names -replace '^', 'Microsoft.PowerShell.Management\\'
+            (Get-Command $names).ImplementingType.Namespace -join ' '
+        }
+        & $look
+        Import-Module Microsoft.PowerShell.Management -Force; & $look
+        [powershell]::Create().AddScript($look).Invoke()
+        $pool = [runspacefactory]::CreateRunspacePool(); $pool.Open()
+        $pooled = [powershell]::Create(); $pooled.RunspacePool = $pool
+        $pooled.AddScript($look).Invoke(); $pool.Close()
+        "$look" | ForEach-Object -Parallel { Invoke-Expression $_ }
+        Start-ThreadJob $look | Receive-Job -Wait -AutoRemoveJob
+        Start-Job $look | Receive-Job -Wait -AutoRemoveJob
+        Invoke-Command -ComputerName node1 $look
+        $null | powershell.exe -NoProfile -Command $look
+    """)
+
+    assert output == [" ".join(["Hvlab.Windows"] * 4)] * 9
+    sources = ps("foreach ($one in 'shutdown', 'reboot', 'poweroff') { (gcm $one).Source }")
+    assert all("/modules/Hvlab-" in source for source in sources)
+
+
+def test_remote_sessions_have_their_own_state_and_their_nodes_features(ps):
+    result = ps.run("""
+        $here = 'sent'
+        $session = New-PSSession BARE2.hvlab.test, shut3, nod1
+        Invoke-Command $session { $kept = "$env:COMPUTERNAME $using:here" }
+        1 | Invoke-Command $session { "$kept $input" }
+        Invoke-Command $session { Get-ClusterNode }
+        $kept; (Get-PSSession).Count; $session | Remove-PSSession
+    """)
+
+    assert result.output == ["bare2 sent 1", None, 1]
+    assert codes(result) == ["remoting-disabled", "unknown-node", "feature-missing"]
+    assert "hvlab sconfig shut3" in result.errors[0]["message"]
+    assert "'node1'" in result.errors[1]["message"]
+
+
+def test_session_breaks_when_its_node_goes_away(ps, server):
+    ps("$global:session = New-PSSession node1")
+    server.say("GET /installations", (200, []))
+
+    result = ps.run("Invoke-Command $session { Start-Sleep 200 }; $session.State")
+
+    assert result.output == ["Broken"]
+    assert "node1" in result.errors[0]["message"]
+    ps("$session | Remove-PSSession")
+
+
+def test_enter_pssession_in_a_script_changes_the_node_or_ends_the_script(ps):
+    result = ps.run("""
+        Enter-PSSession bare2; $env:COMPUTERNAME; 1 > C:\\Temp\\there; Get-ClusterNode
+        Exit-PSSession; $env:COMPUTERNAME; Test-Path C:\\Temp\\there
+        Enter-PSSession shut3; 'never'
+    """)
+
+    assert result.output == ["bare2", "node1", False]
+    assert codes(result) == ["feature-missing", "remoting-disabled"]
+
+
+def test_windows_aliases_and_the_administrator_check(ps):
+    output = ps("""
+        3, 10, 2 | sort | select -Last 4; sleep 0; (mkdir C:\\Temp\\new).Name; (ls c:\\temp).Name
+        $identity = [Security.Principal.WindowsIdentity]::GetCurrent()
+        $me = [Security.Principal.WindowsPrincipal]$identity
+        $me.IsInRole([Security.Principal.WindowsBuiltInRole]::Administrator); hostname
+    """)
+
+    assert output == [2, 3, 10, "new", "new", True, "node1"]
+
+
+def test_only_nodes_that_answer_pass_test_connection(ps):
+    result = ps.run("Test-Connection node1, 127.0.1.2, dead4, elsewhere -Quiet")
+
+    assert result.output == [True, True, False, False]
+    assert ["elsewhere" in warning for warning in result.warnings] == [True]
+
+
+def test_feature_is_installed_once(ps, server):
+    server.say("PATCH /nodes/bare2/installation", (200, installation("bare2")))
+
+    output = ps("""
+        (Get-WindowsFeature Failover-Clustering -ComputerName bare2).Installed
+        Add-WindowsFeature Failover-Clustering -ComputerName bare2 -WhatIf
+        (Add-WindowsFeature Hyper-V, Failover-Clustering -ComputerName bare2).ExitCode
+        (Install-WindowsFeature Hyper-V, Failover-Clustering).ExitCode
+    """)
+
+    assert output == [False, "Success", "NoChangeNeeded"]
+    assert server.bodies("PATCH /nodes/bare2/installation") == [{"failover_clustering": True}]
+    refused = ps.run("Remove-WindowsFeature Hyper-V; Get-WindowsFeature Web-Server")
+    assert codes(refused) == ["feature-required", "unknown-feature"]

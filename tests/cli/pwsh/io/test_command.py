@@ -1,0 +1,200 @@
+"""`hvlab shell` as a command: its input, its output and its exit codes."""
+
+import io
+import json
+import os
+import pty
+import select
+import signal
+import subprocess
+import sys
+import termios
+
+import pytest
+
+from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from cli.pwsh.io.install import find_pwsh
+from cli.pwsh.io.launch import MODULES, OFFLINE
+from tests.cli.calling import call
+from tests.support.pwsh import ANSWERED_WITHIN_S, needs_pwsh
+
+pytestmark = needs_pwsh
+
+SHOWN_WITHIN_S = 90.0
+POWER_CMDLETS = "(Get-Command Restart-Computer, Microsoft.PowerShell.Management\\Stop-Computer)"
+
+
+@pytest.fixture
+def lab(api):
+    ways = {"PowerShell": True}
+    nodes = [
+        {"node": name, "member": True, "failover_clustering": True, "remote_management": ways}
+        for name in ("node1", "node2")
+    ]
+    api.say("GET /installations", (200, nodes))
+    api.say("GET /clusters", (200, [{"name": "C1", "nodes": [{"name": "node1"}]}]))
+    return api
+
+
+def argv(lab, *words):
+    return [sys.executable, "-m", "cli", "shell", "--api", lab.url, *words]
+
+
+def test_each_kind_of_object_gets_a_table_even_before_exit(lab):
+    script = """
+        [pscustomobject]@{First = $env:COMPUTERNAME}; Write-Warning careful
+        'text'; [pscustomobject]@{Second = 2}; Get-Item /nothing; exit 7
+    """
+
+    said = call(lab.url, "shell", "--node", "NODE2", "-Command", script)
+
+    assert said.code == 7
+    assert said.out.split() == ["First", "-----", "node2", "text", "Second", "------", "2"]
+    assert "WARNING: careful" in said.err
+    assert "line 3" in said.err
+    assert "PathNotFound,Get-Item" in said.err
+
+
+def test_json_has_only_the_result_on_standard_output(lab):
+    said = call(lab.url, "shell", "--json", "-Command", "Write-Host hello; $env:COMPUTERNAME")
+
+    assert (said.code, said.data) == (EXIT_OK, {"output": ["node1"], "errors": []})
+    assert said.err == "hello\n"
+
+
+def test_syntax_error_runs_nothing(lab, tmp_path):
+    said = call(lab.url, "shell", "--json", "-Command", f"1 > {tmp_path}/ran\nif (")
+
+    assert (said.code, said.data["error"]["code"]) == (EXIT_USAGE, "bad-script")
+    assert "line 2" in said.data["error"]["message"]
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.parametrize(
+    ("words", "code", "names"),
+    [
+        (("-File", "/nothing.ps1"), EXIT_USAGE, "/nothing.ps1"),
+        (("-File", "a", "-Command", "b"), EXIT_USAGE, "-File"),
+        (("Get-ClusterNode",), EXIT_USAGE, "-Command"),
+        (("--module-path", "-Command", "1"), EXIT_USAGE, "--module-path"),
+        (("--node", "nod1", "-Command", "1"), EXIT_FAILED, "node1"),
+    ],
+)
+def test_bad_arguments_are_refused(lab, words, code, names):
+    said = call(lab.url, "shell", *words)
+
+    assert said.code == code
+    assert names in said.err
+
+
+def test_file_keeps_its_path_parameters_and_line_numbers_in_any_encoding(lab, tmp_path):
+    encodings = ("utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252")
+    for encoding in encodings:
+        (tmp_path / f"{encoding}.ps1").write_text("Write-Output –InputObject “Größe”", encoding)
+    script = tmp_path / "it's main.ps1"
+    script.write_text(
+        "param([string]$Node, [int]$Count, [switch]$Force, [switch]$Quiet)\r\n"
+        "$Node, $Count, $Force, $Quiet, $MyInvocation.MyCommand.Path, “é”\r\n"
+        f"'{' '.join(encodings)}' -split ' ' | ForEach-Object {{ . \"$PSScriptRoot\\$_.ps1\" }}\r\n"
+        "try { throw } catch { $_.InvocationInfo.ScriptLineNumber }\r\n"
+        "Get-Item /nothing\r\n",
+        "cp1252",
+    )
+    arguments = ("-Node", "$(1); 'x", "5", "-Force", "-Quiet:$false")
+
+    said = call(lab.url, "shell", "--json", "-File", str(script), "--", *arguments)
+
+    expected = ["$(1); 'x", 5, True, False, str(script), "é", *["Größe"] * len(encodings), 4]
+    assert said.data["output"] == expected
+    assert said.code == EXIT_FAILED
+
+
+def test_piped_lines_share_variables_and_enter_remote_sessions(lab):
+    lines = """
+        $a = 'é'
+        if ($a) {
+            $a
+        }
+        1 +* 2
+        Enter-PSSession node2
+        "$env:COMPUTERNAME[$a]"
+        exit
+        "$env:COMPUTERNAME[$a]"
+        exit 4
+        'never'
+    """
+
+    done = subprocess.run(argv(lab), input=lines.encode("utf-16"), capture_output=True, check=False)
+
+    assert done.stdout.decode().split() == ["é", "node2[]", "node1[é]"]
+    assert b"bad-script" in done.stderr
+    assert done.returncode == 4
+
+
+def test_script_is_never_asked_for_a_missing_parameter(lab, monkeypatch):
+    monkeypatch.setattr(sys, "stdin", io.StringIO("typed\n"))
+
+    said = call(lab.url, "shell", "--json", "-Command", "Get-Item; Read-Host")
+
+    assert said.data["output"] == ["typed"]
+    assert "-Path" in said.data["errors"][0]["message"]
+
+
+def test_interrupt_stops_the_script_and_runs_its_finally(lab):
+    script = "try { 'started'; Start-Sleep 600 } finally { Write-Host 'cleaned' }"
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "stdin": subprocess.DEVNULL}
+    with subprocess.Popen(argv(lab, "-c", script), text=True, **pipes) as shell:
+        assert shell.stdout.readline() == "started\n"
+        shell.send_signal(signal.SIGINT)
+        out, err = shell.communicate(timeout=ANSWERED_WITHIN_S)
+
+    assert (shell.returncode, out) == (EXIT_FAILED, "cleaned\n")
+    assert "interrupted" in err
+
+
+def test_terminal_gets_powershells_console_with_the_clusters_prompt(lab, tmp_path):
+    screen, terminal = pty.openpty()
+    termios.tcsetwinsize(terminal, (40, 120))
+    modes = termios.tcgetattr(terminal)
+    modes[0] &= ~termios.ICRNL  # Enter stays Enter, even if the line editor is not reading yet
+    termios.tcsetattr(terminal, termios.TCSANOW, modes)
+    env = {**os.environ, "TERM": "xterm", "XDG_DATA_HOME": str(tmp_path)}
+
+    def type_after(prompt, line):
+        shown = b""
+        while prompt not in shown:
+            assert select.select([screen], [], [], SHOWN_WITHIN_S)[0], shown
+            shown += (chunk := os.read(screen, 4096))
+            os.write(screen, b"\x1b[1;1R" * chunk.count(b"\x1b[6n"))  # the cursor's position
+        os.write(screen, line + b"\r")
+
+    shell = subprocess.Popen(argv(lab), env=env, stdin=terminal, stdout=terminal, stderr=terminal)
+    try:
+        type_after(b"PS C1> ", b"Enter-PSSession node2")
+        type_after(b"[node2]: PS C1> ", b'"on $env:COMPUTERNAME"')
+        type_after(b"on node2", b"")
+    finally:
+        shell.terminate()
+        shell.wait(ANSWERED_WITHIN_S)
+        os.close(screen)
+        os.close(terminal)
+
+
+def test_own_pwsh_gets_the_modules_and_the_surround(lab):
+    assert call(lab.url, "shell", "--module-path").code == EXIT_OK
+    script = f"""
+        $null = Get-Item /  # loads the real Restart-Computer
+        (Get-WindowsFeature Hyper-V).Installed, $env:COMPUTERNAME, (Test-Path C:\\Temp)
+        {POWER_CMDLETS}.ImplementingType.Namespace
+        [powershell]::Create().AddScript('{POWER_CMDLETS}.ImplementingType.Namespace').Invoke()
+        Invoke-Command node2 {{ {POWER_CMDLETS}.ImplementingType.Namespace }}
+    """
+    command = f"(& {{ {script} }}).ForEach([string]) | ConvertTo-Json"
+    env = {**os.environ, **OFFLINE, "PSModulePath": str(MODULES), "HVLAB_API": lab.url}
+
+    done = subprocess.run(
+        [find_pwsh(), "-NoProfile", "-Command", command], env=env, capture_output=True, check=False
+    )
+
+    assert done.stderr == b""
+    assert json.loads(done.stdout) == ["True", "node1", "True", *["Hvlab.Windows"] * 6]

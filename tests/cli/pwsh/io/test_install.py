@@ -1,0 +1,70 @@
+"""Finding and installing pwsh."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from cli.errors import CliError
+from cli.pwsh.io.cache import cache_folder
+from cli.pwsh.io.install import COMPLETE, NoPowerShell, cached_prefix, find_pwsh
+from cli.pwsh.io.launch import prepare
+from lab.doctor import can_create_user_namespace
+
+
+def program(path, text="#!/bin/sh\n"):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+    path.chmod(0o755)
+    return path
+
+
+def test_variable_wins_over_the_path_and_the_path_over_a_complete_cache(tmp_path):
+    environ = {"XDG_CACHE_HOME": str(tmp_path), "PATH": str(tmp_path / "bin")}
+    cached = program(cached_prefix(environ) / "bin/pwsh")
+    assert find_pwsh(environ) is None
+
+    (cached_prefix(environ) / COMPLETE).touch()
+    assert find_pwsh(environ) == cached
+
+    on_path = program(tmp_path / "bin/pwsh")
+    assert find_pwsh(environ) == on_path
+
+    named = program(tmp_path / "mine")
+    assert find_pwsh(environ | {"HVLAB_PWSH": str(named)}) == named
+
+
+@pytest.mark.parametrize("text", [None, "#!/bin/sh\necho hello\n", "not a program"])
+def test_pwsh_that_is_none_is_named_with_the_remedy(tmp_path, text):
+    named = program(tmp_path / "mine", text) if text else tmp_path / "mine"
+    environ = {"XDG_CACHE_HOME": str(tmp_path), "HVLAB_PWSH": str(named)}
+
+    with pytest.raises(NoPowerShell) as caught:
+        prepare("http://127.0.0.1:1", environ=environ)
+
+    assert str(named) in str(caught.value)
+    assert "HVLAB_PWSH" in str(caught.value)
+
+
+def test_fallback_cache_must_be_private(tmp_path):
+    environ = {"XDG_CACHE_HOME": "/dev/null", "TMPDIR": str(tmp_path)}
+    fallback = cache_folder(environ)
+    assert fallback.parent == tmp_path
+
+    fallback.chmod(0o777)
+    with pytest.raises(CliError, match="XDG_CACHE_HOME"):
+        cache_folder(environ)
+
+
+@pytest.mark.skipif(not can_create_user_namespace(), reason="user namespaces are not permitted")
+def test_without_a_network_it_says_what_to_install(tmp_path):
+    argv = ["unshare", "-rn", sys.executable, "-m", "cli.pwsh.io.install", tmp_path / "prefix"]
+
+    done = subprocess.run(argv, env=os.environ, capture_output=True, text=True, check=False)
+
+    announcement, error = done.stderr.splitlines()
+    assert done.returncode == 1
+    assert "installing PowerShell" in announcement
+    assert "install PowerShell 7.4 or later" in error
+    assert not (tmp_path / "prefix" / COMPLETE).exists()

@@ -1,0 +1,227 @@
+"""What a script finds on a node of a real lab: CIM, services, events, drive C: and its power.
+
+Everything runs without root's rights, so that no bug can restart the machine.
+"""
+
+import shutil
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from cli.pwsh.io.install import find_pwsh
+from tests.live.cli import Cli
+from tests.support.pwsh import PowerShell, needs_pwsh
+from tests.support.unprivileged import unprivileged
+
+pytestmark = needs_pwsh
+
+TOPOLOGY = """\
+name: c1
+timing: {delay: 250ms, threshold: 8}
+networks:
+  management: {subnet: 10.0.1.0/24, gateway: true}
+  storage: {subnet: 10.0.8.0/24, role: None}
+nodes: {node1: {memory: 64MiB}, node2: {memory: 64MiB}, node3: {memory: 64MiB}}
+coordinator: {networks: [management]}
+san:
+  luns: [{name: data, size: 256MiB, use: volume}]
+"""
+
+
+class UnprivilegedLab(Cli):
+    def __init__(self, folder):
+        super().__init__(folder, TOPOLOGY)
+        self.prefix = unprivileged(folder)
+        self.env |= {"HVLAB_PWSH": str(find_pwsh()), "PYTHONDONTWRITEBYTECODE": "1"}
+        self.env |= {"XDG_DATA_HOME": str(folder / "data")}
+
+    def argv(self, *words):
+        return [*self.prefix, *super().argv(*words)]
+
+
+@pytest.fixture(scope="module")
+def lab():
+    folder = Path(tempfile.mkdtemp(prefix="hvlab-test-"))  # pytest's folders are root's alone
+    lab = UnprivilegedLab(folder)
+    try:
+        code, _, err = lab.run("up", str(lab.topology))
+        assert code == 0, err
+        vm = ("vm1", "--memory", "4MiB", "--node", "node2", "--workload", "idle", "--disk", "8MiB")
+        lab.data("vm", "create", *vm, apart=True)
+        yield lab
+    finally:
+        lab.run("down", "--all")
+        shutil.rmtree(folder)
+
+
+@pytest.fixture(scope="module")
+def ps(lab):
+    record = lab.home.lab("c1")
+    options = {"default_node": "node1", "drives": record.state_dir / "drives", "environ": lab.env}
+    # The modules are compiled with this process's rights, into the cache that other tests use.
+    with PowerShell(record.api, environ=lab.env) as compiler:
+        compiler("Import-Module CimCmdlets, HvlabNode, FailoverClusters")
+    with PowerShell(record.api, prefix=lab.prefix, **options) as ps:
+        assert ps("id -u") != ["0"]
+        assert ps("(Get-Command Restart-Computer).ImplementingType.Namespace") == ["Hvlab.Windows"]
+        yield ps
+
+
+def codes(result):
+    return [one["code"] for one in result.errors]
+
+
+def test_operating_system_reports_memory_and_boot_time(ps):
+    free, total = zip(
+        *ps("""
+            Get-WmiObject Win32_OperatingSystem -ComputerName node1, node2 |
+                ForEach-Object { , ($_.FreePhysicalMemory, $_.TotalVisibleMemorySize) }
+        """),
+        strict=True,
+    )
+    age_s = ps.one("""
+        $os = Get-WmiObject Win32_OperatingSystem
+        ((Get-Date) - $os.ConvertToDateTime($os.LastBootUpTime)).TotalSeconds
+    """)
+
+    assert (total, free[0] - free[1]) == ((64 * 1024, 64 * 1024), 4 * 1024)
+    assert 0 < age_s < 600
+
+
+@pytest.mark.parametrize(
+    ("query", "names"),
+    [
+        ("Win32_Volume -Filter \"FileSystem = 'csvfs'\"", ["C:\\ClusterStorage\\Volume1\\"]),
+        ("Win32_Volume -Filter \"Name = 'C:\\\\' and DriveLetter is not null\"", ["C:\\"]),
+        ("Win32_Service -Filter \"not (Name like 'W%' or Started = false)\"", ["ClusSvc", "vmms"]),
+        ("Win32_ComputerSystem -CimSession (New-CimSession node3)", ["node3"]),
+        ("-NS root\\mscluster MSCluster_Cluster -ComputerName c1", ["c1"]),
+        ("-NS root/MSCluster MSCluster_ResourceGroup -Filter 'GroupType = 111'", ["vm1"]),
+        ("-NS root/MSCluster MSCluster_Network -Filter 'State = 3 and Role > 0'", ["management"]),
+        (
+            "-NS root/MSCluster MSCluster_Resource -Filter \"Type='Virtual Machine' and State=2\"",
+            ["Virtual Machine vm1"],
+        ),
+        (
+            "-NS root/MSCluster -Query \"select * from MSCluster_Node where Name like '%e[^2]'\"",
+            ["node1", "node3"],
+        ),
+    ],
+)
+def test_cim_query_selects_instances(ps, query, names):
+    assert ps(f"(Get-CimInstance {query}).Name") == names
+
+
+@pytest.mark.parametrize(
+    ("query", "code", "names"),
+    [
+        ("Win32_BIOS", "invalid-class", "Win32_Volume"),
+        ("MSCluster_Node -Namespace root/other", "invalid-namespace", "root/MSCluster"),
+        ("Win32_Volume -Filter 'Nothing = 1'", "invalid-query", "Nothing"),
+        ("Win32_Volume -Filter 'BlockSize = 1'", "invalid-query", "not modelled"),
+        ('Win32_Volume -Filter "Name = \'open"', "invalid-query", "quoted string"),
+        ("Win32_Volume -Filter \"Capacity > 'big'\"", "invalid-query", "big"),
+        ("-Query 'delete from Win32_Volume'", "invalid-query", "SELECT"),
+        ("Win32_Volume -ComputerName nod3", "unknown-node", "'node3'"),
+    ],
+)
+def test_bad_cim_query_is_an_error_and_not_an_empty_result(ps, query, code, names):
+    result = ps.run(f"Get-WmiObject {query}")
+
+    assert (result.output, codes(result)) == ([], [code])
+    assert names in result.errors[0]["message"]
+
+
+@pytest.mark.parametrize(
+    "use", ["% LoadPercentage", "? LoadPercentage -gt 5", "select LoadP*, LoadPercentage"]
+)
+def test_property_that_is_not_modelled_warns(ps, use):
+    (warning,) = ps.run(f"Get-CimInstance Win32_Processor | {use}").warnings
+
+    assert "Win32_Processor.LoadPercentage" in warning
+    assert ps.run("Get-CimInstance Win32_Processor | Format-List *").warnings == []
+
+
+def test_drive_c_shows_the_volumes_and_shares_them(ps):
+    result = ps.run("""
+        $disk = Get-ChildItem C:\\ClusterStorage\\Volume1\\vm1; $disk.Length
+        'shared' > C:\\ClusterStorage\\Volume1\\note.txt; 'mine' > C:\\Temp\\note.txt
+        Invoke-Command node3 {
+            cat C:\\ClusterStorage\\Volume1\\note.txt; Test-Path C:\\Temp\\note.txt
+        }
+        (Get-Volume -FilePath C:\\ClusterStorage\\Volume1\\note.txt).FileSystem
+        $disk | Remove-Item
+    """)
+
+    assert (result.output, result.errors) == ([8 << 20, "shared", False, "CSVFS"], [])
+    assert ["still exists" in warning for warning in result.warnings] == [True]
+
+
+def test_cluster_service_stops_and_starts_and_is_logged(ps):
+    output = ps("""
+        $began = Get-Date
+        $service = Get-Service 'Cluster Service' -ComputerName node3 | Stop-Service -PassThru
+        $service.Status, (Get-ClusterNode node3).State
+        ($service | Start-Service -PassThru).Status
+        while ((Get-ClusterNode node3).State -ne 'Up') { Start-Sleep -Milliseconds 100 }
+        $filter = @{LogName = '*Clustering/Operational'; Id = 9022, 9023; StartTime = $began}
+        Get-WinEvent -FilterHashtable $filter | ForEach-Object { "$($_.Id) $($_.MachineName)" }
+    """)
+
+    assert output == [
+        "Stopped",
+        "Down",
+        "Running",
+        "9023 node3.hvlab.test",
+        "9022 node3.hvlab.test",
+    ]
+    refused = ps.run("""
+        Stop-Service vmms; Get-Service Spooler; Get-WinEvent Security
+        Get-WinEvent @{LogName = 'System'; Id = 1}; Get-WinEvent @{Keywords = 1}
+    """)
+    assert codes(refused) == [
+        *("not-supported", "NoServiceFoundForGivenName", "NoMatchingLogsFound"),
+        *("NoMatchingEventsFound", "invalid-filter"),
+    ]
+
+
+def test_restart_moves_the_vm_away_and_waits_for_the_node(ps):
+    output = ps("""
+        function Booted { (Get-CimInstance Win32_OperatingSystem -cn node2).LastBootUpTime }
+        $before = Booted
+        Restart-Computer node2 -WhatIf; (Booted) -eq $before
+        Microsoft.PowerShell.Management\\Restart-Computer -ComputerName node2 -Wait -Force
+        (Booted) -gt $before; (Get-ClusterNode node2).State
+        (Get-ClusterGroup vm1).OwnerNode.Name -ne 'node2'; (Get-ClusterGroup vm1).State
+    """)
+
+    assert output == [True, True, "Up", True, "Online"]
+
+
+def test_remote_session_shuts_its_own_node_down(ps, lab):
+    output = ps("""
+        Invoke-Command node3 { Stop-Computer -Force; 'replied' }
+        while (Test-Connection node3 -Quiet) { Start-Sleep -Milliseconds 100 }
+    """)
+
+    assert output == ["replied"]
+    assert lab.data("power", "show", "node3", apart=True)["on"] is False
+    assert codes(ps.run("Restart-Computer node3, nod9")) == ["node-unreachable", "unknown-node"]
+    lab.data("power", "on", "node3", apart=True)
+    assert ps("(Get-ClusterNode node3).State") == ["Up"]
+
+
+def test_power_refuses_a_lab_that_is_not_at_the_api(lab):
+    refusal = lab.data("power", "off", "node1", "--api", "http://127.0.0.1:1", code=1, apart=True)
+
+    assert "none has this API" in refusal["error"]["message"]
+    assert lab.data("power", "show", "node1", apart=True)["on"] is True
+
+
+def test_shutdown_program_refuses_what_it_cannot_emulate(ps):
+    result = ps(
+        "foreach ($words in '/a', '/f') { $null = shutdown.exe $words 2>&1; $LASTEXITCODE }"
+    )
+
+    assert result == [1, 1]

@@ -1,0 +1,19 @@
+"""Runs programs without root's rights, for tests in which a bug could restart the machine."""
+
+import os
+from pathlib import Path
+
+NOBODY = 65534
+READ_ONLY = "+dac_read_search"
+"""The one capability that is kept, because Python and pwsh may be installed in root's home."""
+
+
+def unprivileged(home: Path) -> list[str]:
+    """Return the prefix for a command line, and give its user the folder `home`."""
+    if os.getuid() != 0:
+        return []
+    os.chown(home, NOBODY, NOBODY)
+    return [
+        *("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"),
+        *(f"--inh-caps={READ_ONLY}", f"--ambient-caps={READ_ONLY}"),
+    ]
