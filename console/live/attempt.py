@@ -69,6 +69,7 @@ def render_summary(attempt: Data) -> Markup:
     facts += [f"network {attempt['network']}"] if attempt["network"] else []
     facts += [f"policy {attempt['policy']}"] if attempt["policy"] else []
     facts += [attempt["because"]] if attempt["because"] else []
+    because = "Why pre-copy ended: " if attempt["outcome"] == "completed" else ""
     figures = (
         ("Elapsed" if is_running(attempt) else "Total time", total_s and format_duration(total_s)),
         ("Transferred", format_size(_sent_pages(attempt) * PAGE_BYTES)),
@@ -86,7 +87,7 @@ def render_summary(attempt: Data) -> Markup:
         ),
         _phases(attempt),
         tag("dl.figures", (tag("div", tag("dt", a), tag("dd", b or "-")) for a, b in figures)),
-        tag("p.reason", attempt["reason"]) if attempt["reason"] else None,
+        tag("p.reason", because, attempt["reason"]) if attempt["reason"] else None,
     )
 
 
@@ -175,7 +176,8 @@ def _rounds(attempt: Data, memory_map: Data | None) -> Content:
     ]
     if (omitted := len(rows) - ROUNDS_LISTED) > 1:
         rows[ROUNDS_LISTED // 2 : -ROUNDS_LISTED // 2] = [[f"{omitted} more", "", "", "", ""]]
-    return table(("Round", "", "Sent", "Dirtied", "Time"), rows)
+    sent, dirty = (tag("span.key.sent"), "Sent"), (tag("span.key.dirty"), "Dirtied")
+    return table(("Round", "", sent, dirty, "Time"), rows)
 
 
 def _blackout(attempt: Data) -> Content:
@@ -236,10 +238,13 @@ def _why(attempt: Data, why: Data | None) -> Content:
 
 
 def _cause(cause: Data) -> Markup:
-    share = cause["share"]
+    share, seconds = cause["share"], cause["seconds"]
+    figure = None
+    if share is not None and seconds is not None:
+        figure = tag("span.share", bar(share), format_duration(seconds), title=f"{share:.0%}")
     return tag(
         "li",
-        None if share is None else tag("span.share", bar(share), f"{share:.0%}"),
+        figure,
         tag(
             "div",
             cause["sentence"],

@@ -10,7 +10,7 @@ from nicegui.events import GenericEventArguments
 from console.live import picture, timeline
 from console.live.fault_controls import observed_in
 from console.live.fault_tracker import FaultTracker
-from console.live.faults import ActiveFault
+from console.live.faults import ActiveFault, Target, TargetKind
 from console.live.figure import Figure, card, heading
 from console.live.markup import Content, icon, note, tag
 from console.model.entries import READ_ONLY, Entry
@@ -50,7 +50,7 @@ class ClusterView:
         state, tracker = self._page.state, self._tracker
         if tracker is not None:
             tracker.observed = observed_in(state)
-            self._faults.show(_fault_list(tracker, self._page.read_only))
+            self._faults.show((_fault_list(tracker, self._page.read_only), self._limits()))
         self._draw_timeline()
         if not all(path in state.details for path in NEEDS):
             self._picture.show(note(state.stale or "Loading..."))
@@ -64,6 +64,15 @@ class ClusterView:
             is_stale=bool(state.stale),
         )
         self._picture.show(picture.render(scene))
+
+    def _limits(self) -> Content:
+        """Say why this lab has no network faults, if so."""
+        network = next(iter(self._page.state.networks), None)
+        if self._tracker is None or network is None or self._tracker.problem:
+            return None
+        offered = self._tracker.offered(Target(TargetKind.NETWORK, network=network))
+        is_limited = offered and all(fault.unavailable for fault in offered)
+        return note(offered[0].unavailable) if is_limited else None
 
     def _draw_timeline(self) -> None:
         state, now = self._page.state, time.time()

@@ -53,9 +53,9 @@ class FaultControls:
     def _menu(self, state: ClusterState, chosen: targets.Target) -> list[Entry]:
         """Return the entries for a target. They are a submenu if it has others, too."""
         target = Target.from_name(TargetKind(chosen.kind), chosen.name)
-        entries = self._entries(state, target)
+        entries = self._entries(target)
         if target.kind is TargetKind.NODE and state.volumes:
-            paths = self._offered(state, Target(TargetKind.DISK_PATH, target.host))
+            paths = self._offered(Target(TargetKind.DISK_PATH, target.host))
             entries += [Entry("Disk paths", children=tuple(paths))] if paths else []
         if target.kind in (TargetKind.NODE, TargetKind.NETWORK):
             return [Entry(SUBMENU, icon="bolt", children=tuple(entries), divider=True)]
@@ -67,25 +67,21 @@ class FaultControls:
         children = tuple(
             Entry(label, children=tuple(entries))
             for label, target in choices
-            if (entries := self._offered(state, target))
+            if (entries := self._offered(target))
         )
         return [Entry(SUBMENU, icon="bolt", children=children, divider=True)] if children else []
 
-    def _entries(self, state: ClusterState, target: Target) -> list[Entry]:
-        entries = self._offered(state, target)
+    def _entries(self, target: Target) -> list[Entry]:
+        entries = self._offered(target)
         if active := tuple(fault for fault in self._tracker.active if fault.target == target):
             entries.append(self._heal_entry("Heal", active, divider=True))
         reason = self._tracker.problem or f"This lab has no faults for {target.title}."
         return entries or [Entry("No faults available", disabled=reason)]
 
-    def _offered(self, state: ClusterState, target: Target) -> list[Entry]:
-        try:
-            faults = self._tracker.backend.offered(target, observed_in(state))
-        except FaultError:
-            return []
+    def _offered(self, target: Target) -> list[Entry]:
         return [
             Entry(f"{fault.label}...", "inject-fault", (fault,), "bolt", fault.unavailable)
-            for fault in faults
+            for fault in self._tracker.offered(target)
         ]
 
     def _heal_entry(

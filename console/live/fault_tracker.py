@@ -5,7 +5,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 
-from console.live.faults import ActiveFault, Fault, FaultBackend, FaultError, Observed
+from console.live.faults import ActiveFault, Fault, FaultBackend, FaultError, Observed, Target
 from console.live.timeline import FAULT, HEALED, Entry
 
 POLL_INTERVAL_S = 0.7
@@ -36,6 +36,13 @@ class FaultTracker:
         if not self._listeners and self._task is not None:
             self._task.cancel()
             self._task, self.active = None, ()
+
+    def offered(self, target: Target) -> Sequence[Fault]:
+        """Return the faults for `target`; none if the lab does not know it."""
+        try:
+            return self.backend.offered(target, self.observed)
+        except FaultError:
+            return ()
 
     async def inject(self, fault: Fault) -> None:
         at = time.time()

@@ -70,7 +70,7 @@ def note(text: str) -> Markup:
     return tag("p.note", text)
 
 
-def table(headings: Iterable[str], rows: Iterable[Iterable[Content]]) -> Markup:
+def table(headings: Iterable[Content], rows: Iterable[Iterable[Content]]) -> Markup:
     """Return a table whose first column labels the rows."""
     head = tag("tr", (tag("th", heading, scope="col") for heading in headings))
     body = (

@@ -147,6 +147,8 @@ def _witness(scene: Scene) -> Markup | None:
 
 def _coordinators(scene: Scene) -> list[Markup]:
     status = scene.status
+    if not status["leader"] and not status["followers"]:
+        return [tag("div.card", tag("span.muted", "Coordinator"), badge(WARNING, "No leader"))]
     leading = f"{'Last led' if scene.is_stale else 'Leads'} in term {status['term']}"
     roles = {status["leader"]: (WARNING if scene.is_stale else GOOD, leading)}
     roles |= {name: (IDLE, "Standby") for name in status["followers"] if name not in roles}

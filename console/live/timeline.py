@@ -11,6 +11,9 @@ from protocol.units import plural
 SLOTS = 60
 """Entries in the same sixtieth of a lane share one marker."""
 
+AFTERMATH_S = 120.0
+"""For this long after a fault, an event is listed with the time since."""
+
 TICKS = 4
 LISTED_MAX = 8
 CLUSTER_LANE = "Cluster"
@@ -100,7 +103,7 @@ def _listing(entries: Sequence[Entry]) -> Markup:
         tag(
             "li",
             tag("time.muted", _clock(entry.at)),
-            tag("span.muted", f"+{since_s:.1f} s" if since_s else ""),
+            tag("span.muted", f"+{since_s:.1f} s" if since_s and since_s < AFTERMATH_S else ""),
             tag("span.level", _marker(entry.level), entry.level.capitalize()),
             tag("span.muted", str(entry.event_id or "")),
             tag("span", entry.text),

@@ -91,10 +91,12 @@ class LabFaults:
     def __init__(self, lab: LabRecord) -> None:
         self._folder = lab.state_dir
         self._lock = asyncio.Lock()
+        self._record = lab
 
     def offered(self, target: Target, observed: Observed) -> Sequence[Fault]:
+        """Use the record as last read, because menus are rebuilt on every redraw."""
         with _as_fault_error():
-            return [fault for fault, _ in _offers(self._lab(), target)]
+            return [fault for fault, _ in _offers(self._record, target)]
 
     async def active(self, observed: Observed) -> Sequence[ActiveFault]:
         with _as_fault_error():
@@ -123,6 +125,7 @@ class LabFaults:
         lab = find_record(self._folder)
         if lab is None or not lab.is_running():
             raise FaultError("The lab is not running: start it with hvlab up.")
+        self._record = lab
         return lab
 
 

@@ -17,7 +17,7 @@ def watched_migration(ui: Console, lab: ConsoleLab, shoot: Callable[[str], None]
     ui.select("Services and applications")
     expect(ui.row("erp01")).to_contain_text("Online")
     ui.select("Live View")
-    post(lab, "/vms/erp01/migrate", to="node4", rate="0.5MB/s")
+    post(lab, "/vms/erp01/migrate", to="node4", rate="1MB/s")
     expect(ui.centre).to_contain_text("→ node4")
     shoot("live view migrating")
     ui.migrations.get_by_role("button", name="Cancel").click()

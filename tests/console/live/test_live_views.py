@@ -1,0 +1,117 @@
+"""The live views in a browser, on one lab: the picture, a watched migration and faults."""
+
+import re
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.console.driver import open_console, running_lab
+from tests.console.live_steps import in_picture, post, right_click
+
+TOPOLOGY = """\
+name: watched
+timing: {delay: 250ms, threshold: 8}
+networks:
+  management: {subnet: 10.0.1.0/24, gateway: true}
+  migration: {subnet: 10.0.2.0/24}
+nodes:
+  node1: {memory: 256MiB}
+  node2: {memory: 256MiB}
+quorum: {witness: {share: quorum1}}
+vms:
+  sql01: {memory: 16MiB, node: node1, workload: "uniform:rate=1MB/s,set=2MiB"}
+"""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    with running_lab(tmp_path_factory.mktemp("lab"), TOPOLOGY, "--relay") as started:
+        yield started
+
+
+@pytest.fixture(scope="module")
+def ui(browser, lab):
+    with open_console(browser, lab.url) as opened:
+        yield opened
+
+
+def test_a_migration_shows_its_memory_as_it_runs_and_is_explained_afterwards(ui, lab):
+    ui.select("Live View")
+    post(lab, "/vms/sql01/migrate", to="node2", rate="1MB/s")
+    ui.centre.get_by_role("button", name="sql01 → node2").click()
+
+    some = r"[0-9.]*[1-9][0-9.]* MiB"
+    states = re.compile(f"Not sent: {some}, Sent: {some}, Dirty again: {some}")
+    expect(ui.centre.get_by_role("img", name=states)).to_be_visible()
+    expect(ui.centre).to_contain_text(re.compile(r"Bandwidth [0-9.]+ MB/s"))
+    expect(ui.centre).to_contain_text(re.compile(r"Round 0, after [2-9]"))
+    ui.action("Cancel")
+
+    expect(ui.centre.get_by_role("region", name="Why")).to_contain_text("cancelled")
+    ui.centre.get_by_role("slider").focus()
+    ui.page.keyboard.press("PageDown")
+    expect(ui.centre).to_contain_text(re.compile(r"Replay, \d+ of \d+: Round 0"))
+
+    ui.select("Live Migrations")
+    post(lab, "/vms/sql01/migrate", to="node2")
+    expect(ui.centre).to_contain_text("hvlab why 2")
+    expect(ui.centre.get_by_role("region", name="Parts of the blackout")).to_contain_text("Commit")
+    expect(ui.row("2")).to_contain_text("Completed")
+
+
+def test_a_link_is_cut_and_healed_by_keyboard_alone(ui):
+    ui.select("Live View")
+    in_picture(ui, "Node node1: Up").focus()
+    keys = ui.page.keyboard
+
+    for key in ("ArrowDown", "ArrowRight", "ArrowRight", "Shift+F10"):
+        keys.press(key)
+    expect(ui.entry("Cut")).to_be_focused()
+    keys.press("Enter")
+    expect(ui.dialog).to_contain_text("hvlab fault cut node2 --network migration")
+    expect(ui.dialog.get_by_role("button", name="Cancel")).to_be_focused()
+    keys.press("Shift+Tab")
+    keys.press("Enter")
+
+    cut = in_picture(ui, "node2 on migration.* none with node1, has an injected fault")
+    expect(cut).to_be_focused()  # through the dialog and the redraws
+    keys.press("Tab")
+    expect(ui.centre.get_by_role("button", name="Heal: node2 on migration: cut")).to_be_focused()
+    keys.press("Enter")
+    expect(in_picture(ui, "node2 on migration.* with 1 of 1 node$")).to_be_visible()
+
+
+def test_a_killed_node_is_listed_and_only_a_full_login_can_heal_it(ui, browser, lab):
+    ui.select("Live View")
+    right_click(ui, "Node node2", "Inject Fault", "Kill")
+    ui.finish("Cancel")
+    assert not lab.home.lab().exited()
+    right_click(ui, "Node node2", "Inject Fault", "Kill")
+    ui.finish("Inject")
+
+    expect(in_picture(ui, "Node node2: Down")).to_be_visible()
+    events = ui.centre.get_by_role("list", name="Events, newest first")
+    expect(events).to_contain_text(re.compile(r"\+[0-9.]+ sCritical1135.*Injected into node2"))
+    with open_console(browser, lab.read_only_url) as viewer:
+        viewer.select("Live View")
+        heal = viewer.centre.get_by_role("button", name="Heal: node2 is not running")
+        expect(heal).to_be_disabled()
+        heal.click(force=True)
+        right_click(viewer, "Node node1")
+        expect(viewer.entry("Inject Fault")).to_be_disabled()
+    assert [program.name for program in lab.home.lab().exited()] == ["node2"]
+
+    ui.centre.get_by_role("button", name="Heal: node2 is not running").click()
+    expect(in_picture(ui, "Node node2: Up")).to_be_visible()
+
+
+def test_a_killed_coordinator_is_healed_from_the_banner(ui):
+    ui.select("Live View")
+    right_click(ui, "Coordinator", "Kill")
+    ui.finish("Inject")
+    expect(ui.page.get_by_role("alert")).to_contain_text("No coordinator answers")
+
+    banner = ui.page.get_by_role("status").filter(has_text="coordinator is not running")
+    banner.get_by_role("button", name="Heal All").click()
+
+    expect(in_picture(ui, "Coordinator coordinator: Leads")).to_be_visible()
