@@ -172,8 +172,8 @@ def _coordinators(scene: Scene) -> list[Markup]:
 
 def _diagram(scene: Scene) -> Markup:
     vms: dict[str, list[Data]] = defaultdict(list)
-    for group in scene.status["groups"]:
-        vms[group["owner"]].append(group)
+    for vm in (*scene.status["groups"], *scene.status.get("unclustered", ())):
+        vms[vm["owner"]].append(vm)
     head = tag(
         "tr",
         tag("th.corner", "Nodes and their virtual machines", scope="col"),

@@ -82,7 +82,7 @@ async def console_tab(browser: "Browser", lab: LabRecord) -> AsyncIterator[Tab]:
     environment = child_environment({**os.environ, "HVLAB_HOME": str(Home.containing(lab).root)})
     for name in ("HVLAB_API", "HVLAB_TOKEN", "HVLAB_CLUSTER"):  # those of the user's own lab
         environment.pop(name, None)
-    command = ("-m", "lab", "console", "--lab", lab.name, "--port", "0", "--no-browser")
+    command = ("-m", "lab", "console", "--name", lab.name, "--port", "0", "--no-browser")
     process = await asyncio.create_subprocess_exec(
         sys.executable, *command, env=environment, stdout=asyncio.subprocess.PIPE
     )
