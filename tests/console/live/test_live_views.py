@@ -19,7 +19,7 @@ nodes:
   node2: {memory: 256MiB}
 quorum: {witness: {share: quorum1}}
 vms:
-  sql01: {memory: 16MiB, node: node1, workload: "uniform:rate=1MB/s,set=2MiB"}
+  sql01: {memory: 128MiB, node: node1, workload: "uniform:rate=1MB/s,set=2MiB"}
 """
 
 
@@ -44,7 +44,7 @@ def test_a_migration_shows_its_memory_as_it_runs_and_is_explained_afterwards(ui,
     states = re.compile(f"Not sent: {some}, Sent: {some}, Dirty again: {some}")
     expect(ui.centre.get_by_role("img", name=states)).to_be_visible()
     expect(ui.centre).to_contain_text(re.compile(r"Bandwidth [0-9.]+ MB/s"))
-    expect(ui.centre).to_contain_text(re.compile(r"Round 0, after [2-9]"))
+    expect(ui.centre).to_contain_text(re.compile(r"Round 0, after ([2-9]|1[0-9]+)\.[0-9] s"))
     ui.action("Cancel")
 
     expect(ui.centre.get_by_role("region", name="Why")).to_contain_text("cancelled")
