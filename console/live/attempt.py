@@ -177,7 +177,7 @@ def _rounds(attempt: Data, memory_map: Data | None) -> Content:
     if (omitted := len(rows) - ROUNDS_LISTED) > 1:
         rows[ROUNDS_LISTED // 2 : -ROUNDS_LISTED // 2] = [[f"{omitted} more", "", "", "", ""]]
     sent, dirty = (tag("span.key.sent"), "Sent"), (tag("span.key.dirty"), "Dirtied")
-    return table(("Round", "", sent, dirty, "Time"), rows)
+    return table(("Round", "", sent, dirty, "Time"), rows, "bars")
 
 
 def _blackout(attempt: Data) -> Content:
@@ -193,7 +193,7 @@ def _blackout(attempt: Data) -> Content:
         rows.append([name.capitalize(), part, format_ms(seconds), f"{share:.0%}"])
         before_s += seconds
     rows.append([tag("b", "Blackout"), "", tag("b", format_ms(total_s)), ""])
-    return table(("Part", "", "Time", "Share"), rows)
+    return table(("Part", "", "Time", "Share"), rows, "bars")
 
 
 def _forecast(attempt: Data) -> Content:

@@ -44,7 +44,7 @@ class ClusterView:
                 self._spans = Figure(page).on("press", self._choose_span)
             with timeline_card:
                 self._timeline = Figure(page)
-        ui.timer(TICK_S, self._draw_timeline)
+        ui.timer(TICK_S, page.refresh)  # the time line moves
 
     def update(self) -> None:
         state, tracker = self._page.state, self._tracker

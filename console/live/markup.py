@@ -70,14 +70,16 @@ def note(text: str) -> Markup:
     return tag("p.note", text)
 
 
-def table(headings: Iterable[Content], rows: Iterable[Iterable[Content]]) -> Markup:
-    """Return a table whose first column labels the rows."""
+def table(
+    headings: Iterable[Content], rows: Iterable[Iterable[Content]], style: str = ""
+) -> Markup:
+    """Return a table whose first column labels the rows. Style `bars` widens the second."""
     head = tag("tr", (tag("th", heading, scope="col") for heading in headings))
     body = (
         tag("tr", tag("th", first, scope="row"), (tag("td", cell) for cell in rest))
         for first, *rest in rows
     )
-    return tag("table.table", tag("thead", head), tag("tbody", body))
+    return tag(f"table.table.{style}", tag("thead", head), tag("tbody", body))
 
 
 def bar(share: float, kind: str = "sent", offset: float = 0.0) -> Markup:

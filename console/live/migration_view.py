@@ -23,7 +23,7 @@ from protocol.units import format_duration, format_ms
 if TYPE_CHECKING:
     from console.frame.page import Page
 
-POLL_INTERVAL_S = 0.4
+POLL_INTERVAL_S = 0.5
 REQUEST_TIMEOUT_S = 4.0
 LISTED = "/attempts?limit=100"
 COLUMNS = ("Attempt", "Virtual machine", "From", "To", "State", "Total time", "Blackout")
@@ -61,13 +61,10 @@ class Report:
     def show(self, attempt: Data | None) -> None:
         before, self._attempt = self._attempt, attempt
         self._box.visible = attempt is not None
-        if attempt is None or attempt == before:
+        if attempt is None:
             return
-        is_same = before is not None and _key(before) == _key(attempt)
-        if not is_same:
+        if before is None or _key(before) != _key(attempt):
             self._why, self._problem = None, ""
-        elif report.is_running(attempt):
-            return  # drawn with its next map, so that progress costs the browser one update
         self._draw()
 
     def _recording(self) -> Recording:
@@ -86,8 +83,7 @@ class Report:
                 else:
                     why = await self._page.api.get(f"{path}/why")
                     self._why = why if self._is_shown(attempt) else None
-        if self._attempt is not None and not self._box.is_deleted:
-            self._draw()
+        self._page.refresh()  # with the rest of the page, as each update costs the browser time
 
     async def _fetch_map(self, attempt: Data, path: str) -> None:
         try:
@@ -111,6 +107,8 @@ class Report:
         if self._replay.visible and self._slider.props["max"] != len(frames) - 1:
             self._slider.props["max"] = len(frames) - 1
             self._slider.value = len(frames) // 2
+        elif not self._replay.visible and self._slider.props["max"] != 1:
+            self._slider.props["max"], self._slider.value = 1, 0
         self._draw_map()
 
     def _draw_map(self) -> None:

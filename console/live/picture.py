@@ -21,7 +21,6 @@ from console.live.markup import (
     Markup,
     badge,
     icon,
-    join,
     note,
     symbol,
     tag,
@@ -348,15 +347,16 @@ def _access(node: Data, volume: Data) -> Markup:
     name = node["name"]
     found: Mapping[str, str] = next((one for one in volume["nodes"] if one["node"] == name), {})
     access = found.get("access", "")
-    tone, text = ACCESS_TONES.get(access, IDLE), access
+    tone, remark = ACCESS_TONES.get(access, IDLE), ""
     detail = f"{name} on {volume['name']}: {f'{access} I/O' if access else 'no access'}"
     if access == "redirected" and volume["owner"] not in (None, name):
         detail += f" through {volume['owner']}"
-        text = join([access, tag("small", f"via {volume['owner']}")])
+        remark = f"via {volume['owner']}"
     elif volume["owner"] == name:
-        text = join([access, tag("small", "owner")])
+        remark = "owner"
     detail += f". {found['reason']}" if found.get("reason") else ""
-    tap = tag(f"span.tap.{tone}", symbol(tone), tag("span", text), title=detail)
+    text = tag("span", access, tag("small", remark) if remark else None) if access else None
+    tap = tag(f"span.tap.{tone}{'.tall' if remark else ''}", symbol(tone), text, title=detail)
     return tag("td.bus.storage", tap)
 
 
