@@ -149,6 +149,8 @@ def test_object_of_a_cluster_without_quorum_is_not_silently_stale(api, ps):
         ("Suspend-ClusterNode node1 node2 -Drain -Wait 0", "node2"),
         ("Suspend-ClusterNode node1 -Wait 0 -Drain -TargetNode node2", "node2"),
         ("Suspend-ClusterNode -Wait 0 -Drain -TargetNode node2", "node2"),
+        ("$to = @{TargetNode = 'node2'}; Suspend-ClusterNode -Drain -Wait 0 @to", "node2"),
+        ("Suspend-ClusterNode -Wait 0 node1 node2 -Drain", "node2"),
         ("'node1' | Suspend-ClusterNode -Drain -TargetNode node2 -Wait 0", "node2"),
     ],
 )

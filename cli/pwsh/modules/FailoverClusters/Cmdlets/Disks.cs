@@ -107,6 +107,6 @@ public sealed class ClearClusterDiskReservationCommand : ClusterCmdlet
         Each(ClusterNode.PlainNames(Node ?? ["."]), node => Each(Disk, disk =>
         {
             if (Confirm($"disk {disk} on {node}", "Clear the persistent reservation", Force))
-                Api.For(node).Post($"/disks/{disk}/clear-reservation", new { node });
+                (Api.OfNode(node) ?? Api.Lab).Post($"/disks/{disk}/clear-reservation", new { node });
         }));
 }

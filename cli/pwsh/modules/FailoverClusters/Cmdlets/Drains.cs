@@ -60,17 +60,8 @@ public sealed class SuspendClusterNodeCommand : ScopedCmdlet
     protected override void BeginProcessing()
     {
         base.BeginProcessing();
-        // PowerShell binds the number in `-Wait 30` to the next free positional parameter.
-        List<string[]> positional = [Name, TargetNode is null ? null : [TargetNode], WaitLimit is null ? null : [WaitLimit]];
-        var at = positional.FindLastIndex(value => value is [var text] && AsSeconds(text) is not null);
-        if (!Wait || seconds is not null || at < 0)
-            return;
-        seconds = AsSeconds(positional[at][0]);
-        positional.RemoveAt(at);
-        var rest = positional.Where(value => value is not null).ToList();
-        if (at == 0 && NamesTargetNode())
-            rest.Insert(0, null);
-        (Name, TargetNode, WaitLimit) = (rest.ElementAtOrDefault(0), rest.ElementAtOrDefault(1)?[0], null);
+        if (Wait && seconds is null)
+            TakeSecondsFromArguments();
     }
 
     private protected override void Run()
@@ -117,9 +108,30 @@ public sealed class SuspendClusterNodeCommand : ScopedCmdlet
         };
     }
 
-    /// <summary>Whether TargetNode was given by name, so that it must keep its value.</summary>
-    bool NamesTargetNode() => MyInvocation.ExpectingInput || InputObject is not null
-        || MyInvocation.Statement.Contains(" -T", StringComparison.OrdinalIgnoreCase);
+    /// <summary>
+    /// PowerShell binds the number in `-Wait 30` to the next free positional parameter. Takes it from
+    /// there, and moves the positional arguments after it one place forward.
+    /// </summary>
+    void TakeSecondsFromArguments()
+    {
+        var bound = MyInvocation.BoundParameters;
+        var positional = (List<string>)bound.GetType().GetProperty("BoundPositionally").GetValue(bound);
+        var values = positional.ConvertAll(name => ClusterObject.ToStrings(bound[name]));
+        var at = values.FindLastIndex(value => value is [var text] && AsSeconds(text) is not null);
+        if (at < 0)
+            return;
+        seconds = AsSeconds(values[at][0]);
+        values.RemoveAt(at);
+        foreach (var (name, value) in positional.Zip([.. values, null]))
+        {
+            if (name == nameof(Name))
+                Name = value;
+            else if (name == nameof(TargetNode))
+                TargetNode = value?[0];
+            else
+                WaitLimit = value?[0];
+        }
+    }
 
     static int? AsSeconds(string text) => int.TryParse(text, out var number) && number >= 0 ? number : null;
 }

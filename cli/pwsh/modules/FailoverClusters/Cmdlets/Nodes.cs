@@ -160,7 +160,7 @@ public sealed class StartClusterNodeCommand : NodeCmdlet
 
     /// <summary>A node that restarts its service, as it does without quorum, is briefly away.</summary>
     bool AwaitConnection(string name) =>
-        WaitUntil(() => Api.Get($"/nodes/{name}").Bool("connected"), Wait ?? ConnectTimeoutS);
+        WaitUntil(() => Api.Get($"/nodes/{name}")["incarnation"] is not null, Wait ?? ConnectTimeoutS);
 
     bool IsQuorumInReach()
     {

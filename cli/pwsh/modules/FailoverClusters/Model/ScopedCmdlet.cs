@@ -121,8 +121,21 @@ public abstract class ScopedCmdlet : ClusterCmdlet
     private protected HvlabException WrongInput(string expected) =>
         ClusterCmdletException.Usage($"The input '{Input}' is not {expected}.");
 
-    private protected static bool HasWildcard(string pattern) =>
-        WildcardPattern.ContainsWildcardCharacters(pattern);
+    /// <summary>Whether text is a wildcard pattern. With an unclosed bracket it is only a name.</summary>
+    private protected static bool HasWildcard(string text)
+    {
+        if (!text.Contains('['))
+            return text.AsSpan().ContainsAny('*', '?');
+        try
+        {
+            new WildcardPattern(text).IsMatch("");
+            return true;
+        }
+        catch (WildcardPatternException)
+        {
+            return false;
+        }
+    }
 
     /// <summary>Requests the rows that a pattern selects, or the row with a name.</summary>
     private protected static List<JsonNode> Find(RowCache rows, string pattern) =>

@@ -95,7 +95,6 @@ public sealed class Cluster : ClusterObject
     [Extension] public uint QuorumGraceTime { get => Number(); set => Set(value); }
 
     [Constant] public string Domain => Node.Domain;
-    [Constant] public AdminAccessPoint AdministrativeAccessPoint => AdminAccessPoint.None;
     [Constant] public ClusterCloudType DetectedCloudPlatform => ClusterCloudType.None;
     [Constant] public string[] SharedVolumeCompatibleFilters { get => []; set => Ignore(value); }
     [Constant] public string[] SharedVolumeIncompatibleFilters { get => []; set => Ignore(value); }
@@ -125,6 +124,7 @@ public sealed class Cluster : ClusterObject
     [Constant] public uint UseRdmaForStorage { get => 0; set => Ignore(value); }
 
     [Hidden, JsonIgnore] public object AcceleratedNetworkingNodeReserve { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
+    [Hidden, JsonIgnore] public object AdministrativeAccessPoint => Unmodelled.Read(this);
     [Hidden, JsonIgnore] public object ClusSvcHangTimeout { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
     [Hidden, JsonIgnore] public object ClusSvcRegroupTickInMilliseconds { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }
     [Hidden, JsonIgnore] public object ClusterUpgradeVersion { get => Unmodelled.Read(this); set => Unmodelled.Write(this); }

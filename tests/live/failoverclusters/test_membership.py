@@ -1,0 +1,70 @@
+"""Forming, changing and removing clusters, and losing quorum. The tests build on each other."""
+
+from tests.support.pwsh import needs_pwsh
+
+pytestmark = needs_pwsh
+
+TOPOLOGY = """\
+name: c1
+timing: {delay: 250ms, threshold: 12}
+networks:
+  management: {subnet: 10.0.1.0/24, gateway: true}
+nodes: {node1: {memory: 32MiB}, node2: {memory: 32MiB}, node3: {memory: 32MiB}}
+vms:
+  sql01: {memory: 1MiB, node: node1}
+"""
+
+
+def test_node_stops_and_starts(ps):
+    assert ps("(Stop-ClusterNode node3).State; (Start-ClusterNode node3).State") == ["Down", "Up"]
+
+
+def test_evicted_node_forms_a_second_cluster(ps):
+    result = ps.run("""
+        (Get-Cluster).AddEvictDelay = 0
+        Get-ClusterNode node3 | Remove-ClusterNode -Force
+        Wait-Until { [Hvlab.Node]::Installations() | ? { "$($_['member'])" -eq 'false' } }
+        Clear-ClusterNode node3 -Force
+        $second = New-Cluster C2 -Node node3 -StaticAddress 10.0.1.9 -NoStorage
+        ($second | Get-ClusterResource 'Cluster IP Address' | Get-ClusterParameter Address).Value
+        (Get-Cluster c* | Get-ClusterNode | % { "$($_.Cluster) $_" }) -join ', '""")
+
+    assert result.errors == []
+    assert result.output == ["10.0.1.9", "c1 node1, c1 node2, C2 node3"]
+    assert ["No validation" in warning for warning in result.warnings] == [True]
+
+
+def test_object_is_changed_in_its_own_cluster_even_after_a_rename(ps):
+    output = ps("""
+        $node = Get-ClusterNode -Cluster c2
+        $node.Cluster.Name = 'C3'
+        ($node | Suspend-ClusterNode).State; $node.Cluster.Name; (Get-Cluster node3).Name
+        ($node | Resume-ClusterNode).State""")
+
+    assert output == ["Paused", "C3", "C3", "Up"]
+
+
+def test_removed_cluster_releases_its_node(ps):
+    output = ps("""
+        Get-Cluster C3 | Remove-Cluster -Force -CleanupAD
+        $node = Add-ClusterNode node3
+        Wait-Until { $node.State -eq 'Up' }
+        (Get-Cluster *).Name""")
+
+    assert output == ["c1"]
+
+
+def test_cmdlets_fail_without_quorum_until_it_is_forced(lab, ps):
+    for node in ("node2", "node3"):
+        lab.data("fault", "kill", node)
+    ps("Wait-Until { -not (Get-Cluster -ErrorAction Ignore) }")
+    nouns = "", "Node", "Group", "Resource", "ResourceType", "Network", "SharedVolume", "Quorum"
+
+    failed = ps.run("; ".join(f"Get-Cluster{noun}" for noun in nouns))
+    unconfirmed = ps.run("Start-ClusterNode node1 -FixQuorum")
+    forced = ps("(Start-ClusterNode node1 -fq -ips -Force).State; (Get-Cluster).FixQuorum")
+
+    assert failed.output == []
+    assert [failure["code"] for failure in failed.errors] == ["no-quorum"] * len(nouns)
+    assert [failure["code"] for failure in unconfirmed.errors] == ["confirmation-required"]
+    assert forced == ["Up", 1]
