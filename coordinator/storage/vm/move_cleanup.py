@@ -194,8 +194,8 @@ class OrphanCleanup:
             return
         header = self._context.cluster, state.term, owner.incarnation
         keep = () if orphans.path else usage.files_to_keep(state, row, orphans.vm)
-        fields = orphans.subject, orphans.epoch, keep, bool(orphans.path)
-        request = RemoveFiles(*header, row.id, row.epoch, *fields)
+        subject, is_file = orphans.subject, bool(orphans.path)
+        request = RemoveFiles(*header, row.id, row.epoch, subject, orphans.epoch, keep, is_file)
         if self._resend.should_send((owner.link, row.id, orphans.subject), request, state.now):
             self._context.send(owner, request)
 
