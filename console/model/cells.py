@@ -100,15 +100,18 @@ def named(kind: str, name: str) -> Cell:
 def size_cell(size_bytes: int | None) -> Cell:
     if size_bytes is not None and size_bytes >= 2**30:
         return Cell(f"{round(size_bytes / 2**30, 2):,g} GiB", order=size_bytes)
+    if size_bytes and size_bytes < 2**20:
+        return Cell(f"{size_bytes / 1024:,.0f} KiB", order=size_bytes)
     return Cell(format_size(size_bytes), order=size_bytes or 0)
 
 
 def usage_cell(free_bytes: int | None, total_bytes: int) -> Cell:
-    """Return the free space, with a bar for the used part."""
+    """Return how much is in use, with a bar."""
     if free_bytes is None or not total_bytes:
         return Cell(f"{size_cell(total_bytes).text} in total", order=0)
-    text = f"{size_cell(free_bytes).text} of {size_cell(total_bytes).text}"
-    return Cell(text, progress=round(1 - free_bytes / total_bytes, 3), order=free_bytes)
+    used_bytes = total_bytes - free_bytes
+    text = f"{size_cell(used_bytes).text} of {size_cell(total_bytes).text}"
+    return Cell(text, progress=round(used_bytes / total_bytes, 3), order=used_bytes)
 
 
 def time_cell(at: float) -> Cell:

@@ -94,7 +94,7 @@ class ClusterState:
         self.status = status
         self.nodes = _by_name(status["nodes"])
         self.groups = _by_name(status["groups"])
-        self.unclustered = _by_name(status.get("unclustered", ()))
+        self.unclustered = _by_name(status["unclustered"])
         self.networks = _by_name(status["networks"])
         self.volumes = _by_name(status["volumes"])
         self.migrating = {row["vm"]: row for row in status["migrations"]}

@@ -86,7 +86,7 @@ def health(rows: Iterable[Data], normal: str) -> Cell:
     if not counts:
         return Cell("None yet", MUTED, "remove")
     if counts.keys() == {normal}:
-        return toned(f"All {normal.lower()}", GOOD)
+        return toned("All up" if normal == "Up" else "All online", GOOD)
     ranks = {BAD: 0, WARN: 1}
     others = [name for name in counts if name != normal]
     worst = min(others, key=lambda name: (ranks.get(state_cell(name).tone, 2), name))

@@ -21,7 +21,7 @@ def _status(row: Data, details: Data | None) -> Cell:
     return state_cell(row["state"])
 
 
-def _free_memory(details: Data | None) -> Value:
+def _memory_in_use(details: Data | None) -> Value:
     if details is None:
         return PENDING
     if not details["connected"]:
@@ -38,12 +38,12 @@ def nodes(state: ClusterState, target: Target) -> Pane:
             named("node", name),
             _status(node, details.get(name)),
             Cell(f"{count:,}", order=count),
-            _free_memory(details.get(name)),
+            _memory_in_use(details.get(name)),
             str(node["votes"]),
         )
         return Row(name, cells, Target("node", name))
 
-    columns = ("Name", "Status", "Virtual Machines", "Free Memory", "Votes")
+    columns = ("Name", "Status", "Virtual Machines", "Memory in Use", "Votes")
     table = Table("Nodes", columns, list(state.nodes.values()), row)
     return Pane("Nodes", f"The servers of cluster {state.cluster}.", [table], (NODES,))
 
@@ -76,7 +76,7 @@ def node(state: ClusterState, target: Target) -> Pane:
 
 def _facts(row: Data, details: Data | None) -> Iterator[tuple[str, Value]]:
     yield "Status", _status(row, details)
-    yield "Free Memory", _free_memory(details)
+    yield "Memory in Use", _memory_in_use(details)
     yield "Votes", str(row["votes"])
     if details and details["processor"]:
         yield "Processor", f"{details['processor']['name']} ({details['processor']['maker']})"

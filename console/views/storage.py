@@ -27,7 +27,7 @@ def _volume_status(row: Data) -> Cell:
     return state_cell(row["state"], VOLUME_STATES.get(row["state"], ""))
 
 
-def _free_space(details: Data | None) -> Cell:
+def _space_in_use(details: Data | None) -> Cell:
     return PENDING if details is None else usage_cell(details["free_bytes"], details["size_bytes"])
 
 
@@ -41,11 +41,11 @@ def volumes(state: ClusterState, target: Target) -> Pane:
             _volume_status(volume),
             link("node", volume["owner"]),
             volume["path"],
-            _free_space(more),
+            _space_in_use(more),
         )
         return Row(name, cells, Target("volume", name))
 
-    columns = ("Name", "Status", "Current Owner", "Path", "Free Space")
+    columns = ("Name", "Status", "Current Owner", "Path", "Space in Use")
     empty = "None yet. Under Actions, click Add storage."
     table = Table("Volumes", columns, list(state.volumes.values()), row, empty)
     subtitle = "All nodes read and write these volumes at the same time."
@@ -62,7 +62,7 @@ def volume(state: ClusterState, target: Target) -> Pane:
         ("Current Owner", link("node", row["owner"])),
         ("Path", row["path"]),
         ("Disk", PENDING if details is None else link("disk", details["disk"])),
-        ("Free Space", _free_space(details)),
+        ("Space in Use", _space_in_use(details)),
     ]
     empty = empty_text(state, VOLUMES, "None.")
     sections: list[Section] = [

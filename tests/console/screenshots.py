@@ -155,25 +155,31 @@ def save_small(png: bytes, path: Path) -> None:
     )
 
 
-def take_all(ui: Console, lab: ConsoleLab, folder: Path) -> None:
+def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> None:
     def shoot(name: str) -> None:
         stem = re.sub(r"\W+", "-", name.lower())
+        wait_until_drawn(ui)
         for width, height in ((1920, 1080), (1280, 800)):
             ui.page.set_viewport_size({"width": width, "height": height})
             for theme in ("dark", "light"):
                 ui.page.emulate_media(color_scheme=theme)
-                wait_until_drawn(ui)
-                ui.page.screenshot(path=folder / f"{stem}-{theme}-{width}.png")
+                expect(ui.page.locator(f"body.body--{theme}")).to_be_attached()
+                path = folder / f"{stem}-{theme}-{width}.png"
+                ui.page.screenshot(path=path, animations="disabled")
 
     folder.mkdir(parents=True, exist_ok=True)
     lab.data("validate", "--include", "Network", apart=True)
     lab.data("migrate", "web01", "--to", "node3", apart=True)
-    views(ui, shoot)
-    dialogs(ui, shoot)
-    migration(ui, lab, shoot)
-    live_screenshots.watched_migration(ui, lab, shoot)
-    live_screenshots.faults(ui, shoot)
-    outage(ui, lab, shoot)
+    ui.migrations.get_by_role("button", name="Dismiss").click()
+    if only in (None, "views"):
+        views(ui, shoot)
+    if only in (None, "dialogs"):
+        dialogs(ui, shoot)
+        migration(ui, lab, shoot)
+        outage(ui, lab, shoot)
+    if only in (None, "live"):
+        live_screenshots.watched_migration(ui, lab, shoot)
+        live_screenshots.faults(ui, shoot)
 
 
 def take_readme_image(ui: Console, lab: ConsoleLab) -> None:
@@ -190,6 +196,7 @@ def main() -> None:
     where = parser.add_mutually_exclusive_group(required=True)
     where.add_argument("folder", nargs="?", type=Path, help="folder for all views")
     where.add_argument("--readme", action="store_true", help="make the README's image")
+    parser.add_argument("--only", choices=("views", "dialogs", "live"), help="take only this part")
     args = parser.parse_args()
     with (
         tempfile.TemporaryDirectory() as home,
@@ -201,7 +208,7 @@ def main() -> None:
             take_readme_image(ui, lab)
         else:
             lab.data("vm", "create", "test01", "--memory", "32MiB", "--no-ha", "--off")
-            take_all(ui, lab, args.folder)
+            take_all(ui, lab, args.folder, args.only)
 
 
 if __name__ == "__main__":
