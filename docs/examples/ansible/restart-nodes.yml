@@ -9,7 +9,8 @@
         error_action: stop
         script: |
           Suspend-ClusterNode -Name $env:COMPUTERNAME -Drain -Wait | Out-Null
-          $left = Get-ClusterGroup | Where-Object { $_.OwnerNode.Name -eq $env:COMPUTERNAME -and $_.GroupType -eq 'VirtualMachine' }
+          $left = Get-ClusterNode -Name $env:COMPUTERNAME | Get-ClusterGroup |
+              Where-Object GroupType -eq VirtualMachine
           if ($left) { throw "Still on ${env:COMPUTERNAME}: $($left.Name -join ', ')" }
 
     - name: Restart it, and wait until it has rejoined the cluster
@@ -21,4 +22,4 @@
     - name: Resume it
       ansible.windows.win_powershell:
         error_action: stop
-        script: (Resume-ClusterNode -Name $env:COMPUTERNAME).State.ToString()
+        script: Resume-ClusterNode -Name $env:COMPUTERNAME | Out-Null
