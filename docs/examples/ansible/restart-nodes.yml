@@ -20,6 +20,4 @@
         test_command: if ((Get-ClusterNode -Name $env:COMPUTERNAME).State -ne 'Paused') { exit 1 }
 
     - name: Resume it
-      ansible.windows.win_powershell:
-        error_action: stop
-        script: Resume-ClusterNode -Name $env:COMPUTERNAME | Out-Null
+      ansible.builtin.raw: Resume-ClusterNode -Name $env:COMPUTERNAME -ErrorAction Stop

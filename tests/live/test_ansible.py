@@ -1,0 +1,104 @@
+"""The example play restarts a node over each of Ansible's connections, and no guest stops.
+
+HVLAB_TEST_ANSIBLE_ROUNDS repeats it, each time on the node that runs the VM.
+"""
+
+import asyncio
+import json
+import os
+import sys
+
+import pytest
+import yaml
+
+from hvlab._root import ROOT
+from lab.home import Home
+from tests.live.winrm_clients import POWER_COMMANDS, assert_shadowed, winrm_lab
+from tests.support.pwsh import needs_pwsh
+
+pytestmark = [needs_pwsh, pytest.mark.slow]
+
+PLAY = ROOT / "docs/examples/ansible/restart-nodes.yml"
+ROUNDS = int(os.environ.get("HVLAB_TEST_ANSIBLE_ROUNDS", "1"))
+PLAY_TIMEOUT_S = 400
+MIGRATION_COMPLETED = 20418
+TOPOLOGY = """
+name: ansible
+networks: {management: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}, node3: {memory: 1GiB}}
+vms: {sql01: {memory: 4MiB, node: node1, workload: "uniform:rate=100kB/s"}}
+"""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    with winrm_lab(tmp_path_factory.mktemp("ansible"), topology=TOPOLOGY) as lab:
+        yield lab
+
+
+async def ansible_playbook(inventory, play, node, folder):
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-m", "ansible", "playbook", "-v"),
+        *("--inventory", inventory, "--limit", node, play),
+        env={**os.environ, "ANSIBLE_HOME": str(folder), "LC_ALL": "C.UTF-8"},
+        cwd=folder,
+        stdin=asyncio.subprocess.DEVNULL,
+        stdout=asyncio.subprocess.PIPE,
+        stderr=asyncio.subprocess.STDOUT,
+    )
+    try:
+        output, _ = await asyncio.wait_for(process.communicate(), PLAY_TIMEOUT_S)
+    finally:
+        if process.returncode is None:
+            process.kill()
+    assert process.returncode == 0, output.decode()
+    return output.decode()
+
+
+@pytest.fixture(scope="module")
+def checked():
+    """The connections through which the power commands have been seen to be the node's."""
+    return set()
+
+
+async def check_power_commands(inventory, folder):
+    """Look the commands up in win_powershell's runspace, and in the shell that win_reboot uses."""
+    tasks = [
+        {"ansible.windows.win_powershell": {"script": POWER_COMMANDS}, "register": "module"},
+        {"ansible.builtin.raw": POWER_COMMANDS, "register": "raw"},
+        {"ansible.builtin.debug": {"msg": "{{ (module.output + raw.stdout_lines) | to_json }}"}},
+    ]
+    play = folder / "look.yml"
+    play.write_text(yaml.safe_dump([{"hosts": "all", "gather_facts": False, "tasks": tasks}]))
+    output = await ansible_playbook(inventory, play, "node1", folder)
+    lines = json.loads(json.loads(output.rpartition('"msg": ')[2].splitlines()[0]))
+    assert_shadowed(lines[:4])
+    assert_shadowed(lines[4:])
+
+
+@pytest.mark.parametrize("connection", ["winrm", "psrp"])
+@pytest.mark.parametrize("_round", range(ROUNDS))
+async def test_play_restarts_a_node_and_its_guest_never_stops(
+    lab, checked, connection, _round, tmp_path, story
+):
+    story.append(lab.logs)
+    inventory = lab.inventory(connection)
+    if connection not in checked:
+        await check_power_commands(inventory, tmp_path)
+        checked.add(connection)
+    before = await lab.vm("sql01")
+    agent = Home.from_env(os.environ).lab(lab.name).node(before.node).pid
+    last_event = (await lab.events())[-1].index
+
+    await ansible_playbook(inventory, PLAY, before.node, tmp_path)
+
+    assert Home.from_env(os.environ).lab(lab.name).node(before.node).pid != agent
+    state = await lab.state()
+    assert {node.state for node in state.nodes.values()} == {"Up"}
+    # The epoch counts migrations and starts, so one migration leaves no room for a restart.
+    after, events = state.vms["sql01"], await lab.events(after=last_event, group="sql01")
+    assert (after.state, after.epoch) == ("Online", before.epoch + 1)
+    assert after.node != before.node
+    assert after.steps > before.steps
+    assert [event.id for event in events].count(MIGRATION_COMPLETED) == 1
+    assert {event.level for event in events} == {"info"}

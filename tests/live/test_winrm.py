@@ -1,0 +1,269 @@
+"""pywinrm and pypsrp against the endpoints of a lab, and the endpoints under bad input."""
+
+import base64
+import json
+import stat
+
+import pytest
+import requests
+from pypsrp.complex_objects import PSInvocationState
+from pypsrp.exceptions import WSManFaultError
+from pypsrp.powershell import PowerShell
+from pypsrp.shell import Process, WinRS
+from winrm.exceptions import InvalidCredentialsError
+from winrm.exceptions import WSManFaultError as WinrmFault
+
+from hvlab import Refused, ScriptFailed
+from lab.polling import until
+from lab.winrm import encryption
+from lab.winrm.faults import FaultKind
+from lab.winrm.io.service import SHELLS_MAX
+from lab.winrm.requests import ENVELOPE_BYTES_MAX, POWERSHELL_URI
+from tests.lab.winrm.envelopes import create, envelope
+from tests.live.winrm_clients import (
+    PATIENCE_S,
+    POWER_COMMANDS,
+    assert_shadowed,
+    endpoint_processes,
+    invoke,
+    is_alive,
+    pywinrm,
+    runspace_pool,
+    winrm_lab,
+    wsman,
+)
+from tests.support.pwsh import needs_pwsh
+
+pytestmark = [needs_pwsh, pytest.mark.slow]
+
+SOAP = {"Content-Type": "application/soap+xml;charset=UTF-8"}
+TOPOLOGY = """
+name: winrm
+networks: {management: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
+vms: {sql01: {memory: 4MiB, node: node1}, web01: {memory: 4MiB, node: node1}}
+"""
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory):
+    with winrm_lab(tmp_path_factory.mktemp("winrm"), topology=TOPOLOGY) as lab:
+        yield lab
+
+
+@pytest.fixture(scope="module")
+def pool(lab):
+    with runspace_pool(lab.endpoint("node1"), "negotiate") as pool:
+        yield pool
+
+
+@pytest.fixture
+def node2(lab, story):
+    story.append(lab.logs)
+    return lab.endpoint("NODE2")
+
+
+def post(endpoint, body, **options):
+    options = {"auth": endpoint.auth, "headers": SOAP, **options}
+    return requests.post(endpoint.url, body, timeout=PATIENCE_S, **options)
+
+
+async def test_pywinrm_lists_nodes_and_migrates_a_vm(lab, node2):
+    with pywinrm(node2, message_encryption="always") as session:
+        result = session.run_ps(
+            "$env:COMPUTERNAME; (Get-ClusterNode).Name; 'Grüße'\n"
+            "(Move-ClusterVirtualMachineRole sql01 -Node node2).OwnerNode.Name"
+        )
+
+    assert (result.status_code, result.std_err) == (0, b"")
+    assert result.std_out.decode().split() == ["node2", "node1", "node2", "Grüße", "node2"]
+    assert (await lab.vm("sql01")).node == "node2"
+
+
+async def test_pypsrp_lists_nodes_and_migrates_a_vm(lab, pool):
+    nodes = invoke(pool, "Get-ClusterNode")
+    moving = PowerShell(pool).add_cmdlet("Move-ClusterVirtualMachineRole")
+    moving.add_parameters({"Name": "web01", "Node": "node2"}).invoke()
+
+    assert [node.adapted_properties["Name"] for node in nodes] == ["node1", "node2"]
+    assert nodes[0].types[0] == "Microsoft.FailoverClusters.PowerShell.ClusterNode"
+    assert (moving.state, moving.had_errors) == (PSInvocationState.COMPLETED, False)
+    assert (await lab.vm("web01")).node == "node2"
+
+
+def test_error_reaches_pywinrm_as_text_after_several_receives(node2):
+    with pywinrm(node2, "basic", operation_timeout_sec=1) as session:
+        result = session.run_ps("Start-Sleep 1; Get-ClusterNode nod1; exit 7")
+
+    assert result.status_code == 7
+    assert b"'nod1'" in result.std_err
+    assert not any(mark in result.std_err for mark in (b"CLIXML", b"\x1b", b"_x00"))
+
+
+def test_every_way_in_has_the_nodes_power_commands(node2, pool):
+    in_new_runspace = f"[powershell]::Create().AddScript({{{POWER_COMMANDS}}}).Invoke()"
+    encoded = base64.b64encode(POWER_COMMANDS.encode("utf-16-le")).decode()
+    with pywinrm(node2) as session:
+        lines = session.run_ps(f"{POWER_COMMANDS}; {in_new_runspace}").std_out.decode().splitlines()
+
+    assert_shadowed(lines[:4])
+    assert_shadowed(lines[4:])
+    assert_shadowed(invoke(pool, POWER_COMMANDS))
+    assert_shadowed(invoke(pool, in_new_runspace))
+    assert_shadowed(invoke(pool, f"powershell.exe -EncodedCommand {encoded}"))
+
+
+def test_winrs_passes_input_environment_and_large_output(node2):
+    script = "$env:GREETING; (Get-Location).Path; $input | % { $_ * 400000 }"
+    options = {"environment": {"GREETING": "a & $b"}, "working_directory": r"C:\ClusterStorage"}
+    with wsman(node2) as connection, WinRS(connection, **options) as shell:
+        process = Process(shell, "powershell", ["-Command", f'"{script}"'])
+        process.begin_invoke()
+        process.send(b"x\r\ny\r\n")
+        process.end_invoke()
+
+    greeting, location, *rest = process.stdout.decode().splitlines()
+    assert (greeting, location.replace("/", "\\")) == ("a & $b", r"C:\ClusterStorage")
+    assert rest == ["x" * 400000, "y" * 400000]
+
+
+def test_psrp_keeps_input_in_order(pool):
+    """pwsh reorders packets unless each is acknowledged before the next is sent."""
+    items = [f"{number:06}" * (30000 if number % 10 == 0 else 1) for number in range(200)]
+
+    assert invoke(pool, "process { $_ }", (item for item in items)) == items
+
+
+def test_psrp_pipeline_can_be_stopped_and_the_pool_goes_on(pool):
+    waiting = PowerShell(pool).add_script("[Console]::Out.Write('stray'); 1; Start-Sleep 600")
+    waiting.begin_invoke()
+    while not waiting.output:
+        waiting.poll_invoke()
+    waiting.stop()
+
+    assert invoke(pool, "1 + 1") == [2]
+    assert pool.is_alive()
+
+
+@pytest.mark.parametrize("transport", ["basic", "ntlm"])
+def test_only_the_right_credentials_are_accepted(node2, transport):
+    for auth in ((node2.user, "wrong"), (node2.user, ""), ("Guest", node2.password)):
+        with pywinrm(node2, transport, auth=auth) as session:
+            with pytest.raises(InvalidCredentialsError):
+                session.run_cmd("hostname")
+    with pywinrm(node2, transport, auth=(r"node2\administrator", node2.password)) as session:
+        assert session.run_cmd("hostname").std_out == b"node2\r\n"
+
+
+@pytest.mark.parametrize(
+    "authorization", [None, "Bearer x", "Negotiate", "Negotiate !", "NTLM TlRMTVNTUAAB"]
+)
+def test_request_without_valid_credentials_is_challenged(node2, authorization):
+    reply = post(node2, create(), auth=None, headers={**SOAP, "Authorization": authorization})
+
+    assert reply.status_code == 401
+    assert "Negotiate" in reply.headers["WWW-Authenticate"]
+
+
+def test_bad_messages_are_refused(node2, tmp_path):
+    secret = tmp_path / "secret"
+    secret.write_text("contents of the file")
+    entity = f'<!DOCTYPE a [<!ENTITY x SYSTEM "{secret.as_uri()}">]>'.encode()
+    no_fragment = create("<creationXml>QQ==</creationXml>", uri=f"{POWERSHELL_URI}PowerShell.7")
+    encrypted = {"Content-Type": encryption.CONTENT_TYPE}
+
+    replies = [
+        post(node2, create(" " * 2 * ENVELOPE_BYTES_MAX)),
+        post(node2, iter([b" " * ENVELOPE_BYTES_MAX] * 2)),
+        post(node2, create()[:-9]),
+        post(node2, entity + envelope("Delete", shell="&x;")),
+        post(node2, no_fragment),
+        post(node2, encryption.frame(bytes(16), b"data"), headers=encrypted),
+        post(node2, create(), headers={"Content-Type": "text/plain"}),
+        post(node2, envelope("Delete")),
+    ]
+
+    assert [reply.status_code for reply in replies] == [413, 413, 400, 400, 400, 400, 415, 500]
+    assert "entities" in replies[3].text
+    assert secret.read_text() not in replies[3].text
+    assert f'Code="{FaultKind.NOT_FOUND.code}"' in replies[-1].text
+
+
+async def test_abandoned_shell_is_ended_with_its_processes(lab, node2):
+    with wsman(node2) as connection:
+        shell = WinRS(connection, idle_time_out=2)
+        shell.open()
+        Process(shell, "powershell", ["Start-Sleep 600"]).begin_invoke()
+        (pwsh,) = endpoint_processes(lab, "node2")[1]
+
+        async def has_ended():
+            return None if is_alive(pwsh) else True
+
+        await until("the shell's pwsh did not end", has_ended)
+        with pytest.raises(WSManFaultError, match="idle timeout"):
+            shell.close()
+
+
+def test_number_of_shells_is_limited(node2):
+    with pywinrm(node2) as session:
+        shells = [session.protocol.open_shell() for _ in range(SHELLS_MAX)]
+        with pytest.raises(WinrmFault, match=f"{SHELLS_MAX} open shells"):
+            session.protocol.open_shell()
+        for shell in shells:
+            session.protocol.close_shell(shell, close_session=False)
+
+
+async def test_endpoint_obeys_the_remote_management_setting(lab, node2):
+    def allow(is_on):
+        body = {"remote_management": {"PowerShell": is_on}}
+        url = f"{lab.api}/api/v1/nodes/node2/installation"
+        with requests.Session() as direct:
+            direct.trust_env = False
+            direct.patch(url, json=body, timeout=PATIENCE_S).raise_for_status()
+
+    with pywinrm(node2) as session:
+        shell = session.protocol.open_shell()
+        allow(False)
+        with pytest.raises(WinrmFault, match="hvlab sconfig node2"):
+            session.protocol.open_shell()
+        with pytest.raises(WinrmFault, match="hvlab sconfig node2"):
+            session.protocol.run_command(shell, "hostname")
+        session.protocol.close_shell(shell)
+        allow(True)
+
+        assert session.run_cmd("hostname").status_code == 0
+
+
+def test_secrets_are_private_and_endpoints_are_on_loopback(lab, node2):
+    files = [path for path in lab.logs.parent.rglob("*") if path.is_file()]
+    with_password = [path for path in files if node2.password.encode() in path.read_bytes()]
+    process, _ = endpoint_processes(lab, "node2")
+    listening = [one.laddr for one in process.net_connections() if one.status == "LISTEN"]
+
+    assert lab.logs.parent / "winrm-password" in with_password
+    assert {stat.S_IMODE(path.stat().st_mode) for path in with_password} == {0o600}
+    assert node2.password not in f"{node2!r} {process.cmdline()} {process.environ()}"
+    assert listening == [("127.0.0.1", node2.port)]
+
+
+def test_inventory_has_the_endpoints_in_the_groups_asked_for(lab, node2):
+    inventory = json.loads(lab.inventory("psrp", groups=["hyperv"]).read_text())["all"]
+
+    assert inventory["hosts"]["node2"] == {"ansible_host": node2.host, "ansible_port": node2.port}
+    assert inventory["vars"]["ansible_connection"] == "psrp"
+    assert list(inventory["children"]["hyperv"]["hosts"]) == ["node1", "node2"]
+    with pytest.raises(Refused, match="'a b'"):
+        lab.inventory(groups=["a b"])
+    with pytest.raises(Refused, match="node1, node2"):
+        lab.endpoint("node9")
+
+
+async def test_lab_runs_powershell(lab, tmp_path):
+    script = tmp_path / "a script.ps1"
+    script.write_text("param($Name) $env:COMPUTERNAME; Write-Warning w; Get-ClusterNode $Name")
+
+    assert (await lab.powershell("(Get-ClusterNode).State")).output == ["Up", "Up"]
+    with pytest.raises(ScriptFailed, match="nod1") as raised:
+        await lab.powershell(script, "-Name", "nod1", node="node2")
+    assert raised.value.code == "unknown-node"
+    assert (raised.value.result.output, raised.value.result.warnings) == (["node2"], ("w",))
