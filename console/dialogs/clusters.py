@@ -182,6 +182,8 @@ async def properties(page: Page) -> None:
         }
         if changes:
             await page.api.patch(PROPERTIES, changes)
+        if "Name" in changes and page.feed.cluster:  # any but the first is addressed by name
+            await page.manage(str(changes["Name"]))
 
     title = f"{page.state.cluster} Properties"
     with Dialog(page, title, None if page.read_only else submit, style="hv-wide"):

@@ -5,7 +5,7 @@ from console.frame.dialog import Dialog
 from console.frame.fields import choice_field, hint, radio_field, text_field, text_of
 from console.frame.page import Page
 from console.frame.registry import Command
-from console.model.migrations import WATCHABLE_S, watchable_rate
+from console.model.migrations import watchable_rate
 from console.model.state import Data
 
 BEST_NODE = ""
@@ -24,7 +24,7 @@ async def migrate(page: Page, vm: str, node: str) -> None:
 async def migrate_dialog(page: Page, vm: str) -> None:
     row = await page.api.get(path("vms", vm))
     others = [n for n, one in page.state.nodes.items() if n != row["node"] and one["state"] == "Up"]
-    slow = watchable_rate(row)
+    slow, seconds = watchable_rate(row)
 
     async def submit() -> None:
         rate = {"none": None, "slow": slow, "custom": text_of(custom)}[limit.value]
@@ -35,7 +35,7 @@ async def migrate_dialog(page: Page, vm: str) -> None:
         node = choice_field("Destination node", nodes, BEST_NODE)
         limits = {
             "none": "As fast as the cluster allows",
-            "slow": f"Slow enough to watch: {slow}, about {WATCHABLE_S} seconds",
+            "slow": f"Slow enough to watch: {slow}, about {seconds} s",
             "custom": "Another limit",
         }
         limit = radio_field("Rate limit", limits, "none")

@@ -78,6 +78,10 @@ async def configure(page: Page) -> None:
     with wizard.step("Select Quorum Configuration"):
         labels = MODES | {advised: f"{MODES[advised]} (recommended for your number of nodes)"}
         mode = radio_field("Quorum configuration", labels, quorum["mode"])
+        hint(
+            "A disk or file share witness adds a vote, which breaks the tie among an even number "
+            "of nodes. With Disk Only, the cluster stops if that one disk fails."
+        )
     with wizard.step(
         "Configure Storage Witness", on_next=check, applies=lambda: mode.value in DISK_MODES
     ):

@@ -44,7 +44,7 @@ def _switch_field(switches: list[Data], current: str = NO_SWITCH) -> ui.select:
 async def create(page: Page, on_node: str) -> None:
     state, switches = page.state, await page.api.get("/switches")
     locations = {name: row["path"] for name, row in state.volumes.items()}
-    locations[LOCAL] = "The node's local disk"
+    locations[LOCAL] = "The node's local disk" if locations else "Default (no shared volume)"
 
     async def submit() -> None:
         body = {

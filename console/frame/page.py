@@ -11,7 +11,7 @@ from console.frame.dialog import show_error
 from console.frame.registry import Registry, View
 from console.frame.widgets import ContextMenu, EntryList, Notices, Tree
 from console.model import entries, migrations, targets, tree
-from console.model.cells import GOOD, ICONS
+from console.model.cells import BAD, GOOD, ICONS
 from console.model.entries import Entry
 from console.model.state import PROPERTIES, ClusterState
 from console.model.targets import Target
@@ -22,6 +22,7 @@ REDRAW_INTERVAL_S = 0.1
 IDLE_FACTOR, IDLE_MAX_S = 4, 0.5
 """After a slow redraw, a page waits this many times as long as it took, up to the limit."""
 
+INTERNAL_ERROR = "Internal error in the console. Its output or log has the details."
 THEMES = {"light": False, "dark": True}
 TOGGLE_THEME = """() => {
     const theme = Quasar.Dark.isActive ? "light" : "dark";
@@ -77,6 +78,7 @@ class Page:
         self.dark = THEMES.get(theme)
         self._dark_mode = ui.dark_mode(self.dark)
         ui.add_head_html(FOLLOW_HISTORY)
+        ui.on_exception(lambda: self.notify(INTERNAL_ERROR, BAD))
         ui.on("history", lambda event: self._follow_history(str(event.args)))
         self.client.page_container.visible = False  # NiceGUI's own <main>
         with self.client.layout, ui.element().classes("hv-window") as self._window:

@@ -1,5 +1,6 @@
 """The strip of live migrations below the centre pane, and the rates that the dialog suggests."""
 
+import math
 from collections.abc import Callable, Iterator, Sequence
 
 from cli.render import progress
@@ -8,7 +9,8 @@ from console.model.entries import Entry
 from console.model.panes import Note
 from console.model.state import ClusterState, Data
 from console.model.targets import Target
-from protocol.units import format_duration, format_ms, plural
+from protocol.migration_options import RATE_BYTES_PER_S_MIN
+from protocol.units import MB, format_duration, format_ms, plural
 
 RUNNING_MAX = 4
 WATCHABLE_S = 30
@@ -17,13 +19,16 @@ DISMISS = Entry("Dismiss", "dismiss-migration", changes=False)
 Menu = Callable[[ClusterState, Target], Sequence[Entry]]
 
 
-def watchable_rate(vm: Data) -> str:
-    """Return the rate limit at which copying the VM's memory takes about WATCHABLE_S.
+def watchable_rate(vm: Data) -> tuple[str, int]:
+    """Return a rate limit at which copying the VM takes about WATCHABLE_S, and the seconds.
 
-    Pages that the guest writes meanwhile are sent again, so its dirty rate is added.
+    Pages that the guest writes meanwhile are sent again, so its dirty rate is added. A small VM
+    is copied sooner, because there is a lowest limit.
     """
-    megabytes = (vm["memory_bytes"] / WATCHABLE_S + vm["dirty_bytes_per_s"]) / 1e6
-    return f"{float(f'{megabytes:.2g}'):f}".rstrip("0").rstrip(".") + "MB/s"
+    memory_bytes, dirty = vm["memory_bytes"], vm["dirty_bytes_per_s"]
+    wanted = max(memory_bytes / WATCHABLE_S + dirty, RATE_BYTES_PER_S_MIN)
+    tenths = math.ceil(10 * wanted / MB)
+    return f"{tenths / 10:g}MB/s", max(1, round(memory_bytes / (tenths * MB / 10 - dirty)))
 
 
 def result_note(record: Data, entries: Sequence[Entry]) -> Note:

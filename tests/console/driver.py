@@ -123,7 +123,7 @@ class Console:
     def finish(self, text: str = "OK") -> None:
         """Press a button of the dialog, and wait until that has closed it."""
         self.press(text)
-        expect(self.page.get_by_role("dialog")).to_have_count(0)
+        expect(self.page.get_by_role("dialog")).to_have_text([])  # a failure shows the refusal
 
     def next(self, *steps: str) -> None:
         """Press Next in a wizard once for each of these pages, and wait for the page."""

@@ -104,12 +104,12 @@ def add_storage(ui: Console, lab: ConsoleLab) -> None:
 def create_a_virtual_machine(ui: Console, lab: ConsoleLab) -> None:
     ui.menu(ui.item(SERVICES), "New virtual machine")
     ui.choose("Node", "server1")
-    ui.press("16MiB")
+    ui.press("64MiB")
     ui.finish("Create")
     expect(ui.title).to_have_text("vm1")
     expect(ui.centre).to_contain_text("Not highly available")
     vm = lab.data("vm", "show", "vm1")
-    assert (vm["home"], vm["clustered"], vm["memory_bytes"]) == ("Volume1", False, 16 * 2**20)
+    assert (vm["home"], vm["clustered"], vm["memory_bytes"]) == ("Volume1", False, 64 * 2**20)
 
 
 def set_processor_compatibility(ui: Console, lab: ConsoleLab) -> None:

@@ -247,9 +247,14 @@ def test_quick_migration_drain_and_preferred_owners(ui, console_lab) -> None:
     expect(ui.row("sql01")).to_contain_text(re.compile(f"Online\\s*{target}"))
 
     ui.menu(ui.row("sql01"), "Properties")
+    ui.tick(target)
     ui.tick("node3")
+    ui.page.keyboard.press("Alt+ArrowUp")
+    expect(ui.dialog.get_by_role("checkbox").nth(1)).to_have_accessible_name("node3")
+    expect(ui.dialog.get_by_role("checkbox").nth(1)).to_be_focused()
+    ui.page.keyboard.press("Alt+ArrowUp")
     ui.finish()
-    assert console_lab.data("group", "show", "sql01")["preferred_owners"] == ["node3"]
+    assert console_lab.data("group", "show", "sql01")["preferred_owners"] == ["node3", target]
 
     ui.select("Nodes", target)
     ui.action("Pause and drain")

@@ -114,8 +114,13 @@ def test_strip_of_a_large_drain_is_short_and_starts_with_the_running_migration()
     assert "96 more" in found[-1]
 
 
-@pytest.mark.parametrize(("memory", "dirty"), [(4096, 0), (2**24, 0), (3 * 10**9, 0), (2**30, 2e7)])
+@pytest.mark.parametrize(("memory", "dirty"), [(2**26, 0), (3 * 10**9, 0), (2**30, 2e7)])
 def test_watchable_rate_takes_about_half_a_minute(memory, dirty) -> None:
-    rate = parse_rate(watchable_rate({"memory_bytes": memory, "dirty_bytes_per_s": dirty}))
+    rate, seconds = watchable_rate({"memory_bytes": memory, "dirty_bytes_per_s": dirty})
 
-    assert memory / (rate - dirty) == pytest.approx(WATCHABLE_S, rel=0.15)
+    assert round(memory / (parse_rate(rate) - dirty)) == seconds
+    assert seconds == pytest.approx(WATCHABLE_S, rel=0.1)
+
+
+def test_watchable_rate_of_a_small_vm_is_the_lowest_that_the_api_accepts() -> None:
+    assert watchable_rate({"memory_bytes": 2**24, "dirty_bytes_per_s": 0}) == ("1MB/s", 17)
