@@ -78,6 +78,10 @@ async def configure(page: Page) -> None:
     with wizard.step("Select Quorum Configuration"):
         labels = MODES | {advised: f"{MODES[advised]} (recommended for your number of nodes)"}
         mode = radio_field("Quorum configuration", labels, quorum["mode"])
+        hint(
+            "A disk or file share witness adds a vote, which breaks the tie among an even number "
+            "of nodes. With Disk Only, the cluster stops if that one disk fails."
+        )
     with wizard.step(
         "Configure Storage Witness", on_next=check, applies=lambda: mode.value in DISK_MODES
     ):
@@ -113,9 +117,9 @@ async def force(page: Page) -> None:
         Notice(page).show(Note(BAD, warning))
         ui.label("Run the cluster without quorum on these nodes:")
         remarks = {
-            row["name"]: "connected" if row["connected"] else "not connected" for row in nodes
+            row["name"]: "connected" if row["incarnation"] else "not connected" for row in nodes
         }
-        picker = CheckList("Nodes", remarks, [row["name"] for row in nodes if row["connected"]])
+        picker = CheckList("Nodes", remarks, [row["name"] for row in nodes if row["incarnation"]])
         oath = check_field(f"I have checked that {QUORUM_PHRASE}")
 
 
