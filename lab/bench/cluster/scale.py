@@ -167,13 +167,18 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
     await until("not all nodes came up", all_up, UP_TIMEOUT_S)
 
 
-async def create_idle_vms(cluster: Cluster, count: int, note: Callable[[str], None]) -> None:
-    """Create idle VMs round-robin on the real agents. Each has memory but needs no process."""
+async def create_idle_vms(
+    cluster: Cluster, count: int, note: Callable[[str], None], *, on_any_node: bool = False
+) -> None:
+    """Create idle VMs round-robin on the real agents. Each has memory but needs no process.
+
+    With `on_any_node` the coordinator places them, which saves it the lookup of a name.
+    """
     note(f"creating {count} VMs")
     nodes, semaphore = cluster.lab.nodes, asyncio.Semaphore(CREATES_AT_ONCE)
 
     async def create(number: int) -> None:
-        node = nodes[number % len(nodes)].name
+        node = None if on_any_node else nodes[number % len(nodes)].name
         body = {"name": f"vm{number:04}", "memory": VM_BYTES, "node": node}
         async with semaphore:
             await cluster.api.post("/vms", {**body, "workload": "idle", "fill": "zero"})

@@ -138,7 +138,7 @@ async def measure_console(
 @contextlib.asynccontextmanager
 async def _populated(size: scale.Size, folder: Path, note: Note) -> AsyncIterator[Cluster]:
     async with scale.large_cluster(size, folder, note) as cluster:
-        await scale.create_idle_vms(cluster, size.vms, note)
+        await scale.create_idle_vms(cluster, size.vms, note, on_any_node=True)
         yield cluster
 
 
