@@ -150,8 +150,8 @@ Steps for implementing live migration:
       - tests/coordinator/io/api/handlers/test_installations.py::test_ways_are_turned_on_one_by_one
   - claim: The easiest way to use PowerShell is an interactive session on the node.
     tests:
-      - tests/cli/powershell/test_remoting.py::test_a_node_of_no_cluster_can_be_spoken_with
-      - tests/cli/powershell/test_remoting.py::test_a_node_that_lets_no_powershell_in_says_which_entry_does
+      - tests/cli/pwsh/io/test_base.py::test_remote_sessions_have_their_own_state_and_their_nodes_features
+      - tests/live/test_guide.py::test_the_guide_is_played[steps-for-implementing-live-migration]
   - claim: The guide's PowerShell commands are entered in such a session.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
@@ -174,7 +174,7 @@ Steps for implementing live migration:
       - tests/live/test_guide.py::test_the_guide_is_played[steps-for-implementing-live-migration]
   - claim: The servers are joined into one cluster.
     tests:
-      - tests/cli/powershell/test_forming.py::test_each_is_one_request
+      - tests/live/failoverclusters/test_membership.py::test_evicted_node_forms_a_second_cluster
       - tests/live/test_forming.py::test_an_api_is_enough_to_form_a_cluster_with_its_disks_and_vms
       - tests/console/live/test_guide.py::test_guide_by_mouse[create-a-cluster]
 
@@ -191,13 +191,13 @@ Validate the cluster configuration:
       - tests/console/live/test_guide.py::test_guide_by_mouse[validate-a-configuration]
   - claim: PowerShell can run the tests.
     tests:
-      - tests/cli/powershell/test_diagnosing.py::test_the_line_of_the_guide_validates_and_answers_with_the_report
+      - tests/live/failoverclusters/test_operations.py::test_validation_writes_its_report
   - claim: The cmdlets are in a module that the session imports.
     tests:
       - tests/live/test_guide.py::test_the_guide_is_played[validate-the-cluster-configuration]
   - claim: The import requires the feature on the session's node.
     tests:
-      - tests/cli/powershell/test_remoting.py::test_a_session_has_the_cmdlets_that_its_node_has
+      - tests/cli/pwsh/io/test_base.py::test_remote_sessions_have_their_own_state_and_their_nodes_features
   - claim: Test-Cluster tests the given servers.
     tests:
       - tests/coordinator/validation/test_runner.py::test_nodes_are_validated_before_there_is_a_cluster
@@ -342,7 +342,7 @@ Initiate a live migration:
   - claim: A live migration can be started from the snap-in or from PowerShell.
     tests:
       - tests/cli/test_commands.py::test_migrate_is_followed_to_its_end_and_prints_the_record
-      - tests/cli/powershell/test_moving.py::test_both_lines_of_the_guide_run_as_printed
+      - tests/live/test_cli.py::test_the_lines_of_the_guide_run_as_printed
   - claim: With enough nodes, several VMs can migrate at once.
     tests: &at_once
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
@@ -375,7 +375,7 @@ Initiate a live migration:
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
   - claim: One PowerShell command moves a VM, given the names of its cluster, its group and the target.
     tests:
-      - tests/cli/powershell/test_moving.py::test_both_lines_of_the_guide_run_as_printed
+      - tests/live/test_cli.py::test_the_lines_of_the_guide_run_as_printed
       - tests/live/test_guide.py::test_the_guide_is_played[initiate-a-live-migration]
   - claim: The snap-in lists the VM under its node.
     tests:

@@ -68,9 +68,6 @@ static class Internals
         return script;
     }
 
-    /// <summary>Have a script run in the scope of its caller.</summary>
-    public static void DotSource(Command command) => Field(typeof(Command), "_useLocalScope").SetValue(command, false);
-
     /// <summary>Whether a module is being imported because one of its commands was called.</summary>
     public static bool IsAutoLoading(EngineIntrinsics engine)
     {

@@ -7,6 +7,11 @@ public sealed class OutScreenCommand : PSCmdlet, IDisposable
 {
     SteppablePipeline formatter;
     string shape;
+    long beganAtMs;
+    (int Name, int State) widest;
+
+    /// <summary>PowerShell fixes the widths of a table's columns after 300 ms, and then cuts longer values.</summary>
+    const long WidthsFixedAfterMs = 250;
 
     [Parameter(ValueFromPipeline = true)]
     public PSObject InputObject { get; set; }
@@ -21,14 +26,30 @@ public sealed class OutScreenCommand : PSCmdlet, IDisposable
             return;
         }
         var next = Shape(InputObject);
-        if (next != shape) Flush();
+        var widths = Widths(InputObject);
+        var wouldBeCut = Environment.TickCount64 - beganAtMs > WidthsFixedAfterMs && (widths.Name > widest.Name || widths.State > widest.State);
+        if (next != shape || wouldBeCut) Flush();
         if (formatter == null)
         {
             formatter = ScriptBlock.Create("Microsoft.PowerShell.Core\\Out-Default").GetSteppablePipeline();
             formatter.Begin(expectInput: true);
-            shape = next;
+            (shape, widest, beganAtMs) = (next, widths, long.MaxValue);
         }
+        widest = (Math.Max(widest.Name, widths.Name), Math.Max(widest.State, widths.State));
         formatter.Process(InputObject);
+        beganAtMs = Math.Min(beganAtMs, Environment.TickCount64);
+    }
+
+    /// <summary>The lengths of the name and the state of a cluster object or VM.</summary>
+    static (int Name, int State) Widths(PSObject value)
+    {
+        if (value.BaseObject.GetType().Namespace is not ("Microsoft.FailoverClusters.PowerShell" or "Microsoft.HyperV.PowerShell")) return (0, 0);
+        int Length(string name)
+        {
+            try { return value.Properties[name]?.Value?.ToString().Length ?? 0; }
+            catch (GetValueException) { return 0; }
+        }
+        return (Length("Name"), Length("State"));
     }
 
     static string Shape(PSObject value) => value.BaseObject switch

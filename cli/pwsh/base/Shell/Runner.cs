@@ -1,3 +1,4 @@
+using System.Management.Automation.Language;
 using System.Management.Automation.Runspaces;
 using System.Text.RegularExpressions;
 
@@ -37,16 +38,23 @@ sealed class Runner : IDisposable
 
     public int RunText(string text, bool childScope = false)
     {
-        if (!host.IsRunspacePushed) return Run(PowerShell.Create(host.Local).AddScript(text, childScope));
+        if (!host.IsRunspacePushed) return Run(PowerShell.Create(host.Local).AddScript(text, childScope), text);
         return RunRemotely(text);
     }
 
     /// <summary>Run a script in the global scope, with its arguments as pwsh -File takes them.</summary>
     public int RunFile(string path, string text, string[] arguments)
     {
-        var shell = PowerShell.Create(host.Local).AddCommand(Internals.MainScript(host.Local, path, text));
-        var command = shell.Commands.Commands[0];
-        Internals.DotSource(command);
+        // By name, because a CommandInfo would be bound as an advanced script, without $args.
+        var lookups = host.Local.SessionStateProxy.InvokeCommand;
+        var script = Internals.MainScript(host.Local, path, text);
+        lookups.PreCommandLookupAction = (_, lookup) =>
+        {
+            if (lookup.CommandName == path) (lookup.Command, lookup.StopSearch, lookups.PreCommandLookupAction) = (script, true, null);
+        };
+        var command = new Command(path, isScript: false, useLocalScope: false);
+        var shell = PowerShell.Create(host.Local);
+        shell.Commands.AddCommand(command);
         foreach (var argument in arguments)
         {
             var named = Regex.Match(argument, @"^([-–—―][^\W\d][\w-]*)(?::(.+))?$", RegexOptions.Singleline);
@@ -54,7 +62,7 @@ sealed class Runner : IDisposable
             else if (!named.Groups[2].Success) command.Parameters.Add(new CommandParameter(named.Groups[1].Value));
             else command.Parameters.Add(named.Groups[1].Value, AsSwitchValue(named.Groups[2].Value));
         }
-        return Run(shell);
+        return Run(shell, text);
     }
 
     static object AsSwitchValue(string text) => bool.TryParse(text.TrimStart('$'), out var value) ? value : text;
@@ -62,13 +70,13 @@ sealed class Runner : IDisposable
     int RunRemotely(string text)
     {
         var session = host.Runspace;
-        var code = Run(PowerShell.Create(session).AddScript(text));
+        var code = Run(PowerShell.Create(session).AddScript(text), text);
         if (host.ExitCode != null || session.RunspaceStateInfo.State != RunspaceState.Opened) host.PopRunspace();
         host.ExitCode = null; // `exit` ends only the session
         return code;
     }
 
-    int Run(PowerShell shell)
+    int Run(PowerShell shell, string text)
     {
         using var disposed = shell;
         var isLocal = shell.Runspace == host.Local;
@@ -104,8 +112,20 @@ sealed class Runner : IDisposable
             report.ClearProgress();
         }
         if (host.ExitCode is { } code) return code;
-        var succeeded = isLocal ? (bool)host.Local.SessionStateProxy.GetVariable("?") : lastError == null;
+        var succeeded = isLocal ? (bool)host.Local.SessionStateProxy.GetVariable("?") || !IsLastStatementAtFault(text, lastError) : lastError == null;
         return succeeded ? 0 : ExitCodeOf(lastError?.Exception) ?? HvlabException.ExitFailed;
+    }
+
+    /// <summary>Whether a false $? is the last statement's. An `if` or a `try` may leave it as an earlier or a caught error set it.</summary>
+    static bool IsLastStatementAtFault(string text, ErrorRecord reported)
+    {
+        var last = Parser.ParseInput(text, out _, out _).EndBlock?.Statements.LastOrDefault();
+        if (last is null or PipelineBaseAst) return true;
+        if (reported == null) return false;
+        var start = (last.Extent.StartLineNumber, last.Extent.StartColumnNumber);
+        var frames = reported.ScriptStackTrace?.Split('\n') ?? [];
+        if (frames.Length > 1 && int.TryParse(frames[^1].Split(' ')[^1], out var callLine)) return callLine >= start.StartLineNumber;
+        return reported.InvocationInfo is not { ScriptLineNumber: > 0 } place || (place.ScriptLineNumber, place.OffsetInLine).CompareTo(start) >= 0;
     }
 
     static int? ExitCodeOf(Exception error) => HvlabException.Find(error)?.ExitCode;

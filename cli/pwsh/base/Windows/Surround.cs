@@ -113,6 +113,7 @@ public sealed class RunspaceSetup : CmdletProvider
     /// <summary>Read scripts that Windows PowerShell accepts and PowerShell 7 would garble.</summary>
     static void Decode(ExternalScriptInfo script)
     {
+        if (!script.Path.EndsWith(".ps1", StringComparison.OrdinalIgnoreCase)) return; // -File may name a pipe
         try
         {
             var bytes = File.ReadAllBytes(script.Path);

@@ -111,7 +111,15 @@ def test_missing_api_exits_with_3_and_hides_credentials(ps):
 
 @pytest.mark.parametrize(
     ("script", "exit_code"),
-    [("Get-Item /nothing; 1", 0), ("1; Get-Item /nothing", 1), ("throw 'x'; 1", 1), ("exit 9", 9)],
+    [
+        ("Get-Item /nothing; 1", 0),
+        ("1; Get-Item /nothing", 1),
+        ("throw 'x'; 1", 1),
+        ("exit 9", 9),
+        ("try { Get-Item /nothing -ErrorAction Stop } catch { }; if ($false) { throw }", 0),
+        ("Get-Item /nothing; if ($false) { throw }", 0),
+        ("foreach ($one in 1) { Get-Item /nothing }", 1),
+    ],
 )
 def test_exit_code_is_that_of_the_last_statement(ps, script, exit_code):
     assert ps.run(script).exit_code == exit_code

@@ -109,6 +109,15 @@ def test_file_keeps_its_path_parameters_and_line_numbers_in_any_encoding(lab, tm
     assert said.code == EXIT_FAILED
 
 
+def test_file_of_any_name_gets_unbound_arguments_and_exits_with_its_code(lab, tmp_path):
+    script = tmp_path / "script.txt"
+    script.write_text("param($First)\n$First, $args[0], $args.Count; exit 6")
+
+    said = call(lab.url, "shell", "--json", "-File", str(script), "--", "a", "b")
+
+    assert (said.code, said.data) == (6, {"output": ["a", "b", 1], "errors": []})
+
+
 def test_piped_lines_share_variables_and_enter_remote_sessions(lab):
     lines = """
         $a = 'é'
