@@ -8,7 +8,7 @@ from nicegui import ui
 
 from cli.errors import CliError, Inconclusive
 from console.frame.widgets import Notice
-from console.model.cells import BAD, WARN
+from console.model.cells import BAD, WARN, sentence
 from console.model.panes import Note
 
 if TYPE_CHECKING:
@@ -27,8 +27,7 @@ def button(label: str, on_click: Callable[[], object], style: str = "") -> ui.bu
 
 
 def error_note(error: CliError) -> Note:
-    text = str(error)
-    text = text[:1].upper() + text[1:]
+    text = sentence(str(error))
     if isinstance(error, Inconclusive):
         return Note(WARN, text, title="The outcome is unknown")
     return Note(BAD, text)

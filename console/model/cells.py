@@ -79,6 +79,13 @@ def words(name: str) -> str:
     return spaced[:1].upper() + spaced[1:]
 
 
+def sentence(text: str) -> str:
+    """Give a reason from the API a full stop, and a capital unless it starts with a name."""
+    starts_with_word = text.partition(" ")[0] in ("a", "an", "the", "no", "it", "its", "cannot")
+    text = text[:1].upper() + text[1:] if starts_with_word else text
+    return text if not text or text.endswith((".", "?")) else f"{text}."
+
+
 def toned(text: str, tone: str) -> Cell:
     return Cell(text, tone, ICONS[tone])
 

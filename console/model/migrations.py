@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 
 from cli.render import progress
-from console.model.cells import BAD, BUSY, GOOD, WARN
+from console.model.cells import BAD, BUSY, GOOD, WARN, sentence
 from console.model.entries import Entry
 from console.model.panes import Note
 from console.model.state import ClusterState, Data
@@ -39,8 +39,8 @@ def result_note(record: Data, entries: Sequence[Entry]) -> Note:
         paused = "" if pause is None else f" The guest was paused for {format_ms(pause)}."
         return Note(GOOD, f"From {source}{took}.{paused}", entries, f"{vm} migrated to {target}")
     if record["outcome"] == "cancelled":
-        return Note(WARN, record["reason"], entries, f"The live migration of {vm} was cancelled")
-    return Note(BAD, record["reason"], entries, f"The live migration of {vm} failed")
+        return Note(WARN, sentence(record["reason"]), entries, f"The live migration of {vm} was cancelled")
+    return Note(BAD, sentence(record["reason"]), entries, f"The live migration of {vm} failed")
 
 
 class Strip:

@@ -128,7 +128,7 @@ def migration(ui: Console, lab: ConsoleLab, shoot: Shoot) -> None:
     ui.dialog.get_by_role("radio", name="Slow enough").click()
     ui.finish("Migrate")
     expect(ui.row("sql01")).to_contain_text(re.compile("Migrating, [2-9][0-9]%"))
-    ui.menu(ui.row("files01"), LIVE_MIGRATE)
+    ui.menu(ui.row("web02"), LIVE_MIGRATE)
     ui.entry("Live migrate to node node4").hover()
     shoot("migration")
     ui.page.keyboard.press("Escape")
