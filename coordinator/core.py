@@ -156,10 +156,13 @@ class CoordinatorCore:
             return min(leadership.retry_at, leadership.ask_at, self._quorum.check_at, retry_at)
         return min(self._ping_at, self._context.writer.wake_at())
 
-    def snapshot(self) -> StatusSnapshot:
-        """Return a status snapshot that later events do not modify."""
+    def snapshot(self, *, lazy_vms: bool = False) -> StatusSnapshot:
+        """Return a status snapshot that later events do not modify; but see `build_snapshot`."""
         return build_snapshot(
-            self._context.state, self._leadership.phase, self._orchestrator.attempts
+            self._context.state,
+            self._leadership.phase,
+            self._orchestrator.attempts,
+            lazy_vms=lazy_vms,
         )
 
     @property

@@ -147,9 +147,12 @@ class Driver:
         return self.core.is_loaded
 
     def snapshot(self) -> StatusSnapshot:
-        """Return the core's status snapshot, cached until the next event."""
+        """Return the core's status snapshot, cached until the next event.
+
+        Read its `vms` before awaiting anything.
+        """
         if self._snapshot is None:
-            self._snapshot = self.core.snapshot()
+            self._snapshot = self.core.snapshot(lazy_vms=True)
         return self._snapshot
 
     async def run(self) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cache, partial
 from ipaddress import IPv4Address
 from typing import Any
 
@@ -36,6 +36,7 @@ from coordinator.status.storage import (
 )
 from coordinator.storage.vm import requirements
 from coordinator.store import ids
+from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.store.validation_row import CANCELED, RUNNING
@@ -65,6 +66,8 @@ GROUP_STATES = {
 }
 """The state of a group, by the state of its VM."""
 
+DEFAULT_GROUP = GroupRow(VmName("any"))
+
 
 @dataclass(frozen=True, slots=True)
 class StatusSnapshot:
@@ -73,7 +76,7 @@ class StatusSnapshot:
     status: Data
     nodes: tuple[Data, ...]
     networks: tuple[Data, ...]
-    vms: tuple[Data, ...]
+    build_vms: Callable[[], tuple[Data, ...]]
     attempts: tuple[Data, ...]
     available: tuple[Data, ...]
     """Connected nodes that belong to no cluster, and so can form or join one."""
@@ -123,6 +126,13 @@ class StatusSnapshot:
     switches: Callable[[], list[Data]] = list
     """Lists the virtual switches of the connected nodes. Lazy too."""
 
+    saved: tuple[str, ...] = ()
+    """The VMs that have a saved state."""
+
+    @property
+    def vms(self) -> tuple[Data, ...]:
+        return self.build_vms()
+
     @property
     def groups(self) -> tuple[Data, ...]:
         return self.group_details(None)
@@ -157,8 +167,17 @@ class StatusSnapshot:
 
 
 def build_snapshot(
-    state: CoreState, phase: Phase, active: Mapping[AttemptId, ActiveAttempt]
+    state: CoreState,
+    phase: Phase,
+    active: Mapping[AttemptId, ActiveAttempt],
+    *,
+    lazy_vms: bool = False,
 ) -> StatusSnapshot:
+    """Build the snapshot.
+
+    With `lazy_vms`, its `vms` are built on first use, which must precede the core's next event.
+    They take most of the time in a large cluster, and the event stream does not need them.
+    """
     leads = phase is Phase.LEADING
     rows = [row for _, row in sorted(state.cache.vms.items())]
     nodes, groups = nodes_data(state), [_group_summary(state, row) for row in rows if row.clustered]
@@ -192,11 +211,14 @@ def build_snapshot(
             if g["reason"] and g["state"] != GroupState.FAILED.value
         ],
     }
+    build_vms = cache(lambda: tuple(_vm(state, row) for row in rows))
+    if not lazy_vms:
+        build_vms()
     return StatusSnapshot(
         status,
         nodes,
         networks,
-        tuple(_vm(state, row) for row in rows),
+        build_vms,
         _attempts(state, active),
         available_data(state),
         _view(state),
@@ -216,6 +238,7 @@ def build_snapshot(
         volume_resources=details.shared_volumes,
         vhds=partial(vhds_data, state),
         switches=partial(switches_data, state),
+        saved=tuple(row.name for row in rows if row.spec.saved is not None),
     )
 
 
@@ -242,7 +265,7 @@ def _group_summary(state: CoreState, row: VmRow) -> Data:
         "state": GROUP_STATES[vm_state(state, row)].value,
         "owner": row.owner,
         "epoch": row.epoch,
-        "reason": reason(row, state.cache.group(row.name)),
+        "reason": reason(row, state.cache.groups.get(row.name, DEFAULT_GROUP)),
     }
 
 

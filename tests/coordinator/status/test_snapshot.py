@@ -102,6 +102,14 @@ def test_a_picture_is_plain_data_that_later_changes_leave_alone() -> None:
     assert json.dumps([seen.status, seen.vms, seen.nodes, seen.attempts, seen.view]) == before
 
 
+def test_lazy_vms_equal_the_eager_ones_and_are_built_once() -> None:
+    stage = lived_in()
+    lazy = build_snapshot(stage.state, Phase.LEADING, {}, lazy_vms=True)
+
+    assert lazy.vms == picture(stage).vms
+    assert lazy.vms is lazy.vms
+
+
 def test_what_the_picture_says_of_a_cluster_in_peace() -> None:
     status = picture(lived_in()).status
 

@@ -21,7 +21,7 @@ def status(snapshot: StatusSnapshot) -> Data:
         for data in snapshot.attempts
         if data["outcome"] is None or "since_s" in data
     ]
-    saved = [data["name"] for data in snapshot.vms if data["saved"]]
+    saved = list(snapshot.saved)
     return {**snapshot.status, **more, "migrations": migrations, "saved": saved}
 
 
