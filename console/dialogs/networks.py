@@ -72,8 +72,13 @@ class MigrationNetworks:
 
 async def migration_networks(page: Page) -> None:
     networks, setting = await page.api.get("/networks"), await page.api.get("/migration-networks")
-    submit = None if page.read_only else lambda: editor.save()
-    with Dialog(page, "Network for live migration", submit, style="hv-wide"):
+
+    async def submit() -> None:
+        await editor.save()
+
+    with Dialog(
+        page, "Network for live migration", None if page.read_only else submit, style="hv-wide"
+    ):
         editor = MigrationNetworks(page, networks, setting)
 
 

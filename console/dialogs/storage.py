@@ -45,7 +45,7 @@ async def enable_csv(page: Page) -> None:
 def _disk_list(disks: list[Data]) -> CheckList:
     remarks = {
         disk["name"] or disk["id"]: f"{size_cell(disk['size_bytes']).text}, "
-        + CONTENTS.get(disk["content"], disk["content"])
+        + CONTENTS.get(disk["content"], str(disk["content"]))
         for disk in disks
     }
     return CheckList("Available disks", remarks, (), "There is no free disk that all nodes reach.")

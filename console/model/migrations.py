@@ -39,7 +39,9 @@ def result_note(record: Data, entries: Sequence[Entry]) -> Note:
         paused = "" if pause is None else f" The guest was paused for {format_ms(pause)}."
         return Note(GOOD, f"From {source}{took}.{paused}", entries, f"{vm} migrated to {target}")
     if record["outcome"] == "cancelled":
-        return Note(WARN, sentence(record["reason"]), entries, f"The live migration of {vm} was cancelled")
+        return Note(
+            WARN, sentence(record["reason"]), entries, f"The live migration of {vm} was cancelled"
+        )
     return Note(BAD, sentence(record["reason"]), entries, f"The live migration of {vm} failed")
 
 

@@ -171,7 +171,7 @@ def live_migrate(ui: Console, lab: ConsoleLab) -> None:
     expect(ui.row("vm1")).to_have_count(0)
     ui.select("Nodes", "server2")
     expect(ui.row("vm1").get_by_role("gridcell")).to_have_text(["vm1", "Online", "server2", ""])
-    assert lab.data("vm", "show", "vm1")["running"]
+    assert lab.data("vm", "show", "vm1")["node"] == "server2"
     assert ui.page.evaluate("window.keys") == 0  # undefined after a reload
 
 
