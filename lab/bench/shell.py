@@ -35,10 +35,11 @@ Note = Callable[[str], None]
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The numbers of groups in the two clusters."""
+    """The numbers of groups in the two clusters, and of nodes in each. A node holds 256 VMs."""
 
     small: int = 10
     large: int = 1000
+    nodes: int = 8
 
 
 FULL = Plan()
@@ -71,7 +72,7 @@ async def measure_shell(rounds: int, folder: Path, note: Note, plan: Plan = FULL
     command_s: list[float] = []
     requests = []
     for case, groups in enumerate((plan.small, plan.large)):
-        size = scale.Size(real=2 if case == 0 else 8, synthetic=0, vms=groups)
+        size = scale.Size(real=plan.nodes, synthetic=0, vms=groups)
         async with scale.large_cluster(size, folder / str(case), note) as cluster:
             await scale.create_idle_vms(cluster, groups, note)
             home = Home.containing(cluster.lab).root

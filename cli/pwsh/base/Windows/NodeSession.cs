@@ -93,7 +93,7 @@ sealed class NodeTransport(string node, Guid instanceId, PSRemotingCryptoHelper 
 
     public override void CreateAsync()
     {
-        var start = new ProcessStartInfo(Environment.ProcessPath, ["-NoLogo", "-NoProfile", "-s"])
+        var start = new ProcessStartInfo(Environment.ProcessPath, ["-NoLogo", "-NoProfile", "-s", "-WorkingDirectory", Environment.CurrentDirectory])
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
