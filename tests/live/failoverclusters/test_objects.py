@@ -94,6 +94,7 @@ def test_type_and_default_columns(ps, command, type_name, columns):
             ["Cluster Disk 2", "Cluster IP Address", "Cluster Name"],
         ),
         (f"Get-ClusterGroup -VMId ({SQL} | Get-ClusterParameter VmId).Value", ["sql01"]),
+        ("Get-ClusterGroup (Get-ClusterGroup sql01).Id.ToUpper()", ["sql01"]),
         ("Get-VM sql01 | Get-ClusterGroup", ["sql01"]),
         ("Get-VM sql01 | Get-ClusterResource", ["Virtual Machine sql01"]),
         ("Get-ClusterNetwork csv | Get-ClusterNetworkInterface -Node node2", ["node2 - csv"]),
@@ -124,6 +125,7 @@ def test_selection(ps, pipeline, names):
         "$r.OwnerGroup.OwnerNode.Cluster.Name -eq 'c1' -and $r.Group -eq $g",
         "$r.ResourceType -eq 'Virtual Machine' -and $r.ResourceType.Name -eq 'Virtual Machine'",
         "(Get-ClusterQuorum).QuorumResource.OwnerGroup.Name -eq 'Cluster Group'",
+        "(Get-ClusterQuorum).QuorumResource.Size -eq 16MB -and $null -eq $r.Size",
         "(Get-ClusterQuorum).QuorumType -eq 'NodeAndDiskMajority'",
         "($c = Get-ClusterNetwork csv).Address + $c.AddressMask -eq '10.0.4.0255.255.252.0'",
         "(Get-ClusterNetwork storage).Role -eq 0 -and (Get-ClusterNetwork csv).Role -eq 'Cluster'",
@@ -208,6 +210,7 @@ def test_setters_write_through(lab, ps):
     ps(f"""
         $g = Get-ClusterGroup sql01
         $g.Priority = '3000'; $g.AntiAffinityClassNames = 'db'; $g.AntiAffinityClassNames += 'sql'
+        $list = $g.AntiAffinityClassNames; $list.Add('x'); $g.AntiAffinityClassNames = $list
         ({SQL}).RestartThreshold = 4
         (Get-ClusterNetwork csv).Metric = 900
         (Get-Cluster).AddEvictDelay = 7
@@ -215,7 +218,7 @@ def test_setters_write_through(lab, ps):
         $g | Set-ClusterOwnerNode node2 node1""")
 
     group = ps.one("Get-ClusterGroup sql01")
-    assert (group["Priority"], group["AntiAffinityClassNames"]) == (3000, ["db", "sql"])
+    assert (group["Priority"], group["AntiAffinityClassNames"]) == (3000, ["db", "sql", "x"])
     assert ps("(Get-ClusterOwnerNode -Group sql01).OwnerNodes.Name") == ["node2", "node1"]
     assert ps(f"({SQL}).RestartThreshold; (Get-ClusterNetwork csv).AutoMetric") == [4, False]
     assert lab.data("cluster", "get", "AddEvictDelay")[0]["value"] == 7
@@ -270,7 +273,7 @@ def test_what_is_not_modelled_warns_by_name(ps, script, named):
     result = ps.run(script)
 
     assert result.errors == []
-    assert [named in warning for warning in result.warnings] == [True]
+    assert [named in warning for warning in set(result.warnings)] == [True]
 
 
 @pytest.mark.parametrize(

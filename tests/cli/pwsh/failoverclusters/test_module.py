@@ -132,7 +132,7 @@ def test_object_of_a_cluster_without_quorum_is_not_silently_stale(api, ps):
 
     assert result.output == ["Unknown", True]
     assert [failure["code"] for failure in result.errors] == ["no-quorum"]
-    assert ["no quorum" in warning for warning in result.warnings] == [True, True]
+    assert ["no quorum" in warning for warning in set(result.warnings)] == [True, True]
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ public sealed class GetClusterAvailableDiskCommand : ScopedCmdlet
     private protected override void Run()
     {
         RequireClusterInput();
-        foreach (var row in Connection.Quorate.List($"/disks").Where(row => !row.Bool("clustered")))
+        foreach (var row in Connection.Disks.FetchAll().Where(row => !row.Bool("clustered")))
             WriteObject(new ClusterDiskInfo(Connection, row));
     }
 }
@@ -31,7 +31,7 @@ public abstract class DiskCmdlet : WaitingCmdlet
         Input is ClusterResource or ClusterSharedVolume
             ? [((ClusterObject)Input).Key]
             : Targets<ClusterDiskInfo>(Name ?? fallback, "disk"),
-        name => action(Connection.Quorate.Get($"/disks/{name}")));
+        name => action(Connection.Disks.Fetch(name)));
 
     private protected static string NameOf(JsonNode disk) =>
         disk.Str("name") is { Length: > 0 } name ? name : disk.Str("id");

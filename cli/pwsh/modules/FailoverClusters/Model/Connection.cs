@@ -19,6 +19,8 @@ sealed class Connection
             NameOf);
         Networks = new(
             () => Quorate.List($"/networks"), name => Quorate.Get($"/networks/{name}"), NameOf);
+        Disks = new(
+            () => Quorate.List($"/disks"), name => Quorate.Get($"/disks/{name}"), row => row.Str("id"));
         Volumes = new(() => Quorate.List($"/volumes"), FindVolume, row => row.Str("disk"));
         Properties = new(() => [RequestProperties()], _ => RequestProperties(), _ => "");
         Quorum = new(() => [Quorate.Get($"/quorum")], _ => Quorate.Get($"/quorum"), _ => "");
@@ -34,6 +36,9 @@ sealed class Connection
     public RowCache Groups { get; }
     public RowCache Resources { get; }
     public RowCache Networks { get; }
+
+    /// <summary>Keyed by the LUN's id, because only clustered disks have names.</summary>
+    public RowCache Disks { get; }
 
     /// <summary>Keyed by the name of the disk, which is a shared volume's name on Windows.</summary>
     public RowCache Volumes { get; }

@@ -52,8 +52,14 @@ sealed class RowCache(
         return rows;
     }
 
-    /// <summary>Requests one row by a name in any case. Throws if there is none.</summary>
-    public JsonNode Fetch(string name) => Store(requestOne(name));
+    /// <summary>Requests one row by its Id or by its name in any case. Throws if there is none.</summary>
+    public JsonNode Fetch(string name)
+    {
+        var byId = Guid.TryParseExact(name, "D", out var id)
+            ? FetchAll().Find(row => row.Str("guid") == $"{id}")
+            : null;
+        return byId ?? Store(requestOne(name));
+    }
 
     /// <summary>Keeps a row that arrived in the response to another request.</summary>
     public JsonNode Store(JsonNode row)

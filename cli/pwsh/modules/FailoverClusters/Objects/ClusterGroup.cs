@@ -1,3 +1,4 @@
+using System.Collections.Specialized;
 using System.Diagnostics;
 using Newtonsoft.Json;
 
@@ -26,7 +27,6 @@ public sealed class ClusterGroup : SettingsObject
     public GroupType GroupType => Enum.Parse<GroupType>(Row.Str("type"));
     public bool IsCoreGroup => Row.Bool("core");
     public string Description { get => Text(); set => Set(value ?? ""); }
-    public object AntiAffinityClassNames { get => Texts(); set => Set(ToStrings(value)); }
     public uint AutoFailbackType { get => Number(); set => Set(value); }
     public uint FailbackWindowEnd { get => Number(); set => Set(value); }
     public uint FailbackWindowStart { get => Number(); set => Set(value); }
@@ -34,6 +34,18 @@ public sealed class ClusterGroup : SettingsObject
     public uint FailoverThreshold { get => Number(); set => Set(value); }
     public uint PersistentState { get => Number(); set => Set(value); }
     public uint Priority { get => Number(); set => Set(value); }
+
+    /// <summary>A copy that scripts can Add to and assign back. Takes one name or any collection.</summary>
+    public object AntiAffinityClassNames
+    {
+        get
+        {
+            var names = new StringCollection();
+            names.AddRange(Texts());
+            return names;
+        }
+        set => Set(ToStrings(value));
+    }
 
     public ClusterApplicationStatusInformation StatusInformation =>
         Row["migration"]?.Bool("queued") == true ? ClusterApplicationStatusInformation.Queued

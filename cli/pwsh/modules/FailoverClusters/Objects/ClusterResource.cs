@@ -50,6 +50,12 @@ public sealed class ClusterResource : SettingsObject
     [Extension] public ClusterGroup Group => OwnerGroup;
     [Extension] public uint OfflineAction { get => Number(); set => Set(value); }
 
+    /// <summary>The size of a disk in bytes. Other resources have none.</summary>
+    [Extension]
+    public ulong? Size => Row.Str("disk_id") is { Length: > 0 } disk
+        ? (ulong)Unmodelled.Guard(() => Connection.Disks.Read(disk)).Long("size_bytes")
+        : null;
+
     [Extension]
     public object PossibleOwners { get => Texts(); set => Set(ClusterNode.PlainNames(value)); }
 
