@@ -245,11 +245,11 @@ def up(
         winrm = bool(previous.endpoints)
     if winrm is not None:
         spec = spec.with_winrm(winrm)
-    if spec.winrm and (rootless or (previous and not fresh and is_in_other_namespace(previous))):
-        raise LabError(
-            "a rootless lab cannot have WinRM endpoints, because its loopback interface is "
-            "private: use --fabric loopback (with --relay for link faults), or pass --no-winrm"
-        )
+    if spec.winrm:
+        from lab.deploy.winrm import check_can_start
+
+        is_joined = previous is not None and not fresh and is_in_other_namespace(previous)
+        check_can_start(is_rootless=rootless or is_joined)
     if previous is not None and fresh and is_in_other_namespace(previous):
         stop_from_inside(previous, keep=True)
     was_running = previous is not None and not fresh and previous.is_running()

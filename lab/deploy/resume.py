@@ -60,8 +60,6 @@ async def resume(
             raise already_running(topology.name)
         stored = _check_unchanged(topology, fabric, folder, record)
         on_checked()
-        if stored.winrm != topology.winrm:
-            _store_topology(stored.with_winrm(topology.winrm), folder)
         if record is not None and is_live:
             record = await _restart_exited(record, note)
         else:
@@ -75,6 +73,8 @@ async def resume(
         record = await (
             start_endpoints(record, note) if topology.winrm else remove_endpoints(record)
         )
+        if stored.winrm != topology.winrm:
+            _store_topology(stored.with_winrm(topology.winrm), folder)
         if is_unfinished:
             await _finish_provisioning(topology, record, note)
         if pending := await _wait_for_recovery(record):

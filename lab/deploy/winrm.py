@@ -7,7 +7,7 @@ import sys
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 
-from cli.pwsh.io.install import require_pwsh
+from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.deploy.tokens import create_secret
 from lab.errors import LabError, StartFailed
 from lab.fabric.loopback import first_in_use
@@ -37,6 +37,19 @@ def read_password(lab: LabRecord) -> str:
     return password
 
 
+def check_can_start(*, is_rootless: bool) -> None:
+    """Raise LabError if a lab cannot have endpoints. Installs PowerShell if there is none."""
+    if is_rootless:
+        raise LabError(
+            "a rootless lab cannot have WinRM endpoints, because its loopback interface is "
+            "private: use --fabric loopback (with --relay for link faults), or pass --no-winrm"
+        )
+    try:
+        require_pwsh()
+    except NoPowerShell as exc:
+        raise LabError(f"WinRM endpoints need PowerShell (or pass --no-winrm): {exc}") from exc
+
+
 async def start_endpoints(
     lab: LabRecord, note: Callable[[str], None] = lambda _message: None
 ) -> LabRecord:
@@ -53,7 +66,7 @@ async def start_endpoints(
     if not nodes:
         return lab
     await kill(known[node].process for node in nodes if node in known)  # what outlived them
-    pwsh = (await asyncio.to_thread(require_pwsh)).absolute()  # the first call installs it
+    pwsh = await asyncio.to_thread(require_pwsh)
     if not lab.winrm_password_path.exists():
         create_secret(lab.winrm_password_path)
     taken = {one.port for other in Home.containing(lab).labs() for one in other.endpoints}

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 REMEDY = "run it in PowerShell instead"
+LINE_CHARS_MAX = 32767
 
 # powershell.exe accepts any prefix of an option that is at least as long as the one given here.
 _LAST_OPTIONS = {"command": "c", "file": "f"}
@@ -57,6 +58,11 @@ def plan_command(
 
     With `use_cmd`, the line is read as cmd.exe would: with variables, escapes and operators.
     """
+    if len(line) > LINE_CHARS_MAX:
+        return _failed(
+            f"the command line is too long: Windows allows {LINE_CHARS_MAX} characters; send the "
+            "script as input, or use PSRP"
+        )
     while wrapped := re.fullmatch(
         r'\s*"?(?:[^\s"]*\\)?cmd(?:\.exe)?"?(?:\s+/[dqs])*\s+/c\s*(.*)', line, re.I | re.S
     ):

@@ -38,7 +38,7 @@ def build_inventory(
 
     `ports` is by node. Each of `groups` gets all nodes.
     """
-    children = {group: {"hosts": {node: {} for node in ports}} for group in groups}
+    children: dict[str, Any] = {group: {"hosts": {node: {} for node in ports}} for group in groups}
     return {
         "all": {
             "hosts": {

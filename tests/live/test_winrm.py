@@ -92,8 +92,11 @@ async def test_pypsrp_lists_nodes_and_migrates_a_vm(lab, pool):
 
 
 def test_error_reaches_pywinrm_as_text_after_several_receives(node2):
+    """The background process holds the command's pipes, and must not delay its end."""
     with pywinrm(node2, "basic", operation_timeout_sec=1) as session:
-        result = session.run_ps("Start-Sleep 1; Get-ClusterNode nod1; exit 7")
+        result = session.run_ps(
+            "Start-Process /bin/sleep 600; Start-Sleep 1; Get-ClusterNode nod1; exit 7"
+        )
 
     assert result.status_code == 7
     assert b"'nod1'" in result.std_err
@@ -110,6 +113,7 @@ def test_every_way_in_has_the_nodes_power_commands(node2, pool):
     assert_shadowed(lines[4:])
     assert_shadowed(invoke(pool, POWER_COMMANDS))
     assert_shadowed(invoke(pool, in_new_runspace))
+    assert invoke(pool, "(Get-Command systemctl).Path")[0].endswith("/winrm/node1.bin/systemctl")
     assert_shadowed(invoke(pool, f"powershell.exe -EncodedCommand {encoded}"))
 
 
@@ -191,7 +195,7 @@ def test_bad_messages_are_refused(node2, tmp_path):
 
 async def test_abandoned_shell_is_ended_with_its_processes(lab, node2):
     with wsman(node2) as connection:
-        shell = WinRS(connection, idle_time_out=2)
+        shell = WinRS(connection, idle_time_out=3)
         shell.open()
         Process(shell, "powershell", ["Start-Sleep 600"]).begin_invoke()
         (pwsh,) = endpoint_processes(lab, "node2")[1]

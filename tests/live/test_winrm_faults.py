@@ -1,5 +1,6 @@
 """An endpoint dies, freezes, is cut and comes back with its node, and survives a resume."""
 
+import asyncio
 import contextlib
 import socket
 import stat
@@ -91,16 +92,17 @@ async def test_endpoint_freezes_dies_and_returns_with_its_node(lab):
 
 
 async def test_endpoint_ends_with_its_agent(lab):
-    endpoint, _ = endpoint_processes(lab, "node1")
+    with running(lab.endpoint("node1"), "Start-Sleep 600"):
+        endpoint, shells = endpoint_processes(lab, "node1")
 
-    await lab.fault("kill", "node1", agent_only=True)
+        await lab.fault("kill", "node1", agent_only=True)
 
-    await until_ended([endpoint])
+        await until_ended([endpoint, *shells])
     await lab.fault("restart", "node1")
     assert hostname(lab.endpoint("node1")) == "node1"
 
 
-async def test_no_pwsh_outlives_a_killed_endpoint_and_up_repairs_it(lab):
+async def test_no_pwsh_outlives_a_killed_endpoint(lab):
     node1 = lab.endpoint("node1")
     with running(node1, "powershell -c '1; Start-Sleep 600'") as process:
         while not process.stdout:
@@ -173,22 +175,33 @@ def test_endpoints_are_added_kept_and_removed(tmp_path, monkeypatch):
 
         cli.data("down", "--keep")
         assert_refuses_connections(node1)
-        agent = cli.data(*up, apart=True)["nodes"][0]["pid"]
+        resumed = cli.data(*up, apart=True)
         assert read_endpoint(cli.data("inventory")) == node1
         assert hostname(node1) == "node1"
 
-        assert cli.data(*up, "--no-winrm", apart=True)["nodes"][0]["pid"] == agent
-        assert_refuses_connections(node1)
+        process = psutil.Process(resumed["winrm"]["endpoints"][0]["pid"])
+        process.kill()
+        asyncio.run(until_ended([process]))
+        with socket.create_server((node1.host, node1.port)):
+            assert f"port {node1.port} is in use" in cli.run(*up)[2]
+        moved = read_endpoint(cli.data("inventory"))
+        assert (moved.port != node1.port, hostname(moved)) == (True, "node1")
+
+        assert cli.data(*up, "--no-winrm", apart=True)["nodes"] == resumed["nodes"]
+        assert_refuses_connections(moved)
     finally:
-        cli.data("down", "--all")
+        cli.data("down", "--name", "one")
 
 
-def test_fabrics_without_endpoints_say_so(tmp_path):
+def test_lab_that_cannot_have_endpoints_says_why(tmp_path):
     cli = Cli(tmp_path, f"{TOPOLOGY}winrm: true\n")
+    cli.env["HVLAB_PWSH"] = str(tmp_path / "absent")
 
+    no_pwsh = cli.data("up", str(cli.topology), code=1)
     rootless = cli.data("up", str(cli.topology), "--rootless", code=1, apart=True)
     code, _, containers = cli.call("topology", "compose", str(cli.topology))
 
+    assert "--no-winrm" in no_pwsh["error"]["message"]
     assert "rootless lab cannot have WinRM" in rootless["error"]["message"]
     assert (code, "no WinRM endpoints" in containers) == (1, True)
     assert cli.home.labs() == ()

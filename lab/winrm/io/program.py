@@ -23,7 +23,14 @@ from lab.winrm.io.shells import Host
 from lab.winrm.requests import IDLE_TIMEOUT_S_MAX
 from protocol.io.kernel import pidfd_open
 
-SHUTDOWN_TIMEOUT_S = 0.5
+SHUTDOWN_TIMEOUT_S = 0.1
+MACHINE_PROGRAMS = ("systemctl", "init", "telinit")
+"""Further ways to turn the lab's machine off. Unlike shutdown, they mean nothing on a node."""
+
+REFUSAL = """#!/bin/sh
+echo "${0##*/} would act on the lab's machine: use Restart-Computer or Restart-Service" >&2
+exit 1
+"""
 
 log = logging.getLogger(__name__)
 
@@ -70,8 +77,8 @@ def run(folder: Path, name: str, port: int, pwsh: Path, ready_fd: int | None) ->
         await stopped.wait()
         loop.remove_reader(agent_fd)
         filtering.cancel()
-        service.close()
         await runner.cleanup()
+        await service.close()
 
     asyncio.run(serve())
 
@@ -84,7 +91,20 @@ def _host(lab: LabRecord, node: str, pwsh: Path) -> Host:
     apis = ",".join(one.api for one in lab.coordinators)
     drives = lab.state_dir / "drives"
     launch = prepare(apis, node=node, remote=True, drives=drives, environ=environ)
-    programs = Path(launch.env["PATH"].partition(os.pathsep)[0])
-    # Output goes to programs, so it must have no escape sequences.
-    environment = {**launch.env, "NO_COLOR": "1", "TERM": "dumb"}
-    return Host(tuple(launch.argv()), environment, programs, home)
+    programs, *others = launch.env["PATH"].split(os.pathsep)
+    refusing = _write_refusing_programs(home.with_name(f"{node}.bin"))
+    environment = {
+        **launch.env,
+        "PATH": os.pathsep.join(dict.fromkeys((programs, str(refusing), *others))),
+        "NO_COLOR": "1",  # output goes to programs, so it must have no escape sequences
+        "TERM": "dumb",
+    }
+    return Host(tuple(launch.argv()), environment, Path(programs), home)
+
+
+def _write_refusing_programs(folder: Path) -> Path:
+    folder.mkdir(exist_ok=True)
+    for name in MACHINE_PROGRAMS:
+        (folder / name).write_text(REFUSAL, encoding="ascii")
+        (folder / name).chmod(0o700)
+    return folder

@@ -17,6 +17,8 @@ from lab.winrm.requests import Envelope, Operation
 SHELLS_MAX = 30
 """Windows' default MaxShellsPerUser."""
 
+CLOSE_TIMEOUT_S = 3.0
+
 log = logging.getLogger(__name__)
 
 
@@ -42,9 +44,13 @@ class Service:
         except TimeoutError:
             raise timed_out() from None
 
-    def close(self) -> None:
+    async def close(self) -> None:
+        shells = [entry.shell for entry in self._shells.values()]
         for shell_id in list(self._shells):
             self._close(shell_id, "the node is shutting down")
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(CLOSE_TIMEOUT_S):
+                await asyncio.gather(*(shell.wait_closed() for shell in shells))
 
     async def _execute(self, envelope: Envelope, operation: Operation) -> str:
         match operation:

@@ -23,6 +23,7 @@ from lab.winrm.faults import FaultKind, WsmanFault
 from lab.winrm.output import Output
 from lab.winrm.psrp import POOL, Packet
 from lab.winrm.requests import Command, Create, Input, decode_base64
+from protocol.io.kernel import pidfd_open
 
 BUFFERED_BYTES_MAX = 8 * 2**20
 """With this much of its output waiting for the client, a process blocks on its next write."""
@@ -58,19 +59,36 @@ class Child:
         self.stdin, self.stdout, self.stderr = process.stdin, process.stdout, process.stderr
         self.is_killed = False
         self._process, self._has_ended = process, False
+        # `Process.wait` also waits for the pipes, which a background process may hold.
+        try:
+            self._pidfd = pidfd_open(process.pid)
+        except ProcessLookupError:
+            self._end()
+        else:
+            asyncio.get_running_loop().add_reader(self._pidfd, self._on_exit)
 
     def kill(self) -> None:
         self.is_killed = True
-        if not self._has_ended:  # afterwards, another group may have its id
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.killpg(self._process.pid, signal.SIGKILL)
+        self._kill_group()
 
     async def wait(self) -> int:
         """Return the exit code; after a signal, 128 plus its number."""
         code = await self._process.wait()
-        self.kill()
-        self._has_ended = True
         return code if code >= 0 else 128 - code
+
+    def _on_exit(self) -> None:
+        asyncio.get_running_loop().remove_reader(self._pidfd)
+        os.close(self._pidfd)
+        self._end()
+
+    def _end(self) -> None:
+        self._kill_group()
+        self._has_ended = True
+
+    def _kill_group(self) -> None:
+        if not self._has_ended:  # afterwards, another group may have its id
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self._process.pid, signal.SIGKILL)
 
 
 class Shell(abc.ABC):
@@ -115,6 +133,10 @@ class Shell(abc.ABC):
         self._outputs.clear()
         for child in self._children.values():
             child.kill()
+
+    async def wait_closed(self) -> None:
+        """Wait until the processes that `close` killed have been reaped."""
+        await asyncio.gather(*self._tasks)
 
     def check_usable(self) -> None:
         if self._failure is not None:

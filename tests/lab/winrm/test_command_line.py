@@ -79,6 +79,10 @@ def test_what_needs_windows_fails_and_is_named(line, named):
     assert named in planned.stderr
 
 
+def test_line_that_windows_would_refuse_is_refused():
+    assert "too long" in plan(f"powershell -e {'A' * 32767}").stderr
+
+
 def test_operators_are_text_when_the_client_skips_cmd():
     assert plan("powershell -c a|b", use_cmd=False) == RunPowerShell((*TEXT, "-c", "a|b"))
 
