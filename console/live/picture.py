@@ -21,7 +21,6 @@ from console.live.markup import (
     Markup,
     badge,
     icon,
-    join,
     note,
     symbol,
     tag,
@@ -147,6 +146,8 @@ def _witness(scene: Scene) -> Markup | None:
 
 def _coordinators(scene: Scene) -> list[Markup]:
     status = scene.status
+    if not status["leader"] and not status["followers"]:
+        return [tag("div.card", tag("span.muted", "Coordinator"), badge(WARNING, "No leader"))]
     leading = f"{'Last led' if scene.is_stale else 'Leads'} in term {status['term']}"
     roles = {status["leader"]: (WARNING if scene.is_stale else GOOD, leading)}
     roles |= {name: (IDLE, "Standby") for name in status["followers"] if name not in roles}
@@ -170,8 +171,8 @@ def _coordinators(scene: Scene) -> list[Markup]:
 
 def _diagram(scene: Scene) -> Markup:
     vms: dict[str, list[Data]] = defaultdict(list)
-    for group in scene.status["groups"]:
-        vms[group["owner"]].append(group)
+    for vm in (*scene.status["groups"], *scene.status.get("unclustered", ())):
+        vms[vm["owner"]].append(vm)
     head = tag(
         "tr",
         tag("th.corner", "Nodes and their virtual machines", scope="col"),
@@ -346,15 +347,16 @@ def _access(node: Data, volume: Data) -> Markup:
     name = node["name"]
     found: Mapping[str, str] = next((one for one in volume["nodes"] if one["node"] == name), {})
     access = found.get("access", "")
-    tone, text = ACCESS_TONES.get(access, IDLE), access
+    tone, remark = ACCESS_TONES.get(access, IDLE), ""
     detail = f"{name} on {volume['name']}: {f'{access} I/O' if access else 'no access'}"
     if access == "redirected" and volume["owner"] not in (None, name):
         detail += f" through {volume['owner']}"
-        text = join([access, tag("small", f"via {volume['owner']}")])
+        remark = f"via {volume['owner']}"
     elif volume["owner"] == name:
-        text = join([access, tag("small", "owner")])
+        remark = "owner"
     detail += f". {found['reason']}" if found.get("reason") else ""
-    tap = tag(f"span.tap.{tone}", symbol(tone), tag("span", text), title=detail)
+    text = tag("span", access, tag("small", remark) if remark else None) if access else None
+    tap = tag(f"span.tap.{tone}{'.tall' if remark else ''}", symbol(tone), text, title=detail)
     return tag("td.bus.storage", tap)
 
 
