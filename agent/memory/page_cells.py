@@ -28,7 +28,8 @@ def count_in_cells(runs: Runs, edges: Pages) -> Pages:
         return np.zeros(len(edges) - 1, np.int64)
     before = np.cumsum(runs.counts) - runs.counts
     run = np.maximum(np.searchsorted(runs.starts, edges, side="right") - 1, 0)
-    return np.diff(before[run] + np.clip(edges - runs.starts[run], 0, runs.counts[run]))
+    below: Pages = before[run] + np.clip(edges - runs.starts[run], 0, runs.counts[run])
+    return below[1:] - below[:-1]
 
 
 def percentages(counts: Pages, edges: Pages) -> bytes:

@@ -57,8 +57,8 @@ class ClusterView:
             return
         running = (state.attempts.get(row["attempt"]) for row in state.migrating.values())
         scene = picture.Scene(
-            state.status,
-            *(state.details[path] for path in NEEDS),
+            status=state.status,
+            **{path.removeprefix("/"): state.details[path] for path in NEEDS},
             attempts=[attempt for attempt in running if attempt and attempt["live"]],
             faults=tracker.active if tracker else (),
             is_stale=bool(state.stale),

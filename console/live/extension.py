@@ -17,7 +17,8 @@ RECENT_MAX = 10
 
 
 def install(registry: Registry, faults: FaultBackend | None = None) -> None:
-    tracker, recordings = faults and FaultTracker(faults), Recordings()
+    tracker = None if faults is None else FaultTracker(faults)
+    recordings = Recordings()
     registry.add_css(Path(__file__).with_name("live.css"))
     registry.add_view(
         LIVE_VIEW.kind, lambda page, _: ClusterView(page, tracker), "Live View", "monitor_heart"

@@ -46,7 +46,7 @@ class Recordings:
         self._by_attempt: dict[Hashable, Recording] = {}
 
     def of(self, attempt: Hashable) -> Recording:
-        found = self._by_attempt[attempt] = self._by_attempt.pop(attempt, None) or Recording()
+        found = self._by_attempt[attempt] = self._by_attempt.pop(attempt, Recording())
         if len(self._by_attempt) > RECORDINGS_MAX:
             empty = (key for key, one in self._by_attempt.items() if not one.frames)
             oldest = next(iter(self._by_attempt))

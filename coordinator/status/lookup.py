@@ -17,8 +17,8 @@ def _nodes(snapshot: StatusSnapshot) -> list[str]:
 
 
 KNOWN: Mapping[str, Callable[[StatusSnapshot], list[str]]] = {
-    "vm": lambda snapshot: _column(snapshot.vms, "name"),
-    "group": lambda snapshot: [*_column(snapshot.vms, "name"), *core_groups.NAMES],
+    "vm": lambda snapshot: list(snapshot.vm_names),
+    "group": lambda snapshot: [*snapshot.vm_names, *core_groups.NAMES],
     "node": _nodes,
     "network": lambda snapshot: _column(snapshot.networks, "name"),
     "disk": lambda snapshot: _column(snapshot.disks, "name", "id", "volume"),

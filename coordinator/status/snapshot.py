@@ -129,6 +129,10 @@ class StatusSnapshot:
     saved: tuple[str, ...] = ()
     """The VMs that have a saved state."""
 
+    vm_names: tuple[str, ...] = ()
+    vm: Callable[[str], Data | None] = lambda _name: None
+    """Builds the entry of `vms` with this exact name, and no other. Lazy, like `group_details`."""
+
     @property
     def vms(self) -> tuple[Data, ...]:
         return self.build_vms()
@@ -238,6 +242,8 @@ def build_snapshot(
         volume_resources=details.shared_volumes,
         vhds=partial(vhds_data, state),
         switches=partial(switches_data, state),
+        vm_names=tuple(row.name for row in rows),
+        vm=partial(_vm_named, state),
         saved=tuple(row.name for row in rows if row.spec.saved is not None),
     )
 
@@ -267,6 +273,11 @@ def _group_summary(state: CoreState, row: VmRow) -> Data:
         "epoch": row.epoch,
         "reason": reason(row, state.cache.groups.get(row.name, DEFAULT_GROUP)),
     }
+
+
+def _vm_named(state: CoreState, name: str) -> Data | None:
+    row = state.cache.vms.get(VmName(name))
+    return None if row is None else _vm(state, row)
 
 
 def _vm(state: CoreState, row: VmRow) -> Data:

@@ -405,7 +405,8 @@ class Source:
         vm, states = self._vms.get(order.query.vm), None
         if vm is not None and is_allowed():
             counter = self._attempts[order.attempt].page_counter()
-            states = counter and await compute_map(counter, vm.spec.pages, is_allowed)
+            if counter is not None:
+                states = await compute_map(counter, vm.spec.pages, is_allowed)
         self._feed(QueryAnswered(memory_map.reply(order.query, states)))
 
     # ---- Running a round

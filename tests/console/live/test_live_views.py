@@ -43,18 +43,18 @@ def test_a_migration_shows_its_memory_as_it_runs_and_is_explained_afterwards(ui,
     some = r"[0-9.]*[1-9][0-9.]* MiB"
     states = re.compile(f"Not sent: {some}, Sent: {some}, Dirty again: {some}")
     expect(ui.centre.get_by_role("img", name=states)).to_be_visible()
-    expect(ui.centre).to_contain_text(re.compile(r"Bandwidth [0-9.]+ MB/s"))
-    expect(ui.centre).to_contain_text(re.compile(r"Round 0, after ([2-9]|1[0-9]+)\.[0-9] s"))
+    expect(ui.centre.last).to_contain_text(re.compile(r"Bandwidth [0-9.]+ MB/s"))
+    expect(ui.centre.last).to_contain_text(re.compile(r"Round 0, after ([2-9]|1[0-9]+)\.[0-9] s"))
     ui.action("Cancel")
 
     expect(ui.centre.get_by_role("region", name="Why")).to_contain_text("cancelled")
     ui.centre.get_by_role("slider").focus()
     ui.page.keyboard.press("PageDown")
-    expect(ui.centre).to_contain_text(re.compile(r"Replay, \d+ of \d+: Round 0"))
+    expect(ui.centre.last).to_contain_text(re.compile(r"Replay, \d+ of \d+: Round 0"))
 
     ui.select("Live Migrations")
     post(lab, "/vms/sql01/migrate", to="node2")
-    expect(ui.centre).to_contain_text("hvlab why 2")
+    expect(ui.centre.last).to_contain_text("hvlab why 2")
     expect(ui.centre.get_by_role("region", name="Parts of the blackout")).to_contain_text("Commit")
     expect(ui.row("2")).to_contain_text("Completed")
 

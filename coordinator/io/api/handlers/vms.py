@@ -65,7 +65,7 @@ class VmHandlers:
         return self._vm_reply(call.path_params["vm"], HTTPStatus.OK)
 
     def _vm_reply(self, name: str, status: int) -> Reply:
-        found = from_status.find(self._core.snapshot.vms, "name", name)
+        found = self._core.snapshot.vm(name)
         if found is None:
             return self._core.unknown_name("VM", name, self._core.snapshot.vms)
         return Reply(status, from_status.vm(found))
