@@ -243,8 +243,10 @@ def _node(scene: Scene, node: Data, vms: Sequence[Data]) -> Markup:
         facts.append("not connected")
     elif node["silent_s"] >= SILENT_S:
         facts.append(f"silent for {node['silent_s']:.0f} s")
-    else:
-        facts.append("has a lease" if node["lease_s"] else "no lease")
+    elif not node["lease_s"]:
+        facts.append("no lease")
+    elif len(scene.nodes) <= COMPACT_NODES:
+        facts.append("has a lease")
     button = _button(
         scene,
         "node-head",
