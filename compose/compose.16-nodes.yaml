@@ -1329,7 +1329,7 @@ services:
       - -q
       - :212A 00000000:0000 0A
       - /proc/net/tcp
-      interval: 1s
+      interval: 3s
       timeout: 5s
       retries: 5
       start_period: 300s

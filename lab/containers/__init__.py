@@ -2,5 +2,8 @@
 
 Start with `compose_file`, which generates the compose file with the help of `addressing`, `stores`
 and `wires`. `image`, `docker` and `engine` provide the image and the container engine. `launch`
-starts a lab, `process_ops` and `faults` inject faults, and `demo` is `make compose-demo`.
+starts a lab, and `process_ops` and `faults` inject faults.
+
+In the lab of `docker compose up`, `console_service` and `bootstrap` form the cluster. `demo` is
+`make compose-demo`, and `walkthrough` is most of `make compose-test`.
 """

@@ -150,7 +150,7 @@ def _console(
     health_check = _port_health_check(CONSOLE_PORT)
     spec = _service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
-    spec["healthcheck"] |= {"interval": "1s", "start_period": "300s"}
+    spec["healthcheck"]["start_period"] = "300s"  # it listens once the cluster has formed
     text = dump_topology(topology).replace("$", "$$")
     return {
         **spec,

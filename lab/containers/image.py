@@ -19,6 +19,9 @@ BASE_IMAGE = "python:3.13-slim"
 SOURCE_HASH_LABEL = "hvlab.made-of"
 """The image label that holds the hash of hvlab's source files."""
 
+POWERSHELL_INSTALLER = "py-rattler"
+"""Large, and of no use in an image for a machine that reaches no registry."""
+
 Note = Callable[[str], None]
 
 
@@ -86,7 +89,8 @@ def build_from_machine(note: Note, *, powershell: bool) -> bool:
     if powershell and prefix is None:
         note("the image has no PowerShell: run hvlab shell once on this machine to install it")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
-    distributions = resolve_dependencies(project["dependencies"])
+    wanted = (one for one in project["dependencies"] if not one.startswith(POWERSHELL_INSTALLER))
+    distributions = resolve_dependencies(list(wanted))
     machine_image.make(IMAGE, distributions, {SOURCE_HASH_LABEL: source_hash()}, prefix)
     return prefix is not None
 

@@ -74,7 +74,8 @@ class Walkthrough:
         self._env = {**image_overrides(), **os.environ}
         if profiles:
             self._env["COMPOSE_FILE"] = ":".join(path.name for path in profile_files(profiles))
-        self._samples = list(load_topology(topology_path(*profiles)).vms)
+        topology = load_topology(topology_path(*profiles))
+        self._samples, self._nodes = list(topology.vms), list(topology.nodes)
 
     async def run(self, *, build: bool, powershell: bool) -> None:
         """Start the lab, use it, and restart it. Raises LabError at the first wrong result."""
@@ -86,15 +87,17 @@ class Walkthrough:
             self._check_powershell()
         await run_demo(api_urls(), self._note)
 
-        before = self._hvlab("status")["cluster_id"]
+        api = Client(api_urls(), timeout_s=TIMEOUT_S)
+        before = (await api.get("/status"))["cluster_id"]
         deleted = self._samples[-1]
         self._hvlab("vm", "stop", deleted)
         self._hvlab("vm", "delete", deleted)
-        kept = [row["name"] for row in self._hvlab("vm", "list")]
+        kept = [row["name"] for row in await api.get("/vms")]
         self._compose("stop")
         _expect("the console's address after a restart", await self._up(), url)
         await self._expect_vms(kept)
-        _expect("the cluster's id after a restart", self._hvlab("status")["cluster_id"], before)
+        after = (await api.get("/status"))["cluster_id"]
+        _expect("the cluster's id after a restart", after, before)
         self._note(f"after stop and up, {' and '.join(kept)} run again and {deleted} stays deleted")
 
     async def _up(self, *options: str) -> str:
@@ -130,8 +133,8 @@ class Walkthrough:
         self._note(f"the console{' and the API need' if has_token else ' needs'} a token")
 
     def _check_powershell(self) -> None:
-        answer = self._hvlab("shell", "-Command", "$PSVersionTable.PSEdition")
-        _expect("PowerShell's edition", answer["output"], ["Core"])
+        answer = self._hvlab("shell", "-Command", "(Get-ClusterNode | Sort-Object Name).Name")
+        _expect("the nodes in PowerShell", answer["output"], sorted(self._nodes))
         self._note("hvlab shell runs PowerShell")
 
 
