@@ -19,6 +19,9 @@ from console.server.api import Api
 from console.server.feed import Feed, Feeds
 
 REDRAW_INTERVAL_S = 0.1
+REDRAW_INTERVAL_MIGRATING_S = 0.5
+"""A browser on the lab's machine takes CPU time from the migration."""
+
 IDLE_FACTOR, IDLE_MAX_S = 4, 0.5
 """After a slow redraw, a page waits this many times as long as it took, up to the limit."""
 
@@ -220,7 +223,8 @@ class Page:
                 self._show(targets.ROOT)
             else:
                 self._draw()
-        idle_s = max(REDRAW_INTERVAL_S, min(IDLE_FACTOR * (loop.time() - began), IDLE_MAX_S))
+        interval_s = REDRAW_INTERVAL_MIGRATING_S if self.state.migrating else REDRAW_INTERVAL_S
+        idle_s = max(interval_s, min(IDLE_FACTOR * (loop.time() - began), IDLE_MAX_S))
         self._next_redraw_at = loop.time() + idle_s
 
     def _draw(self) -> None:
