@@ -57,7 +57,9 @@ class Page:
         self._next_redraw_at = 0.0
         self._takeover = feed.state.takeover
         self._had_cluster = False
-        self._awaits_status = False
+        self._postponed: Target | None = None
+        """The view that was asked for before a coordinator had answered."""
+
         feed.watch(self)
         self.client.on_delete(self._close)
 
@@ -97,7 +99,7 @@ class Page:
                 ui.label("Actions").classes("hv-pane-title")
                 self._actions, self._row_actions = EntryList(self), EntryList(self)
             self._menu = ContextMenu(self)
-        self._awaits_status = target is None and not self.state.status
+        self._postponed = None if self.state.status else target or targets.CLUSTER
         self._show(target or targets.CLUSTER)
         for hook in self.registry.page_hooks:
             hook(self)
@@ -147,7 +149,7 @@ class Page:
             feed.watch(self)
             self.feed.unwatch(self)
             self.feed, self.migrations = feed, migrations.Strip()
-            self._takeover = feed.state.takeover
+            self._takeover, self._postponed = feed.state.takeover, None
 
     async def _follow_history(self, query: str) -> None:
         cluster, target = targets.parse_address(query)
@@ -216,9 +218,9 @@ class Page:
         loop = asyncio.get_running_loop()
         began, self._redraw = loop.time(), None
         with self._window:
-            if self._awaits_status and self.state.status:
-                self._awaits_status = False
-                self._show(targets.CLUSTER)
+            if self._postponed and self.state.status:
+                target, self._postponed = self._postponed, None
+                self._show(target)
             elif self._had_cluster and not self.state.cluster:
                 self._show(targets.ROOT)
             else:
