@@ -5,7 +5,6 @@ python -m tests.console.screenshots --readme  docs/images/console.png
 """
 
 import argparse
-import io
 import re
 import tempfile
 from collections.abc import Callable
@@ -125,11 +124,12 @@ def migration(ui: Console, lab: ConsoleLab, shoot: Shoot) -> None:
     ui.select(SERVICES)
     ui.menu(ui.row("sql01"), LIVE_MIGRATE, "Choose node and rate limit")
     ui.choose("Destination node", "node2")
-    ui.dialog.get_by_role("radio", name="Slow enough").click()
+    ui.dialog.get_by_role("radio", name="Another limit").click()
+    ui.dialog.get_by_label("Limit", exact=True).fill("2MB/s")  # enough time on a busy machine
     ui.finish("Migrate")
-    expect(ui.row("sql01")).to_contain_text(re.compile("Migrating, [2-9][0-9]%"))
     ui.menu(ui.row("web02"), LIVE_MIGRATE)
     ui.entry("Live migrate to node node4").hover()
+    expect(ui.row("sql01")).to_contain_text(re.compile("Migrating, [2-9][0-9]%"))
     shoot("migration")
     ui.page.keyboard.press("Escape")
     ui.migrations.get_by_role("button", name="Cancel").click()
@@ -142,17 +142,6 @@ def outage(ui: Console, lab: ConsoleLab, shoot: Shoot) -> None:
     shoot("no coordinator")
     lab.data("fault", "restart", "coordinator", apart=True)
     expect(ui.page.get_by_role("alert")).to_have_count(0)
-
-
-def save_small(png: bytes, path: Path) -> None:
-    """Save with a palette, at a third of the size. Needs Pillow, from the bench extra."""
-    from PIL import Image
-
-    path.parent.mkdir(exist_ok=True)
-    image = Image.open(io.BytesIO(png)).convert("RGB")
-    image.quantize(256, Image.Quantize.MAXCOVERAGE, dither=Image.Dither.NONE).save(
-        path, optimize=True
-    )
 
 
 def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> None:
@@ -185,7 +174,7 @@ def take_all(ui: Console, lab: ConsoleLab, folder: Path, only: str | None) -> No
 def take_readme_image(ui: Console, lab: ConsoleLab) -> None:
     def shoot(name: str) -> None:
         wait_until_drawn(ui)
-        save_small(ui.page.screenshot(), README_IMAGE)
+        ui.page.screenshot(path=README_IMAGE, animations="disabled")
 
     ui.page.set_viewport_size({"width": 1280, "height": 720})
     migration(ui, lab, shoot)
