@@ -258,9 +258,9 @@ class Relocate(RequestPlan):
         if is_saved:
             avoid |= processors.incompatible_nodes(state, vm.spec)
         if self.node is None:
-            return best_node(state, size, avoid, None, group) or vm_checks.no_node_with_memory(
-                state, size
-            )
+            return best_node(
+                state, size, avoid, None, group, soon=True
+            ) or vm_checks.no_node_with_memory(state, size)
         if self.node not in state.cache.nodes:
             return preconditions.unknown_node(state, self.node)
         if self.node == vm.owner:

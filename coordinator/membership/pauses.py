@@ -162,8 +162,8 @@ def _move_next_idle_group(
         if vm.live or preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm):
             continue
         group, size = state.cache.group(vm.name), vm.spec.memory_bytes
-        fits = target is not None and target in eligible_nodes(state, size, group)
-        other = target if fits else best_node(state, size, {node}, None, group)
+        fits = target is not None and target in eligible_nodes(state, size, group, soon=True)
+        other = target if fits else best_node(state, size, {node}, None, group, soon=True)
         if other is not None:
             return WriteSet(
                 puts=((vm_key(vm.name), replace(vm, owner=other).data()),),

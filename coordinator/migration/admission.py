@@ -23,6 +23,7 @@ from protocol.migration_options import MigrationOptions
 from protocol.names import POLICIES, NodeName, VmName
 
 NO_RESERVED_SLOTS: Mapping[NodeName, int] = {}
+VOLUME_MOVING = "volume-moving"
 
 
 def blocking_attempt(state: CoreState, node: NodeName) -> AttemptRow | None:
@@ -107,7 +108,7 @@ def check_target(
     if refusal := processors.check(state, target, vm):
         return refusal
     if refusal := files.check_node_access(state, target, vm.spec):
-        return refusal
+        return _volume_moving(state, vm, target) or refusal
     if free_bytes(state, target) < vm.spec.memory_bytes:
         return insufficient_memory(state, target, vm.spec.memory_bytes)
     return None
@@ -151,8 +152,27 @@ def migration_target(
         return row, chosen
     later = best_node(state, size, excluded, None, group)
     refusal = None if later is None else check_slot(state, later, kept)
+    refusal = refusal or _awaits_volume(state, row)
     refusal = refusal or switches.check_anywhere(state, vm, row.spec, row.owner)
     return refusal or processors.check_anywhere(state, row) or _no_target(state, row)
+
+
+def _volume_moving(state: CoreState, vm: VmRow, node: NodeName) -> Declined | None:
+    """Return a temporary refusal if `node` is reconnecting to a volume that changes its owner."""
+    rows = requirements.rows_for(state, vm.spec)
+    is_served = all(row is not None and row.is_served for row in rows)
+    if not is_served or not requirements.is_reconnecting(state, node, vm.spec):
+        return None
+    message = f"A volume of VM {vm.name} is changing its owner: wait until node {node} reaches it."
+    return Declined(409, VOLUME_MOVING, message)
+
+
+def _awaits_volume(state: CoreState, vm: VmRow) -> Declined | None:
+    """Return a temporary refusal if a node can take the VM once it has reconnected."""
+    avoid = processors.incompatible_nodes(state, vm.spec) | {vm.owner}
+    group, size = state.cache.group(vm.name), vm.spec.memory_bytes
+    node = best_node(state, size, avoid, None, group, soon=True)
+    return None if node is None else _volume_moving(state, vm, node)
 
 
 def _no_target(state: CoreState, vm: VmRow) -> Declined:

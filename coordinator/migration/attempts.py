@@ -108,6 +108,9 @@ class Open(RequestPlan):
             return self._enqueue(core_state, migration_options, self.priority, checked)
         if (implied := self._implied_priority(core_state)) and checked.code == "node-busy":
             return self._enqueue(core_state, migration_options, implied, checked)
+        if self.request is not None and checked.code == admission.VOLUME_MOVING:
+            # Pausing a node moves its volumes, and scripts migrate its VMs right afterwards.
+            return self._enqueue(core_state, migration_options, implied or Priority.MEDIUM, checked)
         return (
             checked
             if self.request is None
@@ -127,14 +130,22 @@ class Open(RequestPlan):
     def _admit(self, state: CoreState) -> tuple[VmRow, NodeName] | Declined:
         reserved = admission.NO_RESERVED_SLOTS
         if (priority := self.priority or self._implied_priority(state)) is not None:
-            if (queued := queue.find_queued(state.cache, self.vm)) is not None:
-                message = (
-                    f"VM {self.vm} already has a queued migration, attempt {queued.id}: cancel it "
-                    "or wait for it to end."
-                )
-                return Declined(409, "vm-queued", message)
+            if refusal := self._check_not_queued(state):
+                return refusal
             reserved = queue.reserved_slots(state, queue.ahead_of(state.cache, priority))
-        return admission.migration_target(state, self.vm, self.target, reserved)
+        checked = admission.migration_target(state, self.vm, self.target, reserved)
+        if isinstance(checked, Declined) and checked.code == admission.VOLUME_MOVING:
+            return self._check_not_queued(state) or checked
+        return checked
+
+    def _check_not_queued(self, state: CoreState) -> Declined | None:
+        if (queued := queue.find_queued(state.cache, self.vm)) is None:
+            return None
+        message = (
+            f"VM {self.vm} already has a queued migration, attempt {queued.id}: cancel it or wait "
+            "for it to end."
+        )
+        return Declined(409, "vm-queued", message)
 
     def _row(self, state: CoreState, migration_options: MigrationOptions) -> AttemptRow:
         row = new_attempt_row(state, next_id(state), self.vm, self.target, self.policy, self.verify)

@@ -22,7 +22,7 @@ An attempt queued for one reserves its nodes' slots.
 """
 
 TEMPORARY_REFUSALS = BUSY_REFUSALS | {
-    *("vm-pending", "disk-pending", "vm-storage-moving"),
+    *("vm-pending", "disk-pending", "vm-storage-moving", admission.VOLUME_MOVING),
     *("source-unreachable", "node-unreachable", "node-joining"),
 }
 """Refusals that clear without operator action."""

@@ -1,5 +1,7 @@
 """Stopping and starting a cluster and its storage, on real nodes and a real SAN."""
 
+import json
+
 import pytest
 
 from cli.errors import RequestRefused
@@ -68,5 +70,8 @@ async def test_a_guest_resumes_after_a_stop_and_a_removed_disk_is_cleared(tmp_pa
         await api.post(f"{disk}/stop")
         await state(api, disk, "Offline")
         await api.delete(f"/disks/{spare['id']}")
+        (record,) = tmp_path.rglob("spare*.reservations")
+        assert json.loads(record.read_text())["registrations"]
         cleared = await api.post(f"/disks/{spare['number']}/clear-reservation", {"node": "node2"})
         assert cleared == {"disk": spare["id"], "node": "node2"}
+        assert not record.exists() or not json.loads(record.read_text())["registrations"]

@@ -4,15 +4,17 @@ import pytest
 
 from coordinator.requests import (
     FailbackMode,
+    MigrateVm,
     PauseNode,
     ResumeNode,
     SetResource,
     StopNode,
 )
+from protocol.names import Verify
 from tests.coordinator.driver import another, formed
 from tests.coordinator.ground import MIB
 from tests.coordinator.operating import accepted, add_vm, placement, refusal
-from tests.coordinator.storage.stories import DETECTED_S, shared
+from tests.coordinator.storage.stories import DETECTED_S, owner_of, shared
 
 
 def status(world, what="drain"):
@@ -92,6 +94,44 @@ def test_a_forced_drain_saves_what_cannot_move():
     accepted(world, PauseNode("a", True, force=True), 8)
 
     assert (status(world), world["a"].vms, world.vm("stays")["saved"]) == ("Completed", {}, True)
+
+
+def paused_owner_of_the_volume(drain):
+    """The volume has left node a for b, and c has not heard of that yet."""
+    world, san, disk = shared()
+    assert owner_of(world, disk) == "a"
+    add_vm(world, "runs", shared=True)
+    add_vm(world, "off", shared=True, start=False)
+    for name in ("runs", "off"):
+        pin(world, name, "a", "c")
+    san.silent.add("c")
+    accepted(world, PauseNode("a", drain), 0)
+    assert owner_of(world, disk) == "b"
+    return world, san
+
+
+@pytest.mark.parametrize("target", [None, "c"])
+def test_a_migration_right_after_a_pause_waits_for_the_volume(target):
+    world, san = paused_owner_of_the_volume(drain=False)
+    request = MigrateVm("runs", target, "2008r2", Verify.OFF)
+    assert world.attempt(accepted(world, request, 0)["attempt"])["state"] == "Queued"
+    assert refusal(world, request).code == "vm-queued"
+
+    san.silent.clear()
+    world.connect("c")
+    world.after(4)
+    assert world.running()["c"] == ["runs"]
+
+
+def test_a_drain_waits_for_a_target_that_reconnects_to_the_volume():
+    world, san = paused_owner_of_the_volume(drain=True)
+    world.after(3)
+    assert status(world) == "InProgress"
+
+    san.silent.clear()
+    world.connect("c")
+    world.after(4)
+    assert (status(world), world.node("c")["vms"]) == ("Completed", ["off", "runs"])
 
 
 def test_groups_drain_by_priority():

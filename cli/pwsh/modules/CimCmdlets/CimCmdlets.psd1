@@ -2,7 +2,7 @@
     RootModule        = 'CimCmdlets.psm1'
     ModuleVersion     = '1.0.0.0'
     Description       = "CIM and WMI queries of hvlab's nodes and clusters."
-    CmdletsToExport   = 'Get-CimInstance', 'Get-WmiObject', 'New-CimSession', 'Remove-CimSession'
+    CmdletsToExport   = 'Get-CimInstance', 'Get-WmiObject', 'Invoke-CimMethod', 'New-CimSession', 'Remove-CimSession'
     AliasesToExport   = @()
     FunctionsToExport = @()
 }

@@ -4,9 +4,9 @@
     Description       = 'The services, event logs and volumes of an hvlab node.'
     CmdletsToExport   = @(
         'Get-Service', 'Start-Service', 'Stop-Service', 'Restart-Service', 'Set-Service'
-        'Get-WinEvent', 'Get-EventLog', 'Get-Volume'
+        'Get-WinEvent', 'Get-EventLog', 'Get-Volume', 'Get-PhysicalDisk', 'Get-VirtualDisk', 'Get-StorageJob'
     )
     AliasesToExport   = @()
-    FunctionsToExport = @()
+    FunctionsToExport = 'ImportSystemModules'
     FormatsToProcess  = 'HvlabNode.Format.ps1xml'
 }
