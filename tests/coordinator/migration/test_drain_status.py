@@ -97,20 +97,20 @@ def test_a_forced_drain_saves_what_cannot_move():
 
 
 def paused_owner_of_the_volume(drain):
-    """The volume has left node a for b, and c has not heard of that yet."""
+    """The volume has left node a for c, and b has not heard of that yet."""
     world, san, disk = shared()
     assert owner_of(world, disk) == "a"
     add_vm(world, "runs", shared=True)
     add_vm(world, "off", shared=True, start=False)
     for name in ("runs", "off"):
-        pin(world, name, "a", "c")
-    san.silent.add("c")
+        pin(world, name, "a", "b")
+    san.silent.add("b")
     accepted(world, PauseNode("a", drain), 0)
-    assert owner_of(world, disk) == "b"
+    assert owner_of(world, disk) == "c"
     return world, san
 
 
-@pytest.mark.parametrize("target", [None, "c"])
+@pytest.mark.parametrize("target", [None, "b"])
 def test_a_migration_right_after_a_pause_waits_for_the_volume(target):
     world, san = paused_owner_of_the_volume(drain=False)
     request = MigrateVm("runs", target, "2008r2", Verify.OFF)
@@ -118,9 +118,9 @@ def test_a_migration_right_after_a_pause_waits_for_the_volume(target):
     assert refusal(world, request).code == "vm-queued"
 
     san.silent.clear()
-    world.connect("c")
+    world.connect("b")
     world.after(4)
-    assert world.running()["c"] == ["runs"]
+    assert world.running()["b"] == ["runs"]
 
 
 def test_a_drain_waits_for_a_target_that_reconnects_to_the_volume():
@@ -129,9 +129,9 @@ def test_a_drain_waits_for_a_target_that_reconnects_to_the_volume():
     assert status(world) == "InProgress"
 
     san.silent.clear()
-    world.connect("c")
+    world.connect("b")
     world.after(4)
-    assert (status(world), world.node("c")["vms"]) == ("Completed", ["off", "runs"])
+    assert (status(world), world.node("b")["vms"]) == ("Completed", ["off", "runs"])
 
 
 def test_groups_drain_by_priority():
