@@ -332,8 +332,13 @@ class Lab:
         assert [event.node for event in await lab.events(id=1135)] == ["node1"]
         ```
         """
-        rows = await self._api.get("/log", after=after, **filters)
-        return [read(Event, row) for row in rows]
+        events: list[Event] = []
+        while rows := await self._api.get("/log", after=after, **filters):  # a page at a time
+            events += [read(Event, row) for row in rows]
+            if "limit" in filters:
+                break
+            after = events[-1].index
+        return events
 
 
 def _endpoints(winrm: Mapping[str, Any]) -> dict[str, WinrmEndpoint]:

@@ -150,6 +150,11 @@ def _detach(record: LabRecord, *, keeps_stdout: bool) -> bool:
     if os.fork():
         os._exit(0)
     os.chdir("/")
+    # The caller may wait for the end of a pipe that it passed on, as Ansible's win_powershell does.
+    for descriptor in map(int, os.listdir("/proc/self/fd")):  # noqa: PTH208
+        with contextlib.suppress(OSError):
+            if descriptor > 2 and os.get_inheritable(descriptor):
+                os.close(descriptor)
     null = os.open(os.devnull, os.O_RDWR)
     os.dup2(null, 0)
     if not keeps_stdout:

@@ -262,6 +262,20 @@ def test_inventory_has_the_endpoints_in_the_groups_asked_for(lab, node2):
         lab.endpoint("node9")
 
 
+async def test_lab_returns_more_events_than_fit_on_a_page(lab):
+    before = await lab.events()
+    with requests.Session() as direct:
+        direct.trust_env = False
+        for verb in ("pause", "resume") * 110:
+            url = f"{lab.api}/api/v1/nodes/node1/{verb}"
+            direct.post(url, json={}, timeout=PATIENCE_S).raise_for_status()
+
+    events = await lab.events()
+
+    assert [event.id for event in events[len(before) :]].count(9021) == 110
+    assert await lab.events(limit=2) == events[:2]
+
+
 async def test_lab_runs_powershell(lab, tmp_path):
     script = tmp_path / "a script.ps1"
     script.write_text("param($Name) $env:COMPUTERNAME; Write-Warning w; Get-ClusterNode $Name")
