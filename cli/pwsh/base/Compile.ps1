@@ -12,9 +12,12 @@ try {
     $references = [IO.Directory]::GetFiles("$PSHOME/ref", '*.dll') + $Reference +
         [psobject].Assembly.Location + "$PSHOME/Newtonsoft.Json.dll"
     $assembly = [IO.Path]::Combine($draft, [IO.Path]::GetFileName($Output))
-    Microsoft.PowerShell.Utility\Add-Type -LiteralPath @($files) -OutputAssembly $assembly `
-        -ReferencedAssemblies $references -CompilerOptions '-optimize', '-warn:0' `
-        -ErrorAction SilentlyContinue -ErrorVariable problems
+    try {
+        Microsoft.PowerShell.Utility\Add-Type -LiteralPath @($files) -OutputAssembly $assembly `
+            -ReferencedAssemblies $references -CompilerOptions '-optimize', '-warn:0' `
+            -ErrorAction SilentlyContinue -ErrorVariable problems
+    }
+    catch { if (-not $problems) { throw } }  # its own message does not say what is wrong
     if ($problems) { throw ($problems -join "`n") }
     try { [IO.Directory]::Move($draft, $folder) }
     catch { if (-not [IO.File]::Exists($Output)) { throw } }

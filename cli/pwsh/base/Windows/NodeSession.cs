@@ -148,5 +148,6 @@ sealed class NodeTransport(string node, Guid instanceId, PSRemotingCryptoHelper 
     {
         closed = true;
         server?.Kill();
+        server?.WaitForExit(); // a request to close then fails at once, instead of waiting a minute for its reply
     }
 }

@@ -25,6 +25,12 @@ public static class Surround
         "sconfig", "Invoke-SConfig", "sconfig.cmd", "Invoke-SConfig", @"C:\Windows\System32\shutdown.exe", "shutdown.exe",
     ];
 
+    static readonly (string Name, Type Type)[] Additions =
+        [("New-Directory", typeof(NewDirectoryCommand)), ("Invoke-SConfig", typeof(InvokeSConfigCommand))];
+
+    /// <summary>Our cmdlet for each built-in one that it replaces.</summary>
+    static readonly Dictionary<Type, Type> replacements = [];
+
     /// <summary>Install the surround for all runspaces that are created from now on.</summary>
     internal static void Install()
     {
@@ -34,10 +40,10 @@ public static class Surround
         Replace(core, "New-PSSession", typeof(NewPSSessionCommand));
         Replace(core, "Enter-PSSession", typeof(EnterPSSessionCommand));
         Replace(core, "Exit-PSSession", typeof(ExitPSSessionCommand));
-        Internals.CachedCmdlets(core)["Invoke-SConfig"] = new(new("Invoke-SConfig", typeof(InvokeSConfigCommand), null), null);
         var aliases = new List<SessionStateAliasEntry>();
         for (var at = 0; at < Aliases.Length; at += 2) aliases.Add(new(Aliases[at], Aliases[at + 1]));
-        Internals.CachedCmdlets(core)["New-Directory"] = new(new("New-Directory", typeof(NewDirectoryCommand), null), aliases);
+        foreach (var (name, type) in Additions) // aliases must be listed with some cmdlet
+            Internals.CachedCmdlets(core)[name] = new(new(name, type, null), name == Additions[0].Name ? aliases : null);
         foreach (var type in new[] { typeof(WindowsIdentity), typeof(WindowsPrincipal) })
         {
             Internals.RedirectType($"Security.Principal.{type.Name}", type);
@@ -52,8 +58,18 @@ public static class Surround
         Install();
         Environment.SetEnvironmentVariable("DOTNET_STARTUP_HOOKS", typeof(Surround).Assembly.Location);
         Prepend("PSModulePath", Path.GetFullPath("../modules", sources));
-        var import = ScriptBlock.Create($"Import-Module {Management} -Force -Global; Import-Module -Assembly $args[0] -Global -Cmdlet *-PSSession, Invoke-Command, Invoke-SConfig, New-Directory");
-        import.Invoke(typeof(Surround).Assembly);
+        // This runspace has copied its cmdlets already.
+        ScriptBlock.Create($"Import-Module {Management} -Force -Global").Invoke();
+        engine.InvokeCommand.PostCommandLookupAction += (_, lookup) =>
+        {
+            var found = (lookup.Command as AliasInfo)?.ResolvedCommand ?? lookup.Command;
+            if (found is CmdletInfo { ImplementingType: { } type } && replacements.TryGetValue(type, out var ours)) lookup.Command = new CmdletInfo(found.Name, ours);
+        };
+        foreach (var (name, type) in Additions)
+        {
+            var forward = $"function global:{name} {{ & ([Management.Automation.CmdletInfo]::new('{name}', [{type.FullName}])) @args }}";
+            engine.InvokeCommand.InvokeScript(forward);
+        }
         for (var at = 0; at < Aliases.Length; at += 2)
             ScriptBlock.Create("Set-Alias $args[0] $args[1] -Scope Global -Force -WhatIf:$false").Invoke(Aliases[at], Aliases[at + 1]);
         try
@@ -79,6 +95,7 @@ public static class Surround
     {
         var cmdlets = Internals.CachedCmdlets(assembly);
         var (original, aliases) = cmdlets[name];
+        replacements[original.ImplementingType] = cmdlet;
         cmdlets[name] = new(new(name, cmdlet, original.HelpFileName), aliases);
     }
 

@@ -143,7 +143,7 @@ def test_power_cmdlets_are_hvlabs_in_every_runspace(ps):
         $look = {
             $names = 'Restart-Computer', 'Stop-Computer'
             $names += $names -replace '^', 'Microsoft.PowerShell.Management\\'
-            (Get-Command $names).ImplementingType.Namespace -join ' '
+            $names.ForEach({ (Get-Command $_).ImplementingType.Namespace }) -join ' '
         }
         & $look
         Import-Module Microsoft.PowerShell.Management -Force; & $look

@@ -193,7 +193,7 @@ def test_own_pwsh_gets_the_modules_and_the_surround(lab):
     assert call(lab.url, "shell", "--module-path").code == EXIT_OK
     script = f"""
         $null = Get-Item /  # loads the real Restart-Computer
-        (Get-WindowsFeature Hyper-V).Installed, $env:COMPUTERNAME, (Test-Path C:\\Temp)
+        (Get-WindowsFeature Hyper-V).Installed, $env:COMPUTERNAME, (mkdir C:\\own -Force).Name
         {POWER_CMDLETS}.ImplementingType.Namespace
         [powershell]::Create().AddScript('{POWER_CMDLETS}.ImplementingType.Namespace').Invoke()
         Invoke-Command node2 {{ {POWER_CMDLETS}.ImplementingType.Namespace }}
@@ -205,5 +205,5 @@ def test_own_pwsh_gets_the_modules_and_the_surround(lab):
         [find_pwsh(), "-NoProfile", "-Command", command], env=env, capture_output=True, check=False
     )
 
-    assert done.stderr == b""
-    assert json.loads(done.stdout) == ["True", "node1", "True", *["Hvlab.Windows"] * 6]
+    assert not done.stderr, done.stderr.decode()
+    assert json.loads(done.stdout) == ["True", "node1", "own", *["Hvlab.Windows"] * 6]
