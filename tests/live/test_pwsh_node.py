@@ -220,8 +220,10 @@ def test_power_refuses_a_lab_that_is_not_at_the_api(lab):
 
 
 def test_shutdown_program_refuses_what_it_cannot_emulate(ps):
-    result = ps(
-        "foreach ($words in '/a', '/f') { $null = shutdown.exe $words 2>&1; $LASTEXITCODE }"
-    )
+    # Through sh, because pwsh does not run what only a capability lets it reach.
+    result = ps("""
+        $program = (Get-Command shutdown.exe).Source
+        foreach ($words in '/a', '/f') { $null = sh $program $words 2>&1; $LASTEXITCODE }
+    """)
 
     assert result == [1, 1]
