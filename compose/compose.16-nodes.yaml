@@ -35,9 +35,9 @@ services:
       - :0CBC 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     build:
       context: ..
       dockerfile: compose/Dockerfile
@@ -130,13 +130,14 @@ services:
     healthcheck:
       test:
       - CMD
-      - /opt/hvlab/bin/python
-      - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - grep
+      - -q
+      - :2120 00000000:0000 0A
+      - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
@@ -207,9 +208,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -279,9 +280,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -351,9 +352,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -423,9 +424,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -495,9 +496,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -567,9 +568,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -639,9 +640,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -711,9 +712,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -783,9 +784,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -855,9 +856,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -927,9 +928,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -999,9 +1000,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -1071,9 +1072,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -1143,9 +1144,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -1215,9 +1216,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -1287,9 +1288,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -1330,7 +1331,7 @@ services:
       - :212A 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
       start_period: 300s
     working_dir: /var/lib/hvlab

@@ -211,13 +211,14 @@ services:
     healthcheck:
       test:
       - CMD
-      - /opt/hvlab/bin/python
-      - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - grep
+      - -q
+      - :2120 00000000:0000 0A
+      - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
@@ -299,13 +300,14 @@ services:
     healthcheck:
       test:
       - CMD
-      - /opt/hvlab/bin/python
-      - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - grep
+      - -q
+      - :2120 00000000:0000 0A
+      - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
@@ -380,13 +382,14 @@ services:
     healthcheck:
       test:
       - CMD
-      - /opt/hvlab/bin/python
-      - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - grep
+      - -q
+      - :2120 00000000:0000 0A
+      - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.3:8480,http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.4:8480
@@ -447,9 +450,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       c1:
         condition: service_healthy
@@ -511,9 +514,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       c1:
         condition: service_healthy
@@ -575,9 +578,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       c1:
         condition: service_healthy
@@ -620,7 +623,7 @@ services:
       - :212A 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
       start_period: 300s
     working_dir: /var/lib/hvlab

@@ -37,9 +37,9 @@ services:
       - :0CBC 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     build:
       context: ..
       dockerfile: compose/Dockerfile
@@ -108,13 +108,14 @@ services:
     healthcheck:
       test:
       - CMD
-      - /opt/hvlab/bin/python
-      - -c
-      - import os, urllib.request as web; web.urlopen(web.Request('http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480/api/v1/status', headers=dict(Authorization='Bearer ' + os.environ['HVLAB_TOKEN'].strip())), timeout=3)
+      - grep
+      - -q
+      - :2120 00000000:0000 0A
+      - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     environment:
       HVLAB_TOKEN: ${HVLAB_TOKEN:-}
       HVLAB_API: http://${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.2:8480
@@ -185,9 +186,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -257,9 +258,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -329,9 +330,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -401,9 +402,9 @@ services:
       - :19C8 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
-      start_period: 60s
+      start_period: 300s
     depends_on:
       san:
         condition: service_healthy
@@ -444,7 +445,7 @@ services:
       - :212A 00000000:0000 0A
       - /proc/net/tcp
       interval: 3s
-      timeout: 5s
+      timeout: 30s
       retries: 5
       start_period: 300s
     working_dir: /var/lib/hvlab

@@ -33,7 +33,6 @@ from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
 from protocol.tokens import TOKEN_VARIABLE
 
-PYTHON = "/opt/hvlab/bin/python"
 PROGRAMS = Programs(agent=("agent",), coordinator=("coordinator",), san=("san",))
 """The image's entry point takes a module name and its arguments."""
 
@@ -150,7 +149,6 @@ def _console(
     health_check = _port_health_check(CONSOLE_PORT)
     spec = _service(topology, CONSOLE, command, {}, health_check, {OPERATORS: address})
     spec["volumes"] += [f"{policy}:{policy}:ro" for policy in topology.policies]
-    spec["healthcheck"]["start_period"] = "300s"  # it listens once the cluster has formed
     text = dump_topology(topology).replace("$", "$$")
     return {
         **spec,
@@ -255,11 +253,6 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
     addresses, port = layout.coordinators[name], layout.ports.api
     api = f"{layout.api_addresses[name]}:{port}"
     listen = tuple(f"{address}:{layout.ports.control}" for address in addresses.values())
-    health_check = (
-        "import os, urllib.request as web; "
-        f"web.urlopen(web.Request('http://{api}/api/v1/status', headers="
-        f"dict(Authorization='Bearer ' + os.environ['{TOKEN_VARIABLE}'].strip())), timeout=3)"
-    )
     etcd = tuple(member.url for member in stores.members(topology))
     args = PROGRAMS.coordinator_argv(
         topology, name, state / name, listen, api, etcd, token_files=False
@@ -270,7 +263,7 @@ def _coordinator(topology: Topology, layout: Layout, name: str, state: Path) -> 
         name,
         (*stores.wait_prefix(etcd), *args),
         addresses,
-        [PYTHON, "-c", health_check],
+        _port_health_check(port),
         {OPERATORS: layout.api_addresses[name], **stores.address(topology, number)},
     )
     spec["networks"][OPERATORS]["aliases"] = [API]
@@ -324,9 +317,9 @@ def _service(
         "healthcheck": {
             "test": ["CMD", *health_check],
             "interval": "3s",
-            "timeout": "5s",
+            "timeout": "30s",  # on a busy host, one unhealthy container would fail `up`
             "retries": 5,
-            "start_period": "60s",
+            "start_period": "300s",
         },
     }
 

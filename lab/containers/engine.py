@@ -113,7 +113,10 @@ def clear() -> int:
 
 def _clear(folder: Path) -> bool:
     """Remove `folder` if it is this user's and unlocked; return whether it was."""
-    if not (folder / LOCK).is_file() or folder.stat().st_uid != os.geteuid():
+    try:
+        if folder.stat().st_uid != os.geteuid() or not (folder / LOCK).is_file():
+            return False
+    except FileNotFoundError:  # its engine has just ended
         return False
     with locked(folder / LOCK, wait=False) as is_orphaned:
         if is_orphaned:
