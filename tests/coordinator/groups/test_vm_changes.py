@@ -336,3 +336,14 @@ def test_mutant_that_reuses_the_folder_of_a_renamed_vm_is_caught(world):
     mutant = instead(namesakes, "choose_folder", lambda original: lambda state, vm: vm)
     with mutant, pytest.raises(AssertionError):
         test_later_vm_of_the_old_name_has_its_own_folder_and_higher_epochs(world)
+
+
+def test_vm_without_role_restarts_when_its_node_returns(world):
+    create(world, start=True, clustered=False)
+    world.die("a")
+    world.after(DETECTED_S + 20)
+    world["a"].reborn()
+    world.all_hear_all()
+    world.connect("a")
+    world.after(60)
+    assert (row(world).owner, row(world).live, row(world).epoch) == (A, True, 2)
