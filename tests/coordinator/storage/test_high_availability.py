@@ -44,7 +44,7 @@ def test_to_move_it_is_refused_with_one_sentence(request_: Request) -> None:
     assert (refusal.status, refusal.code) == (409, "not-highly-available")
     assert refusal.message == (
         "VM sql01 is not on shared storage, so it is not highly available and stays on node a:"
-        " create it on a shared volume to make it movable."
+        " move its files to a shared volume (`vm move-storage`)."
     )
     assert world.vm("sql01")["node"] == "a"
 
