@@ -195,8 +195,8 @@ def test_stopped_cluster_fails_cmdlets_and_starts_with_its_vms_offline(ps):
         (Get-ClusterNode).State; (Get-ClusterGroup *01).State
         (Get-ClusterGroup *01 | Start-ClusterGroup).State""")
 
+    assert [failure["code"] for failure in result.errors] == ["cluster-stopped"], result.errors
     assert result.output == ["c1", *["Up"] * 3, *["Offline"] * 2, *["Online"] * 2]
-    assert [failure["code"] for failure in result.errors] == ["cluster-stopped"]
 
 
 def test_stopped_cluster_is_started_node_by_node(ps):

@@ -228,6 +228,13 @@ def test_group_that_ends_up_otherwise_is_an_error(api, ps, command, after, text)
     assert text in result.errors[0]["message"]
 
 
+def test_start_waits_for_a_volume_that_is_being_mounted(api, ps):
+    api.say("POST /groups/vm0/start", (409, error("volume-offline", "Not yet.")), (202, {}))
+
+    assert ps("(Start-ClusterGroup vm0).State") == ["Online"]
+    assert len(writes(api)) == 2
+
+
 def test_wait_outlasts_a_loss_of_quorum(api, ps):
     api.say("POST /groups/vm0/start", (202, {}))
     outage = (503, error("no-quorum", "There is no quorum."))

@@ -63,7 +63,7 @@ public sealed class StartClusterGroupCommand : GroupCmdlet
 
     private protected override void Run() => EachGroup("Bring the group online", (name, _) =>
     {
-        PostUnless("vm-on", Api, $"/groups/{name}/start");
+        WhenVolumesAreOnline(() => PostUnless("vm-on", Api, $"/groups/{name}/start"));
         // An empty group, as Available Storage often is, stays Offline.
         Await(Connection.Groups, name, $"Starting {name}",
             row => row.Str("state") == "Online" || !row.Rows("resources").Any());

@@ -68,7 +68,7 @@ public abstract class ResourceCmdlet : WaitingCmdlet
             var name = before.Str("name");
             if (!ShouldProcess(name, what))
                 return;
-            Api.Post($"/resources/{name}/{verb}");
+            WhenVolumesAreOnline(() => Api.Post($"/resources/{name}/{verb}"));
             if (state is not null)
                 Await(Connection.Resources, name, $"{what}: {name}", row => row.Str("state") == state);
             WriteObject(string.IsNullOrEmpty(before.Str("group"))

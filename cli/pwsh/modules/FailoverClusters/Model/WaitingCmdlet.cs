@@ -7,6 +7,8 @@ public abstract class WaitingCmdlet : ScopedCmdlet
 {
     private protected const string NoLocksHelp = "Accepted: hvlab never locks groups or resources.";
 
+    const int MountTimeoutS = 20;
+
     static readonly TimeSpan WarnAfter = TimeSpan.FromSeconds(5);
     static readonly TimeSpan GiveUpAfter = TimeSpan.FromSeconds(120);
 
@@ -45,6 +47,28 @@ public abstract class WaitingCmdlet : ScopedCmdlet
                 return false;
             },
             Wait);
+    }
+
+    /// <summary>
+    /// Makes a request, and repeats it for a while if a shared volume is not online: just after the
+    /// cluster has started, its volumes are still being mounted.
+    /// </summary>
+    private protected void WhenVolumesAreOnline(Action request)
+    {
+        bool IsAccepted()
+        {
+            try
+            {
+                request();
+                return true;
+            }
+            catch (HvlabException error) when (error.Code == "volume-offline")
+            {
+                return false;
+            }
+        }
+        if (!WaitUntil(IsAccepted, Math.Min(Wait ?? MountTimeoutS, MountTimeoutS)))
+            request();
     }
 
     /// <summary>Returns the error for an object that did not reach its state.</summary>
