@@ -110,7 +110,7 @@ def lab_at(api: str) -> LabRecord | None:
 def find_folder(api: str) -> Path | None:
     """Return the folder of the lab with this API, if it is on this machine."""
     record = lab_at(api)
-    return record and record.state_dir
+    return None if record is None else record.state_dir
 
 
 class ReapingRunner(LiveRunner):
