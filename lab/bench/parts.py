@@ -95,8 +95,8 @@ def run_part(
             return table_result("failover", failover.as_data(samples), failover_table(samples))
         case Part.SCALE:
             rest, idle = run_scale(note), run_idle_agents(note)
-            data = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
-            return table_result("scale", data, scale_table(rest, idle))
+            figures = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
+            return table_result("scale", figures, scale_table(rest, idle))
         case Part.STORAGE:
             stored = run_guest_io(rounds, note)
             return table_result("storage", stored.as_data(), guest_io.as_table(stored))
