@@ -46,10 +46,11 @@ def result_note(record: Data, entries: Sequence[Entry]) -> Note:
 
 
 class Strip:
-    """Shows the running migrations, and the result of the latest one that the page saw running."""
+    """Shows the running migrations, and the result of the latest one since the page opened."""
 
     def __init__(self) -> None:
         self._seen: set[int] = set()
+        self._last_streamed: int | None = None
 
     def follow(self, attempt: int) -> None:
         """Show this migration's result, even if it ends before the next redraw."""
@@ -60,6 +61,9 @@ class Strip:
 
     def notes(self, state: ClusterState, menu: Menu) -> Iterator[tuple[object, Note, float | None]]:
         """Yield a key, a note and the progress of each line."""
+        if self._last_streamed not in (None, state.last_streamed):
+            self.follow(state.last_streamed)  # it may have begun and ended between two redraws
+        self._last_streamed = state.last_streamed
         running = [row for row in state.migrating.values() if not _outcome(state, row["attempt"])]
         running.sort(key=lambda row: (row["state"] == "Queued", row["attempt"]))
         self._seen.update(row["attempt"] for row in running[:RUNNING_MAX])

@@ -35,6 +35,9 @@ class ClusterState:
         self.waits: dict[str, str] = {}
         self.saved: frozenset[str] = frozenset()
         self.attempts: dict[int, Data] = {}
+        self.last_streamed = 0
+        """The migration whose progress the event stream delivered last."""
+
         self.events: deque[Data] = deque(maxlen=EVENTS_MAX)
         self.details: dict[str, Any] = {}
         """Response bodies by API path, for the paths that open views need."""

@@ -213,6 +213,7 @@ class Feed:
                         self._changed.set()
                     case "progress":
                         state.set_attempt(data)
+                        state.last_streamed = data["attempt"]
                     case "gap":
                         state.forget_history()
                         raise _Reconnect

@@ -5,6 +5,7 @@ The tests share a lab, and those that break it come last.
 
 import http.client
 import re
+import time
 from collections.abc import Iterator
 from urllib.parse import urlsplit
 
@@ -310,7 +311,11 @@ def test_quorum_wizard_sets_a_file_share_witness(ui, console_lab, tmp_path) -> N
     ui.finish("Finish")
 
     assert console_lab.data("quorum", "show")["witness"]["path"] == str(tmp_path)
-    console_lab.data("quorum", "set", "NodeMajority")
+    # A change of votes is followed by a quiet period, in which the next one is refused.
+    deadline = time.monotonic() + 60
+    while "view-pending" in console_lab.run("quorum", "set", "NodeMajority", "--json")[1]:
+        assert time.monotonic() < deadline
+    assert console_lab.data("quorum", "show")["mode"] == "NodeMajority"
 
 
 # Failures

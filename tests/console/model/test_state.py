@@ -105,6 +105,17 @@ def test_strip_shows_progress_then_the_result_until_it_is_dismissed() -> None:
     assert titles(strip, state) == []
 
 
+def test_strip_shows_a_migration_that_began_and_ended_between_two_redraws() -> None:
+    strip, state = Strip(), cluster_state()
+    assert titles(strip, state) == []
+
+    state.set_attempt(attempt(1, "failed"))
+    state.last_streamed = 1
+
+    assert titles(strip, state) == ["The live migration of vm1 failed"]
+    assert titles(Strip(), state) == []
+
+
 def test_strip_of_a_large_drain_is_short_and_starts_with_the_running_migration() -> None:
     queued = [migration(number, f"vm{number}", "Queued") for number in range(1, 100)]
     found = titles(Strip(), cluster_state(migrations=[*queued, migration(100, "last")]))
