@@ -107,10 +107,12 @@ class VolumeEvents:
         if status is None:
             return
         key = (agent.incarnation, row.id)
+        if key not in self._access and status.access is VolumeAccess.QUEUED and row.epoch <= 1:
+            return  # the first owner is still mounting a new volume, so no I/O is interrupted
         before = self._access.get(key, VolumeAccess.DIRECT)
+        self._access[key] = status.access
         if status.access is before:
             return
-        self._access[key] = status.access
         is_intended = queries.mode_of(state, row) in (VolumeMode.REDIRECTED, VolumeMode.MAINTENANCE)
         log_entry = (
             None

@@ -77,6 +77,7 @@ class San:
     luns: dict[DiskId, Lun]
     uses: dict[tuple[Incarnation, DiskId], Use] = field(default_factory=dict)
     volumes: dict[tuple[Incarnation, DiskId], VolumeLocation] = field(default_factory=dict)
+    is_mounting: bool = False
     pathless: set[tuple[str, DiskId]] = field(default_factory=set)
     silent: set[str] = field(default_factory=set)
     """Nodes that hear orders and do nothing: frozen."""
@@ -217,7 +218,7 @@ class San:
     def _access(self, agent: Scripted, at: VolumeLocation) -> VolumeStatus:
         if at.mode is VolumeMode.MAINTENANCE:
             access = VolumeAccess.MAINTENANCE
-        elif at.owner is None:
+        elif at.owner is None or self.is_mounting:
             access = VolumeAccess.QUEUED
         elif (agent.name, at.disk) in self.pathless or at.mode is VolumeMode.REDIRECTED:
             access = VolumeAccess.REDIRECTED

@@ -212,3 +212,20 @@ def test_what_nodes_report_becomes_events_once() -> None:
     assert (world.events().count(5121), world.events().count(9073)) == (1, 1)
     assert VolumeAccess.DIRECT.value == "direct"
     assert world.sent(VolumeLocation)
+
+
+def test_io_counts_as_paused_only_once_the_volume_has_been_mounted() -> None:
+    world, san = clustered()
+    world.ask(SetProperty("EnableSharedVolumes", "Enabled"))
+    warnings = []
+
+    for step, is_mounting in enumerate((True, False, True)):
+        san.is_mounting = is_mounting
+        if step == 0:
+            world.ask(AddSharedVolume("Cluster Disk 1"))
+        san.report(world["b"])
+        world.after(3)
+        warnings.append(world.events().count(5120))
+
+    assert warnings[:2] == [0, 0]
+    assert warnings[2] > 0
