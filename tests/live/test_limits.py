@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from cli.errors import RequestRefused
 from lab.cluster import Data
 from lab.polling import until
 from tests.live.cluster import live_cluster
@@ -61,9 +60,8 @@ async def test_two_migrations_of_one_node_go_side_by_side_and_a_third_waits_for_
             return int(begun["attempt"])
 
         first, second = await asked("vm1"), await asked("vm2")
-        with pytest.raises(RequestRefused, match="its limit is 2 at a time"):
-            await asked("vm3")
-        third = await asked("vm3", priority="high")
+        third = await asked("vm3")
+        assert "its limit is 2 at a time" in (await cluster.attempt(third))["reason"]
 
         async def both_copy() -> bool | None:
             rows = [await cluster.attempt(number) for number in (first, second)]

@@ -16,4 +16,5 @@ def unprivileged(home: Path) -> list[str]:
     return [
         *("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups"),
         *(f"--inh-caps={READ_ONLY}", f"--ambient-caps={READ_ONLY}"),
+        "--securebits=+no_setuid_fixup",  # or access(2), which .NET calls, ignores the capability
     ]
