@@ -21,10 +21,9 @@ def test_status_lists_unfinished_migrations_and_saved_vms():
         {"name": "web", "state": "Online", "owner": "a", "epoch": 1},
         {"name": "sql", "state": "Offline", "owner": "a", "epoch": 1},
     ]
-    vms = ({"name": "web", "saved": False}, {"name": "sql", "saved": True})
     status = {**snapshot.status, "groups": groups}
 
-    data = from_status.status(replace(snapshot, status=status, attempts=attempts, vms=vms))
+    data = from_status.status(replace(snapshot, status=status, attempts=attempts, saved=("sql",)))
 
     assert [one.attempt for one in responses.Status.model_validate(data).migrations] == [2]
     out = io.StringIO()

@@ -108,7 +108,9 @@ async def test_qemu_reads_the_export_of_a_disk_that_0_1_0_created(tmp_path):
     path = tmp_path / "volume" / DISK.path
     path.parent.mkdir(parents=True)
     path.write_bytes(old)
-    (path.parent / "sql01.json").write_text(json.dumps({"name": VM, "seed": SPEC.seed}))
+    disks = [[DISK.volume, DISK.path, len(old) - FOOTER_BYTES]]
+    configuration = {"name": VM, "seed": SPEC.seed, "disks": disks}
+    (path.parent / "sql01.json").write_text(json.dumps(configuration))
     node = Node(tmp_path / "a")
     storage = VmStorage(tmp_path / "a", LocalFolder(tmp_path / "volume"), SameLoop())
     node.copies = TransferRunner(storage, node.feed, node.spawn)
