@@ -37,12 +37,15 @@ option has several spellings, the first is preferred and the others are aliases.
 
 
 def walk(path: str, command: Command) -> Iterator[tuple[str, Command, list[str]]]:
-    """Yield each visible command below `command`: its full name, itself and its hidden aliases."""
+    """Yield each command below `command`: its full name, itself and its hidden aliases."""
     if not isinstance(command, TyperGroup):
         return
+    visible = (child for child in command.commands.values() if not child.hidden)
+    aliased = {name for child in visible for name in aliases(path, child, command.commands)}
     for name, child in sorted(command.commands.items()):
-        if not child.hidden:
-            yield f"{path} {name}", child, aliases(path, child, command.commands)
+        if f"{path} {name}" not in aliased:
+            others = [] if child.hidden else aliases(path, child, command.commands)
+            yield f"{path} {name}", child, others
             yield from walk(f"{path} {name}", child)
 
 

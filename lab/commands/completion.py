@@ -30,8 +30,12 @@ def completion(
     typer.echo(shells.SCRIPTS[Shell(name)], nl=False)
 
 
-def complete_line(ctx: typer.Context, shell: Shell, text: str) -> None:
-    """Print the completions of a command line that ends at the cursor."""
+def complete_line(
+    ctx: typer.Context,
+    shell: Annotated[Shell, typer.Argument(help="The shell that asks.")],
+    text: Annotated[str, typer.Argument(help="The command line up to the cursor.")],
+) -> None:
+    """Print the completions of a command line. The script of hvlab completion calls this."""
     from lab.__main__ import program  # deferred to avoid an import cycle
 
     line = resolver.split(text)
