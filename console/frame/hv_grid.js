@@ -40,7 +40,7 @@ export default {
       </div>
       <div v-if="model.matches > model.pageRows" class="hv-pager">
         <span role="status">{{ range }}</span>
-        <button v-for="[label, icon, page] in turns" :key="label" type="button" :aria-label="label" :title="label"
+        <button v-for="[label, icon, page] in pageButtons" :key="label" type="button" :aria-label="label" :title="label"
           :aria-disabled="page === model.page" @click="$emit('page', page)"><Icon :name="icon" /></button>
       </div>
     </section>`,
@@ -59,7 +59,7 @@ export default {
       );
       return `${from} to ${to} of ${of}`;
     },
-    turns() {
+    pageButtons() {
       const { page, pageRows, matches } = this.model;
       const last = Math.ceil(matches / pageRows) - 1;
       return [

@@ -56,7 +56,7 @@ class ClusterView:
             self._picture.show(note(state.stale or "Loading..."))
             return
         running = (state.attempts.get(row["attempt"]) for row in state.migrating.values())
-        scene = picture.Scene(
+        scene = picture.PictureData(
             status=state.status,
             **{path.removeprefix("/"): state.details[path] for path in NEEDS},
             attempts=[attempt for attempt in running if attempt and attempt["live"]],

@@ -51,7 +51,7 @@ MODES = {
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
+class PictureData:
     """What the picture shows, as the API returns it. `attempts` are the running migrations."""
 
     status: Data
@@ -70,7 +70,7 @@ def natural_order(name: str) -> list[str]:
     return [part.zfill(20) if part.isdigit() else part for part in re.split(r"([0-9]+)", name)]
 
 
-def render(scene: Scene) -> Markup:
+def render(scene: PictureData) -> Markup:
     if not scene.nodes:
         return note("There is no cluster yet. Its nodes appear here once it has been created.")
     scene = replace(scene, nodes=sorted(scene.nodes, key=lambda node: natural_order(node["name"])))
@@ -82,7 +82,9 @@ def render(scene: Scene) -> Markup:
     )
 
 
-def _button(scene: Scene, style: str, target: Target, label: str, *content: Content) -> Markup:
+def _button(
+    scene: PictureData, style: str, target: Target, label: str, *content: Content
+) -> Markup:
     """Return a control that opens the target's menu."""
     has_fault = any(fault.target == target for fault in scene.faults)
     label += ", has an injected fault" if has_fault else ""
@@ -101,7 +103,7 @@ def _button(scene: Scene, style: str, target: Target, label: str, *content: Cont
 # ---- Quorum and coordinators
 
 
-def _quorum(scene: Scene) -> Markup:
+def _quorum(scene: PictureData) -> Markup:
     quorum, witness = scene.quorum, scene.quorum["witness"]
     voters = [voter for voter in (*quorum["nodes"], witness) if voter and voter["votes"]]
     votes = (
@@ -127,7 +129,7 @@ def _quorum(scene: Scene) -> Markup:
     )
 
 
-def _witness(scene: Scene) -> Markup | None:
+def _witness(scene: PictureData) -> Markup | None:
     witness = scene.quorum["witness"]
     if witness is None:
         return None
@@ -144,7 +146,7 @@ def _witness(scene: Scene) -> Markup | None:
     )
 
 
-def _coordinators(scene: Scene) -> list[Markup]:
+def _coordinators(scene: PictureData) -> list[Markup]:
     status = scene.status
     if not status["leader"] and not status["followers"]:
         return [tag("div.card", tag("span.muted", "Coordinator"), badge(WARNING, "No leader"))]
@@ -169,7 +171,7 @@ def _coordinators(scene: Scene) -> list[Markup]:
 # ---- The diagram
 
 
-def _diagram(scene: Scene) -> Markup:
+def _diagram(scene: PictureData) -> Markup:
     vms: dict[str, list[Data]] = defaultdict(list)
     for vm in (*scene.status["groups"], *scene.status.get("unclustered", ())):
         vms[vm["owner"]].append(vm)
@@ -193,7 +195,7 @@ def _diagram(scene: Scene) -> Markup:
     return tag("table.diagram", tag("thead", head), tag("tbody", rows), aria_label="Cluster")
 
 
-def _network_head(scene: Scene, network: Data) -> Markup:
+def _network_head(scene: PictureData, network: Data) -> Markup:
     name, state = network["name"], network["state"]
     is_used = network["role"] != NO_CLUSTER_TRAFFIC
     use = "CSV traffic" if network["csv"] else network["subnet"]
@@ -209,7 +211,7 @@ def _network_head(scene: Scene, network: Data) -> Markup:
     return tag("th", button, scope="col")
 
 
-def _san_head(scene: Scene) -> Markup:
+def _san_head(scene: PictureData) -> Markup:
     clustered = [disk for disk in scene.disks if disk["clustered"]]
     online = sum(disk["state"] == "Online" for disk in clustered)
     state = f"{online}/{len(clustered)} online"
@@ -234,7 +236,7 @@ def _volume_head(volume: Data) -> Markup:
     return tag("th", tag("div.bus-head.storage", content, title=volume["path"]), scope="col")
 
 
-def _node(scene: Scene, node: Data, vms: Sequence[Data]) -> Markup:
+def _node(scene: PictureData, node: Data, vms: Sequence[Data]) -> Markup:
     name, state = node["name"], "Draining" if node["draining"] else node["state"]
     tone, facts = NODE_TONES.get(state, BUSY), [plural(node["votes"], "vote")]
     if node["stopped"]:
@@ -258,7 +260,7 @@ def _node(scene: Scene, node: Data, vms: Sequence[Data]) -> Markup:
     return tag(f"div.node.{tone}", button, tag("div.vms", _vm_chips(scene, name, vms)))
 
 
-def _vm_chips(scene: Scene, node: str, vms: Sequence[Data]) -> Content:
+def _vm_chips(scene: PictureData, node: str, vms: Sequence[Data]) -> Content:
     """Return the node's migrations, and then its VMs or, if they are many, their counts."""
     moving = [one for one in scene.attempts if node in (one["source"], one["target"])]
     names = {attempt["vm"] for attempt in moving}
@@ -293,7 +295,7 @@ def _migration_chip(attempt: Data, node: str) -> Markup:
     )
 
 
-def _interface(scene: Scene, node: Data, network: Data) -> Markup:
+def _interface(scene: PictureData, node: Data, network: Data) -> Markup:
     name, on = node["name"], network["name"]
     bus = f"td.bus{_migration_flow(scene, name, on)}"
     found = next((one for one in network["interfaces"] if one["node"] == name), None)
@@ -320,7 +322,7 @@ def _interface(scene: Scene, node: Data, network: Data) -> Markup:
     return tag(bus, _button(scene, f"tap.{tone}", target, label, sign, text))
 
 
-def _migration_flow(scene: Scene, node: str, network: str) -> str:
+def _migration_flow(scene: PictureData, node: str, network: str) -> str:
     """Return the classes of the halves of this row's network line that a migration uses."""
     order = {each["name"]: row for row, each in enumerate(scene.nodes)}
     classes = set()
@@ -332,7 +334,7 @@ def _migration_flow(scene: Scene, node: str, network: str) -> str:
     return "".join(sorted(classes))
 
 
-def _disk_paths(scene: Scene, node: Data) -> Markup:
+def _disk_paths(scene: PictureData, node: Data) -> Markup:
     name = node["name"]
     paths = [path for disk in scene.disks for path in disk["paths"] if path["node"] == name]
     if paths:
@@ -362,7 +364,7 @@ def _access(node: Data, volume: Data) -> Markup:
     return tag("td.bus.storage", tap)
 
 
-def _legend(scene: Scene) -> Markup:
+def _legend(scene: PictureData) -> Markup:
     items: list[Content] = [
         (icon("favorite"), " 3/3 heartbeats with 3 of 3 other nodes"),
         (symbol(GOOD), " 2/2 paths to the SAN") if scene.disks else None,

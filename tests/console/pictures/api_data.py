@@ -2,7 +2,7 @@
 
 import json
 
-from console.live.picture import Scene
+from console.live.picture import PictureData
 from coordinator.io.api.schemas import from_status
 from tests.support.parsed_html import ParsedHtml
 
@@ -38,7 +38,7 @@ def with_storage(data):
 
 
 def scene(data):
-    return Scene(**data)
+    return PictureData(**data)
 
 
 def renamed(data, names, suffix):
