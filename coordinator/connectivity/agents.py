@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from coordinator.events import LinkId
+from coordinator.store.changes import ChangeLog
 from protocol.installation import DEFAULT_INSTALLATION, Installation
 from protocol.messages import (
     AttemptReport,
@@ -75,6 +76,9 @@ class Agent:
     storage: DiskReport | None = None
     """The agent's latest report on disks and volumes."""
 
+    vm_changes: ChangeLog[VmName] = field(default_factory=ChangeLog)
+    """The log that all agents share, `Agents.vm_changes`."""
+
     @property
     def node(self) -> NodeName:
         return self.hello.node
@@ -104,6 +108,16 @@ class Agent:
         report = self.vms.get(vm)
         return report is not None and report.epoch == epoch and Hold.OPERATOR in report.holds
 
+    def on_vm_started(self, vm: VmName, epoch: Epoch) -> None:
+        self.online[vm] = epoch
+        self.vm_changes.record(vm)
+
+    def on_vm_stopped(self, vm: VmName, epoch: Epoch) -> None:
+        report = self.vms.get(vm)
+        if report is not None and report.epoch <= epoch:
+            del self.vms[vm]
+            self.vm_changes.record(vm)
+
     def on_pong(self, pong: Pong, now: float) -> bool:
         """Apply a Pong.
 
@@ -112,7 +126,10 @@ class Agent:
         first = not self.has_reported
         self.has_reported = True
         self.heard_at = now
-        self.vms = {report.vm: report for report in pong.vms}
+        before, self.vms = self.vms, {report.vm: report for report in pong.vms}
+        for vm in {**before, **self.vms}:
+            if before.get(vm) != self.vms.get(vm):
+                self.vm_changes.record(vm)
         had_lease = self.no_lease_since is None
         self.lease_s = pong.lease_s
         self.cached_images = {image.vm: image.memory_bytes for image in pong.cached_images}
@@ -144,6 +161,9 @@ class Agents:
         self._disconnected: dict[NodeName, Agent] = {}
         """Each node's most recently disconnected agent."""
 
+        self.vm_changes: ChangeLog[VmName] = ChangeLog()
+        """The VMs whose entry in the `vms` or `online` of a connected agent changed."""
+
     def __iter__(self) -> Iterator[Agent]:
         """Iterate in name order, so that behaviour does not depend on connection order."""
         return iter(list(self._by_node.values()))
@@ -155,7 +175,7 @@ class Agents:
         earlier = self._by_node.get(hello.node)
         self._by_link.pop(link, None)
         agent = Agent(link, hello, now, vms, attempts, witness=hello.witness)
-        agent.installation = hello.installation
+        agent.installation, agent.vm_changes = hello.installation, self.vm_changes
         self._by_link[link] = self._by_node[hello.node] = agent
         self._by_node = dict(sorted(self._by_node.items()))
         if earlier is None or earlier.link == link:

@@ -237,7 +237,7 @@ class VmReconciler:
         if row is None or row.owner_incarnation != agent.incarnation or row.epoch != message.epoch:
             return False
         known = agent.online.get(message.vm) == message.epoch
-        agent.online[message.vm] = message.epoch
+        agent.on_vm_started(message.vm, message.epoch)
         self._start_next(agent, message.vm)
         return not known and message.vm in agent.start_requests
 
@@ -253,9 +253,7 @@ class VmReconciler:
         )
 
     def on_stopped(self, agent: Agent, message: VmStopped) -> None:
-        report = agent.vms.get(message.vm)
-        if report is not None and report.epoch <= message.epoch:
-            del agent.vms[message.vm]
+        agent.on_vm_stopped(message.vm, message.epoch)
         part, reason = MACHINE, message.reason
         failure = self._monitor.stop_cause(message.vm, agent.incarnation, message.epoch)
         if failure is not None:

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
+from coordinator.store.changes import ChangeLog
 from coordinator.store.disk_rows import DiskRow, DiskTombstone
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.import_row import ImportRow
@@ -52,6 +53,9 @@ class StoreCache:
 
     def __init__(self) -> None:
         self.revisions: dict[str, int] = {}
+        self.changes: ChangeLog[str] = ChangeLog()
+        """The keys of the rows that were written or deleted."""
+
         self.cluster: ClusterRow | None = None
         self.view: ViewRow | None = None
         self.counter = CounterRow()
@@ -160,6 +164,8 @@ class StoreCache:
                 self._apply_attempt(AttemptId(int(name)), value)
             case _:
                 self.revisions.pop(key, None)  # plans never read events or the term row
+                return
+        self.changes.record(key)
 
     def _apply_validation(self, number: int, value: Mapping[str, Any] | None) -> None:
         self.validations.pop(number, None)
