@@ -24,6 +24,8 @@ FROM dependencies AS powershell
 ARG POWERSHELL=yes
 WORKDIR /source
 COPY cli/errors.py cli/
+COPY protocol/errors.py protocol/
+COPY protocol/io/user_cache.py protocol/io/
 COPY cli/pwsh/io/cache.py cli/pwsh/io/download.py cli/pwsh/io/install.py cli/pwsh/io/
 RUN if [ "$POWERSHELL" = no ]; then mkdir /opt/powershell; \
     elif [ -d /packages/powershell ]; then mv /packages/powershell /opt/powershell; \

@@ -25,6 +25,7 @@ COMMAND_MODULES = {
     "lab.commands.records": ("record", "check"),
     "lab.commands.stores": ("cluster",),
     "lab.commands.networks": ("network",),
+    "lab.commands.image": ("image",),
     "lab.commands.inventory": ("inventory",),
     "lab.commands.token": ("token",),
     "lab.commands.topologies": ("topology",),

@@ -58,3 +58,7 @@ class StartFailed(LabError):
 
     A new lab has been removed; a resumed one keeps its data.
     """
+
+
+class NoLinuxImage(LabError):
+    """The Linux guest image is missing or damaged, or cannot be built."""

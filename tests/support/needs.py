@@ -4,6 +4,7 @@ import pytest
 
 from agent.memory.io.dirty_tracker import probe_kernel
 from lab.doctor import is_installed
+from protocol.linux_image.io.cache import find_image
 
 _TRACKING_PROBLEM = probe_kernel()
 needs_kernel_tracking = pytest.mark.skipif(
@@ -25,3 +26,17 @@ def skip_without(program: str, package: str) -> None:
     """Like `needs_program`, for fixtures and helpers."""
     if not is_installed(program):
         pytest.skip(_reason(program, package))
+
+
+def _linux_guest_problem() -> str | None:
+    if not is_installed("qemu-system-x86_64"):
+        return _reason("qemu-system-x86_64", "qemu-system-x86")
+    if find_image() is None:
+        return "the Linux guest image is not built (hvlab image build)"
+    return _TRACKING_PROBLEM
+
+
+_LINUX_PROBLEM = _linux_guest_problem()
+needs_linux_guest = pytest.mark.skipif(
+    _LINUX_PROBLEM is not None, reason=f"no Linux guests: {_LINUX_PROBLEM}"
+)

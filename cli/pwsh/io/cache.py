@@ -1,38 +1,17 @@
-"""The user's cache folder, which holds pwsh and the compiled modules."""
+"""The cache folder of pwsh and the compiled modules."""
 
-import contextlib
-import fcntl
-import os
-import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 
 from cli.errors import CliError
+from protocol.io import user_cache
+
+locked = user_cache.locked
 
 
 def cache_folder(environ: Mapping[str, str]) -> Path:
-    """Return $XDG_CACHE_HOME/hvlab, or a private temporary folder if that cannot be written."""
-    home = environ.get("HOME") or os.path.expanduser("~")  # noqa: PTH111 - Path's may raise
-    folder = Path(environ.get("XDG_CACHE_HOME") or f"{home}/.cache") / "hvlab"
-    with contextlib.suppress(OSError):
-        if folder.is_absolute():
-            folder.mkdir(parents=True, exist_ok=True)
-            if os.access(folder, os.W_OK):
-                return folder
-    fallback = Path(environ.get("TMPDIR") or "/tmp") / f"hvlab-cache-{os.getuid()}"
-    with contextlib.suppress(OSError):
-        fallback.mkdir(mode=0o700, exist_ok=True)
-        found = fallback.lstat()
-        # Code is loaded from here, so nobody else may have prepared it.
-        if found.st_uid == os.getuid() and found.st_mode == stat.S_IFDIR | 0o700:
-            return fallback
-    raise CliError(f"cannot write to {folder}: set XDG_CACHE_HOME to a folder of your own")
-
-
-@contextlib.contextmanager
-def locked(folder: Path) -> Iterator[None]:
-    """Keep other processes from building `folder` at the same time."""
-    folder.parent.mkdir(parents=True, exist_ok=True)
-    with folder.with_name(f"{folder.name}.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
+    """Return the user's cache folder. Raises CliError if none can be written."""
+    try:
+        return user_cache.cache_folder(environ)
+    except user_cache.NoCache as error:
+        raise CliError(error.message) from None

@@ -1,0 +1,82 @@
+"""`hvlab image`: build and describe the image of the built-in Linux guest."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from cli.session import Json, examples
+from lab.commands.labs import print_json
+from lab.errors import NoLinuxImage
+from protocol.linux_image.io.cache import LinuxImage, build_image, image_folder, read_image
+from protocol.linux_image.recipe import PACKAGES, ImageError
+
+group = typer.Typer(no_args_is_help=True, help="Build the image of the built-in Linux guest.")
+Folder = Annotated[
+    Path | None,
+    typer.Option(
+        "--folder",
+        metavar="FOLDER",
+        help="The image's folder. Default: $HVLAB_LINUX_IMAGE, or else your cache.",
+    ),
+]
+
+
+@group.command(
+    epilog=examples(
+        "hvlab image build", "hvlab image build --force", "hvlab image build --folder x"
+    )
+)
+def build(
+    folder: Folder = None,
+    force: Annotated[
+        bool, typer.Option("--force", help="Build it again, from the current packages.")
+    ] = False,
+    as_json: Json = False,
+) -> None:
+    """Build a small Linux with a shell, ssh, HTTP and Redis from Debian's packages.
+
+    It uses this machine's apt sources, needs no root and installs nothing. The first
+    hvlab vm create --guest linux runs it by itself.
+    """
+    try:
+        image = build_image(_resolve(folder), force=force)
+    except ImageError as error:
+        raise NoLinuxImage(error.message) from None
+    _describe(image, as_json)
+
+
+@group.command(epilog=examples("hvlab image show", "hvlab image show --json"))
+def show(folder: Folder = None, as_json: Json = False) -> None:
+    """Show the image's files and package versions."""
+    try:
+        place = _resolve(folder)
+        image = read_image(place)
+    except ImageError as error:
+        raise NoLinuxImage(error.message) from None
+    if image is None:
+        raise NoLinuxImage(f"there is no Linux guest image in {place}: run hvlab image build")
+    _describe(image, as_json)
+
+
+def _resolve(folder: Path | None) -> Path:
+    return image_folder() if folder is None else folder.expanduser().absolute()
+
+
+def _describe(image: LinuxImage, as_json: bool) -> None:
+    files = {"folder": str(image.folder), "kernel": str(image.kernel), "initrd": str(image.initrd)}
+    if as_json:
+        details = {"append": image.append, "digest": image.digest, "packages": image.packages}
+        print_json(files | details)
+        return
+    main = {
+        name: version
+        for name, version in image.packages.items()
+        if name in PACKAGES or name.startswith("linux-image-")
+    }
+    typer.echo(f"Kernel:    {image.kernel}\nInitramfs: {image.initrd}")
+    typer.echo(f"Packages:  {', '.join(f'{name} {version}' for name, version in main.items())}")
+
+
+def add_to(app: typer.Typer) -> None:
+    app.add_typer(group, name="image")

@@ -1,0 +1,38 @@
+#!/bin/sh
+# The guest's boot script. Each new process costs milliseconds under emulation, so it starts few.
+/bin/busybox --install -s /bin
+mount -t proc proc /proc
+mount -t sysfs sysfs /sys
+mount -t devtmpfs devtmpfs /dev
+mkdir /dev/pts
+mount -t devpts devpts /dev/pts
+
+echo linux >/proc/sys/kernel/hostname
+echo 1 >/proc/sys/vm/overcommit_memory
+
+# The file names start with a number, which puts each module after those that it needs.
+for module in /lib/modules/*.ko; do insmod "$module"; done
+
+ip link set lo up
+redis-server --save '' --protected-mode no --dir /tmp --logfile /tmp/redis.log &
+redis=$!
+httpd -h /www
+dropbear -R -s
+acpid -l /dev/null
+
+if [ -e /dev/vda ]; then
+    # Format only a disk that is blank where any file system or partition table would begin.
+    if cmp -s -n 1048576 /dev/vda /dev/zero; then
+        mkfs.ext4 -q -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 /dev/vda
+    fi
+    mount -t ext4 -o noinit_itable /dev/vda /data 2>/dev/null ||
+        echo "hvlab: /dev/vda is neither blank nor ext4, so it is not mounted on /data"
+fi
+
+# The address comes last, so whoever reaches the guest finds it ready. 18EB is Redis's port.
+while ! grep -q ':18EB ' /proc/net/tcp && kill -0 $redis 2>/dev/null; do usleep 50000; done
+if [ -e /sys/class/net/eth0 ]; then
+    ip link set eth0 up
+    udhcpc -f -i eth0 -s /etc/dhcp-event -O 224 -T 1 -A 1 >/dev/null 2>&1 &
+fi
+echo "hvlab: ready"

@@ -1,0 +1,77 @@
+"""What the image contains."""
+
+from protocol.errors import Refused
+
+KERNEL_PACKAGE = "linux-image-cloud-amd64"
+PACKAGES = ("busybox-static", "dropbear-bin", "e2fsprogs", "redis-tools")
+
+PROGRAMS = {
+    "busybox": "busybox",
+    "dropbear": "dropbear",
+    "mkfs.ext4": "mke2fs",
+    "e2fsck": "e2fsck",
+    "redis-server": "redis-check-rdb",  # one program, which acts according to its name
+    "redis-cli": "redis-cli",
+    "redis-benchmark": "redis-benchmark",
+}
+"""Each program's name in the guest and in its package."""
+
+EXTRA_LIBRARIES = ("libgcc_s.so.1",)
+"""Loaded at run time, so no program's header lists them."""
+
+MODULES = ("virtio_pci", "virtio-rng", "virtio_net", "virtio_blk", "button", "evdev")
+
+READY_LINE = "hvlab: ready"
+"""What the guest prints on its console once all its servers listen."""
+
+BOOT_OPTIONS = (
+    "mitigations=off cryptomgr.notests no_timer_check noreplace-smp init_on_alloc=0 audit=0 "
+    "lsm=capability ipv6.disable=1 tsc=reliable"
+)
+"""Kernel options that shorten the boot on an emulated processor."""
+
+FOLDERS = ("data", "dev", "etc/dropbear", "mnt", "proc", "root/.ssh", "run", "sys", "tmp", "www")
+
+TEXT_FILES = {
+    "etc/passwd": "root:x:0:0:root:/root:/bin/sh\n",
+    "etc/group": "root:x:0:\n",
+    "etc/hosts": "127.0.0.1 localhost\n",
+    "etc/profile": "export PS1='\\h:\\w\\$ '\ncd\n",
+    "etc/inittab": (
+        "::sysinit:/etc/rc\n"
+        "ttyS0::respawn:-/bin/sh\n"
+        "::ctrlaltdel:/bin/reboot\n"
+        "::shutdown:/bin/umount -r /data\n"
+    ),
+    "etc/mke2fs.conf": (
+        "[defaults]\n"
+        "base_features = sparse_super,large_file,filetype,resize_inode,dir_index,ext_attr\n"
+        "blocksize = 4096\n"
+        "inode_size = 256\n"
+        "[fs_types]\n"
+        "ext4 = {\n"
+        "features = has_journal,extent,huge_file,flex_bg,metadata_csum,dir_nlink,extra_isize\n"
+        "}\n"
+        "small = {\ninode_ratio = 4096\n}\n"
+        "floppy = {\ninode_ratio = 8192\n}\n"
+    ),
+}
+
+SCRIPTS = {
+    "etc/acpi/PWRF/00000080": "#!/bin/sh\nexec poweroff\n",
+    # The lab's DHCP server sends the VM's name, and in option 224 the lab's ssh key.
+    "etc/dhcp-event": """#!/bin/sh
+[ "$1" = bound ] || exit 0
+[ -z "$opt224" ] || echo "$opt224" | xxd -r -p >/root/.ssh/authorized_keys
+echo "${hostname:-linux}" >/proc/sys/kernel/hostname
+echo "${hostname:-linux}" >/www/index.html
+ip address add "$ip/${mask:-24}" dev "$interface"
+[ -z "$router" ] || ip route add default via "${router%% *}"
+""",
+}
+
+LINKS = {"init": "bin/busybox", "bin/sh": "busybox", "sbin": "bin", "var/run": "../run"}
+
+
+class ImageError(Refused):
+    """The image is missing or damaged, or cannot be built on this machine."""
