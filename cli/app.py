@@ -43,7 +43,15 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
     "Storage and networks": ("disk", "csv", "network"),
     "Automation": ("shell", "inventory", "batch", "token"),
     "Faults and testing": ("fault", "power", "play", "chaos", "sim", "record", "check", "bench"),
-    "Labs and this machine": ("list", "logs", "topology", "schema", "doctor", "completion"),
+    "Labs and this machine": (
+        "list",
+        "logs",
+        "topology",
+        "schema",
+        "image",
+        "doctor",
+        "completion",
+    ),
 }
 """The sections of `hvlab --help`, in order. `python -m cli` has only some of these commands."""
 

@@ -37,7 +37,7 @@ async def test_a_guest_that_writes_survives_its_migration(
     qemu: Qemu, way: QemuConfig, memory_bytes: int, tmp_path: Path
 ) -> None:
     if way.on_linux and qemu.linux is None:
-        pytest.skip("`make setup` brings the kernel on Debian, as root")
+        pytest.skip("the Linux guest image is not built (hvlab image build)")
     with closing(VmMemory.create("qemu-test", memory_bytes)) as content:
         for _ in fill_memory(content, Fill.RANDOM, 7):
             pass

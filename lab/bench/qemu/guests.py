@@ -11,11 +11,11 @@ from typing import Self
 from agent.migration.stream.io.connection import CONGESTION_CONTROL
 from lab.bench.qemu.qmp import QemuConfig, QemuLoad, read_version
 from lab.errors import LabError
+from protocol.linux_image.io.cache import find_image
+from protocol.linux_image.recipe import ImageError
 
 PROGRAM = "qemu-system-x86_64"
 PACKAGES = "qemu-system-x86 (10 or newer: Debian has it in bookworm-backports), gcc, iproute2"
-LINUX = Path("/usr/local/lib/hvlab/vmlinuz")
-"""Where `make bench-setup` installs a kernel. $HVLAB_QEMU_LINUX overrides it."""
 
 CONGESTION = CONGESTION_CONTROL.decode()
 _COMPILE = (
@@ -55,14 +55,14 @@ class Qemu:
         _compile(
             [*_BARE_METAL_FLAGS, f"-Wl,-T,{here / 'qemu_guest.ld'}"], here / "qemu_guest.c", folder
         )
-        linux = Path(os.environ.get("HVLAB_QEMU_LINUX", LINUX))
+        linux = _find_kernel()
         tools = all(shutil.which(name) for name in ("unshare", "nsenter", "ip"))
         return cls(
             program,
             read_version(output.stdout),
             folder,
             tools and os.geteuid() == 0,
-            linux if linux.is_file() and _build_initrd(here / "qemu_init.c", folder) else None,
+            linux if linux and _build_initrd(here / "qemu_init.c", folder) else None,
         )
 
     def boot(self, config: QemuConfig, load: QemuLoad) -> Sequence[str]:
@@ -73,7 +73,7 @@ class Qemu:
         if not config.on_linux:
             return "-kernel", str(self.folder / "qemu_guest"), "-append", f"guest {load.guest_args}"
         if self.linux is None:
-            missing = f"QEMU's Linux guest needs a kernel at {LINUX} and cpio"
+            missing = "QEMU's Linux guest needs cpio and the kernel of `hvlab image build`"
             raise LabError(f"{missing}: `make bench-setup` installs both.")
         args = f"quiet console=null -- {load.guest_args}"
         return "-kernel", str(self.linux), "-initrd", str(self.folder / "initrd"), "-append", args
@@ -88,6 +88,17 @@ class Qemu:
     @property
     def name(self) -> str:
         return f"QEMU {'.'.join(map(str, self.version))} (TCG)"
+
+
+def _find_kernel() -> Path | None:
+    """Return the kernel of $HVLAB_QEMU_LINUX or of the guest image, if it exists."""
+    if named := os.environ.get("HVLAB_QEMU_LINUX"):
+        return Path(named) if Path(named).is_file() else None
+    try:
+        image = find_image()
+    except ImageError:
+        return None
+    return None if image is None else image.kernel
 
 
 def _compile(options: Sequence[str], source: Path, folder: Path) -> None:

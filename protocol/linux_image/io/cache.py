@@ -152,8 +152,6 @@ def _build(folder: Path, scratch: Path) -> None:
 
 if __name__ == "__main__":
     try:
-        print(
-            (build_image(Path(sys.argv[1]).absolute()) if sys.argv[1:] else require_image()).folder
-        )
+        print(build_image(Path(sys.argv[1]).absolute() if sys.argv[1:] else image_folder()).folder)
     except ImageError as error:
         sys.exit(f"hvlab: {error}")
