@@ -28,6 +28,12 @@ ViewNumber = NewType("ViewNumber", int)
 
 PAGE_BYTES = 4096
 
+DEVICE_STATE_BYTES = 1 << 20
+"""The end of a Linux VM's memory, which holds its device state instead of guest RAM."""
+
+QEMU_MACHINE = "pc-i440fx-7.2"
+"""The machine type of new Linux VMs. Being versioned, it migrates between QEMU releases."""
+
 POLICIES = ("2008r2", "downtime", "clark", "auto-converge", "ramp", "post-copy")
 """Built-in migration policies; the first is the default.
 
@@ -256,6 +262,22 @@ class SavedState:
 
 
 @dataclass(frozen=True, slots=True)
+class LinuxGuest:
+    """What a Linux VM boots.
+
+    - `kernel`: an absolute path on the nodes; empty for the built-in image's kernel.
+    - `initrd`: likewise; empty for the built-in image's if `kernel` is empty too, else for none.
+    - `append`: additional kernel arguments.
+    - `machine`: QEMU's machine type, which stays the same for the life of the VM.
+    """
+
+    kernel: str = ""
+    initrd: str = ""
+    append: str = ""
+    machine: str = QEMU_MACHINE
+
+
+@dataclass(frozen=True, slots=True)
 class VmSpec:
     """The complete definition of a VM.
 
@@ -267,6 +289,7 @@ class VmSpec:
     - `processor`: the processor that the guest was given at its last start; None if never started.
     - `saved`: the saved state to resume from; None to boot.
     - `folder`: the folder with its files; empty if that has the VM's name. A rename keeps it.
+    - `guest`: what it boots under QEMU; None for a synthetic guest, which runs `workload`.
     """
 
     memory_bytes: int
@@ -281,6 +304,7 @@ class VmSpec:
     processor: Processor | None = None
     saved: SavedState | None = None
     folder: str = field(default="", metadata={"optional": True})
+    guest: LinuxGuest | None = field(default=None, metadata={"optional": True})
 
     def folder_of(self, vm: VmName) -> VmName:
         """Return the name of the VM's folder. Volumes also record its epochs under this name."""
@@ -289,6 +313,11 @@ class VmSpec:
     @property
     def pages(self) -> int:
         return self.memory_bytes // PAGE_BYTES
+
+    @property
+    def ram_pages(self) -> int:
+        """The pages that the guest can address. Any others follow them and hold device state."""
+        return self.pages - (DEVICE_STATE_BYTES // PAGE_BYTES if self.guest else 0)
 
     @property
     def stays_empty(self) -> bool:

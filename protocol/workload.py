@@ -15,6 +15,11 @@ WORKLOADS = (
 )
 """The names of all workloads."""
 
+LINUX_WORKLOAD = Workload("linux")
+"""Stands in for the workload of a Linux guest, which runs its own programs."""
+
+LINUX_BYTES_MIN = 64 << 20
+
 SERVICE_BYTES_MIN = 4 << 20
 """The minimum memory of a `service` guest, for its sessions, keys and connection buffers."""
 
@@ -140,4 +145,5 @@ def format_workload(workload: Workload) -> str:
 
 def disk_bytes(spec: VmSpec) -> int:
     """Return the size of the disk that the guest uses, or 0 if its workload uses none."""
-    return spec.disks[0].size_bytes if spec.disks and spec.workload.name in DISK_WORKLOADS else 0
+    uses_disk = spec.guest is not None or spec.workload.name in DISK_WORKLOADS
+    return spec.disks[0].size_bytes if spec.disks and uses_disk else 0

@@ -14,7 +14,8 @@ import numpy as np
 from agent.guests import DirtyFlags
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
-from agent.memory.page_runs import Runs, no_runs, runs_from_map, runs_from_numbers, spans
+from agent.memory.page_cells import clip
+from agent.memory.page_runs import Runs, no_runs, runs_from_map, runs_from_numbers, spans, union
 from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES
 
@@ -145,6 +146,44 @@ class MapTracker:
 
     def close(self) -> None:
         pass
+
+
+class JoinedTracker:
+    """Tracks the pages before `boundary` with one tracker, and the rest with another."""
+
+    def __init__(self, lower: DirtyTracker, upper: DirtyTracker, boundary: int, pages: int) -> None:
+        """The writer of the upper pages must mark them as early as `lower` does."""
+        self.name, self.marks_before_write = lower.name, lower.marks_before_write
+        self._lower, self._upper = lower, upper
+        self._boundary, self._pages = boundary, pages
+
+    def begin(self) -> None:
+        self._lower.begin()
+        self._upper.begin()
+
+    def collect(self) -> Runs:
+        return union(self._lower.collect(), self._upper.collect())
+
+    def scan(self) -> Runs:
+        return union(self._lower.scan(), self._upper.scan())
+
+    def peek(self, among: Runs) -> Runs:
+        return self._split(among, self._lower.peek, self._upper.peek)
+
+    def take(self, among: Runs) -> Runs:
+        return self._split(among, self._lower.take, self._upper.take)
+
+    def _split(
+        self, among: Runs, lower: Callable[[Runs], Runs], upper: Callable[[Runs], Runs]
+    ) -> Runs:
+        if len(among) == 0 or among.ends[-1] <= self._boundary:
+            return lower(among)
+        below, above = clip(among, 0, self._boundary), clip(among, self._boundary, self._pages)
+        return union(lower(below), upper(above))
+
+    def close(self) -> None:
+        self._lower.close()
+        self._upper.close()
 
 
 class IdleTracker:

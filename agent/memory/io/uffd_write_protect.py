@@ -60,7 +60,7 @@ def track_writes(address: int, length_bytes: int) -> int:
 
     The first scan reports every page, since none has been protected yet.
     """
-    return _register(address, length_bytes, _WRITE_TRACKING, _MODE_WRITE_PROTECT)
+    return _open_and_register(address, length_bytes, missing=False)
 
 
 def track_writes_and_missing(address: int, length_bytes: int) -> int:
@@ -68,16 +68,22 @@ def track_writes_and_missing(address: int, length_bytes: int) -> int:
 
     The descriptor must stay open until the process exits.
     """
-    features = _WRITE_TRACKING | _MISSING_SHMEM
-    return _register(address, length_bytes, features, _MODE_MISSING | _MODE_WRITE_PROTECT)
+    return _open_and_register(address, length_bytes, missing=True)
 
 
-def _register(address: int, length_bytes: int, features: int, mode: int) -> int:
+def register_mapping(fd: int, address: int, length_bytes: int, *, missing: bool) -> None:
+    """Track writes, and optionally missing pages, in the process that created the userfaultfd."""
+    features = _WRITE_TRACKING | (_MISSING_SHMEM if missing else 0)
+    mode = _MODE_WRITE_PROTECT | (_MODE_MISSING if missing else 0)
+    fcntl.ioctl(fd, _UFFDIO_API, bytearray(struct.pack("<QQQ", 0xAA, features, 0)))
+    request = struct.pack("<QQQQ", address, length_bytes, mode, 0)
+    fcntl.ioctl(fd, _UFFDIO_REGISTER, bytearray(request))
+
+
+def _open_and_register(address: int, length_bytes: int, *, missing: bool) -> int:
     fd = open_userfaultfd()
     try:
-        fcntl.ioctl(fd, _UFFDIO_API, bytearray(struct.pack("<QQQ", 0xAA, features, 0)))
-        request = struct.pack("<QQQQ", address, length_bytes, mode, 0)
-        fcntl.ioctl(fd, _UFFDIO_REGISTER, bytearray(request))
+        register_mapping(fd, address, length_bytes, missing=missing)
     except OSError:
         os.close(fd)
         raise

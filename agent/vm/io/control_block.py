@@ -7,6 +7,7 @@ control block, one per VM, native byte order
   byte   0  command    agent    sequence << 8 | holds
          8  epoch      agent    epoch at which the guest may run; written before the command
         16  throttle   agent    millionths of the guest's running time that are taken away
+        24  load       agent    1: the device state has arrived in the VM's memory; load it
         64  reply      worker   sequence of the last applied command << 8 | state
         72  steps      worker   guest steps since boot
         80  written    worker   bytes that the guest has written in this worker
@@ -15,6 +16,9 @@ control block, one per VM, native byte order
        104  epoch      worker   epoch of the last applied command
        112  address    worker   address of the VM's memory in the worker; 0 until tracked
        120  filled     worker   bytes of memory filled so far
+       128  tracked    worker   the process that `address` refers to; 0 for the worker itself
+       136  pending    worker   1: the guest is paused, but its devices have not settled yet
+       144  loaded     worker   1: the device state is loaded
       1024  reason     worker   exit reason: a length word, then UTF-8
 lease page, one per agent
   byte   0  end        agent    lease expiry in seconds, as a double
@@ -33,8 +37,9 @@ from protocol.io.kernel import memfd_create
 from protocol.names import Epoch, Hold
 
 _BLOCK_BYTES = 4096
-_COMMAND, _GRANTED_EPOCH, _THROTTLE = range(3)
+_COMMAND, _GRANTED_EPOCH, _THROTTLE, _LOAD = range(4)
 _REPLY, _STEPS, _WRITTEN, _BEAT, _CHANGED, _EPOCH, _ADDRESS, _FILLED = range(8, 16)
+_TRACKED_PID, _STATE_PENDING, _LOADED = range(16, 19)
 _REASON_BYTE = 1024
 _REASON_BYTES_MAX = 1000
 _THROTTLE_UNITS = 1_000_000
@@ -116,6 +121,21 @@ class ControlBlock(_SharedPage):
     def set_throttle(self, share: float) -> None:
         self._words[_THROTTLE] = round(share * _THROTTLE_UNITS)
 
+    def request_load(self) -> None:
+        self._words[_LOAD] = 1
+
+    @property
+    def is_loaded(self) -> bool:
+        return bool(self._words[_LOADED])
+
+    @property
+    def is_state_pending(self) -> bool:
+        return bool(self._words[_STATE_PENDING])
+
+    @property
+    def tracked_pid(self) -> int:
+        return self._words[_TRACKED_PID]
+
     @property
     def reply(self) -> Reply:
         word = self._words[_REPLY]
@@ -164,6 +184,19 @@ class ControlBlock(_SharedPage):
     @property
     def throttle(self) -> float:
         return self._words[_THROTTLE] / _THROTTLE_UNITS
+
+    @property
+    def is_load_requested(self) -> bool:
+        return bool(self._words[_LOAD])
+
+    def set_loaded(self) -> None:
+        self._words[_LOADED] = 1
+
+    def set_state_pending(self, is_pending: bool) -> None:
+        self._words[_STATE_PENDING] = is_pending
+
+    def set_tracked_pid(self, pid: int) -> None:
+        self._words[_TRACKED_PID] = pid
 
     def write_reply(self, sequence: int, state: WorkerState, epoch: Epoch, now_ns: int) -> None:
         self._words[_EPOCH] = epoch

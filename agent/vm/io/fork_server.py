@@ -34,12 +34,13 @@ from agent.network.io.proxy_adapter import TunnelConfig
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.io.control_block import ControlBlock, LeasePage
 from agent.vm.io.worker import EXIT_FAILED, SharedResources, Worker, WorkerConfig
+from agent.vm.qemu.io.worker import QemuWorker
 from protocol.errors import ClusterError, NotReady
 from protocol.io.kernel import pidfd_open, pidfd_send_signal
-from protocol.names import Fill, VmDisk, VmSpec, Workload
+from protocol.names import Fill, LinuxGuest, VmDisk, VmSpec, Workload
 from protocol.processors import Maker, Processor
 
-_DATAGRAM_BYTES = 16384
+_DATAGRAM_BYTES = 131072
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _DESCRIPTORS_MAX = 8
@@ -307,8 +308,8 @@ def _run_worker(config: WorkerConfig, fds: list[int], agent_fd: int) -> int:
         watch_fd=watch_fd,
     )
     try:
-        worker = Worker(config, shared)
-    except ClusterError as error:
+        worker = Worker(config, shared) if config.spec.guest is None else QemuWorker(config, shared)
+    except (ClusterError, OSError) as error:
         shared.control.set_reason(str(error))
         return EXIT_FAILED
     return worker.run()
@@ -320,6 +321,7 @@ def _parse_config(config: dict[str, Any]) -> WorkerConfig:
         "workload": Workload(**spec["workload"]),
         "fill": Fill(spec["fill"]),
         "disks": tuple(VmDisk(**disk) for disk in spec["disks"]),
+        "guest": spec["guest"] and LinuxGuest(**spec["guest"]),
     }
     if processor := spec["processor"]:
         features = tuple(processor["features"])

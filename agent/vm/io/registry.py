@@ -128,6 +128,7 @@ class VmManager:
                     disk_bytes(vm.spec),
                     may_miss=not (boot or is_saved) and self._tracker == KERNEL,
                     cable=find_tunnel(self._tunnels, vm.spec.address),
+                    is_incoming=not (boot or is_saved),
                 ),
                 epoch=epoch,
                 holds=vm.holds,

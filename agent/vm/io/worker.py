@@ -33,6 +33,7 @@ from protocol.workload import block_bytes
 EXIT_DONE = 0
 EXIT_FAILED = 1
 EXIT_AGENT_GONE = 3
+EXIT_POWERED_OFF = 4
 
 _SLEEP_MIN_S = 0.001
 _SLEEP_MAX_S = 0.01
@@ -52,6 +53,7 @@ class WorkerConfig:
     - `disk_bytes`: size of the guest's disk; 0 for none.
     - `may_miss`: the guest may have to run before all its pages have arrived (post-copy).
     - `cable`: the proxy tunnel for its clients, on fabrics without movable interfaces.
+    - `is_incoming`: the memory is still to arrive from another node.
     """
 
     spec: VmSpec
@@ -60,14 +62,15 @@ class WorkerConfig:
     disk_bytes: int = 0
     may_miss: bool = False
     cable: TunnelConfig | None = None
+    is_incoming: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class SharedResources:
     """The memory and descriptors that a worker shares with its agent.
 
-    `marks` is set only with the `map` tracker, `ring` only with a disk, and `watch_fd` (a socket)
-    only if pages may be missing.
+    `marks` is set only with the `map` tracker or a Linux guest, `ring` only with a disk, and
+    `watch_fd` (a socket) only if pages may be missing.
     """
 
     memory: VmMemory

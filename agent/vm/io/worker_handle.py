@@ -11,6 +11,7 @@ from agent.memory.io.dirty_tracker import (
     DirtyMap,
     DirtyTracker,
     IdleTracker,
+    JoinedTracker,
     KernelTracker,
     MapTracker,
 )
@@ -58,7 +59,7 @@ class VmWorker:
         self._on_died = died
         self._idle = config.spec.workload.name == "idle"
         self._control = ControlBlock.create("vm")
-        marked = config.tracker == MAP and not self._idle
+        marked = (config.tracker == MAP and not self._idle) or config.spec.guest is not None
         self._marks = DirtyMap.create("vm", memory.pages) if marked else None
         self.ring = Ring.create("vm") if config.disk_bytes else None
         self.doorbell_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC) if self.ring else -1
@@ -115,7 +116,8 @@ class VmWorker:
     @property
     def pending_requests(self) -> int:
         """Number of disk requests that are in flight or whose result is not in guest memory yet."""
-        return self.ring.in_flight if self.ring else 0
+        in_flight = self.ring.in_flight if self.ring else 0
+        return in_flight or int(self._control.is_state_pending)
 
     @property
     def steps(self) -> int:
@@ -201,15 +203,28 @@ class VmWorker:
             lambda: self._has_acked_state(WorkerState.PAUSED) and not self.pending_requests
         )
 
+    async def load_device_state(self) -> None:
+        """Have the paused guest load its device state, which must have arrived in its memory.
+
+        Raises WorkerDied if the state does not load.
+        """
+        self._control.request_load()
+        self.wake()
+        await self._wait_until(lambda: self._control.is_loaded)
+
     def tracker(self) -> DirtyTracker:
         """Return a dirty tracker for the guest's memory. The worker must be ready."""
         if self._idle:
             return IdleTracker()
-        if self._marks is not None:
+        if self._marks is not None and self.config.spec.guest is None:
             return MapTracker(self._marks)
         assert self.pid is not None
         assert self._control.address, "the worker is not ready"
-        return KernelTracker(self.pid, self._control.address, self.memory.pages)
+        ram_pages = self.config.spec.ram_pages
+        ram = KernelTracker(self._control.tracked_pid or self.pid, self._control.address, ram_pages)
+        if self._marks is None:
+            return ram
+        return JoinedTracker(ram, MapTracker(self._marks), ram_pages, self.memory.pages)
 
     def faults(self) -> FaultHandler | None:
         """Return the guest's missing-page fault handle, or None if post-copy is unavailable.

@@ -1,0 +1,79 @@
+"""Builds QEMU's command line from a VM's specification.
+
+QEMU does not notice a device state from another processor model, so source and target must derive
+their options from the specification alone. Files are passed as descriptors and the VM's name is
+left out, so that no path or name can be read as an option.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from protocol.names import PAGE_BYTES, VmSpec
+from protocol.processors import DEFAULT_PROCESSOR, Maker, Processor
+
+_VENDORS = {Maker.INTEL: "GenuineIntel", Maker.AMD: "AuthenticAMD"}
+_KERNEL_ARGUMENTS = (
+    *("console=ttyS0", "quiet"),
+    "panic=-1",  # reset at once, which the worker notices
+    *("no_timer_check", "tsc=reliable"),  # these checks misfire on a busy host
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Descriptors:
+    """The descriptors that QEMU inherits, apart from those of devices."""
+
+    memory: int
+    monitor: int
+    kernel: int
+    initrd: int | None
+
+
+def qemu_arguments(
+    spec: VmSpec, fds: Descriptors, kernel_arguments: Sequence[str], *, is_incoming: bool
+) -> list[str]:
+    """Return the options of a QEMU that waits, stopped, to boot or to load a device state."""
+    assert spec.guest is not None, "not a Linux guest"
+    ram_bytes = spec.ram_pages * PAGE_BYTES
+    machine = "memory-backend=ram,smm=off,vmport=off,suppress-vmdesc=on"
+    backend = f"memory-backend-file,id=ram,size={ram_bytes},share=on"
+    append = " ".join([*_KERNEL_ARGUMENTS, *kernel_arguments, spec.guest.append]).strip()
+    return [
+        *("-nodefaults", "-no-user-config", "-display", "none", "-S"),
+        *("-accel", "tcg,tb-size=64"),
+        *("-machine", f"type={_escape(spec.guest.machine)},{machine}"),
+        *("-cpu", cpu_model(spec.processor or DEFAULT_PROCESSOR)),
+        *("-m", f"{ram_bytes}B"),
+        *("-object", f"{backend},mem-path={_path(fds.memory)}"),
+        *("-chardev", f"socket,id=monitor,fd={fds.monitor}"),
+        *("-mon", "chardev=monitor,mode=control"),
+        *("-kernel", _path(fds.kernel)),
+        *(() if fds.initrd is None else ("-initrd", _path(fds.initrd))),
+        *("-append", append),
+        *(("-incoming", "defer") if is_incoming else ()),
+    ]
+
+
+def cpu_model(processor: Processor) -> str:
+    """Return the value of `-cpu` that shows the guest this processor and its features."""
+    features = list(processor.features)
+    if "xsave" in features:
+        features.append("xsaveopt")  # Linux does not boot under TCG with only the first
+    words = [
+        f"vendor={_VENDORS[processor.maker]}",
+        f"family={processor.family}",
+        f"model={processor.model}",
+        f"model-id={processor.name}",
+        "-svm",
+        *(f"+{feature}" for feature in features),
+    ]
+    # Unlike other options, -cpu has no escape for a comma.
+    return ",".join(["qemu64", *(word.replace(",", " ") for word in words)])
+
+
+def _escape(value: str) -> str:
+    return value.replace(",", ",,")
+
+
+def _path(fd: int) -> str:
+    return f"/proc/self/fd/{fd}"

@@ -1,0 +1,141 @@
+"""Starts a program and obtains a userfaultfd for its address space.
+
+Only a process itself can create one, and QEMU has no command for it. So the child is traced until
+the end of its `execve`, made to execute that one system call, and released. x86-64 only.
+"""
+
+import ctypes
+import errno
+import os
+import signal
+import subprocess
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from protocol.io.kernel import pidfd_open
+
+_TRACEME, _PEEKTEXT, _POKETEXT, _SINGLESTEP, _GETREGS, _SETREGS, _DETACH = 0, 1, 4, 9, 12, 13, 17
+_RAX, _RDI, _ORIG_RAX, _RIP = 10, 14, 15, 16
+_SYS_USERFAULTFD, _SYS_PIDFD_GETFD = 323, 438
+_SYSCALL_INSTRUCTION = 0x050F
+_USER_MODE_ONLY = 1
+_PR_SET_PDEATHSIG, _PR_SET_THP_DISABLE = 1, 41
+_WORD_MASK = 2**64 - 1
+
+_Registers = ctypes.c_ulong * 27
+_libc = ctypes.CDLL(None, use_errno=True)
+_libc.ptrace.argtypes = (ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p)
+_libc.ptrace.restype = ctypes.c_long
+
+
+@dataclass(frozen=True, slots=True)
+class TrackedChild:
+    """A child process and our copy of its userfaultfd.
+
+    `sees_kernel_faults`: the child's system calls, too, can wait for a missing page.
+    """
+
+    process: subprocess.Popen[bytes]
+    uffd: int
+    sees_kernel_faults: bool
+
+
+def spawn_tracked(argv: Sequence[str], fds: Sequence[int], output_fd: int) -> TrackedChild:
+    """Start a child that inherits `fds` and dies with this process, which must have one thread.
+
+    Raises OSError, whose text names the call that failed.
+    """
+    parent_pid = os.getpid()
+    try:
+        process = subprocess.Popen(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=output_fd,
+            stderr=output_fd,
+            pass_fds=fds,
+            preexec_fn=lambda: _prepare_child(parent_pid),  # noqa: PLW1509 - there are no threads
+        )
+    except subprocess.SubprocessError as error:
+        raise OSError(errno.EPERM, "ptrace is not permitted") from error
+    try:
+        _wait_for_trap(process.pid)
+        theirs, sees_kernel_faults = _create_userfaultfd(process.pid)
+        uffd = _copy_descriptor(process.pid, theirs)
+        _ptrace(_DETACH, process.pid)
+    except BaseException:
+        process.kill()
+        process.wait()
+        raise
+    return TrackedChild(process, uffd, sees_kernel_faults)
+
+
+def _prepare_child(parent_pid: int) -> None:
+    _libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+    if os.getppid() != parent_pid:
+        os._exit(1)  # the parent died before prctl took effect
+    # If the VM's memory were mapped by huge pages, one write would dirty 2 MiB.
+    _libc.prctl(_PR_SET_THP_DISABLE, 1, 0, 0, 0)
+    # Ctrl-C signals the whole process group; leave it to the agent to stop its guests.
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+    _ptrace(_TRACEME, 0)
+
+
+def _create_userfaultfd(pid: int) -> tuple[int, bool]:
+    """Have the child call userfaultfd. Return the descriptor and whether it is unrestricted."""
+    saved = _Registers()
+    _ptrace(_GETREGS, pid, 0, ctypes.addressof(saved))
+    code = _ptrace(_PEEKTEXT, pid, saved[_RIP]) & _WORD_MASK
+    _ptrace(_POKETEXT, pid, saved[_RIP], code & ~0xFFFF | _SYSCALL_INSTRUCTION)
+    for restriction in (0, _USER_MODE_ONLY):
+        registers = _Registers(*saved)
+        registers[_RAX], registers[_ORIG_RAX] = _SYS_USERFAULTFD, _WORD_MASK
+        registers[_RDI] = os.O_CLOEXEC | os.O_NONBLOCK | restriction
+        _ptrace(_SETREGS, pid, 0, ctypes.addressof(registers))
+        _wait_for_trap(pid, _SINGLESTEP)
+        _ptrace(_GETREGS, pid, 0, ctypes.addressof(registers))
+        result = ctypes.c_long(registers[_RAX]).value
+        if result >= 0:
+            _ptrace(_POKETEXT, pid, saved[_RIP], code)
+            _ptrace(_SETREGS, pid, 0, ctypes.addressof(saved))
+            return result, not restriction
+    raise OSError(-result, f"userfaultfd: {os.strerror(-result)}")
+
+
+def _wait_for_trap(pid: int, request: int | None = None) -> None:
+    """Issue `request` and wait for the child's SIGTRAP.
+
+    Other signals are dropped: they are the SIGSTOP and SIGCONT of a node that is being paused.
+    """
+    while True:
+        if request is not None:
+            _ptrace(request, pid)
+        _, status = os.waitpid(pid, 0)
+        if not os.WIFSTOPPED(status):
+            raise OSError(errno.ESRCH, "the process was killed while it started")
+        if os.WSTOPSIG(status) == signal.SIGTRAP:
+            return
+        request = _SINGLESTEP
+
+
+def _copy_descriptor(pid: int, fd: int) -> int:
+    pidfd = pidfd_open(pid)
+    try:
+        copy = int(_libc.syscall(_SYS_PIDFD_GETFD, pidfd, fd, 0))
+        if copy < 0:
+            raise _last_error("pidfd_getfd")
+        return copy
+    finally:
+        os.close(pidfd)
+
+
+def _ptrace(request: int, pid: int, address: int = 0, data: int = 0) -> int:
+    ctypes.set_errno(0)
+    result = int(_libc.ptrace(request, pid, address, data))
+    if result == -1 and ctypes.get_errno():
+        raise _last_error("ptrace")
+    return result
+
+
+def _last_error(call: str) -> OSError:
+    number = ctypes.get_errno()
+    return OSError(number, f"{call}: {os.strerror(number)}")

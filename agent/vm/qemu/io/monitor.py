@@ -1,0 +1,69 @@
+"""A client for QEMU's monitor (QMP) that never blocks, for use in the worker's poll loop."""
+
+import collections
+import json
+import socket
+from dataclasses import dataclass
+from typing import Any
+
+_RECEIVE_BYTES = 65536
+
+
+class MonitorClosed(Exception):
+    """QEMU has closed its monitor, which it does only when it exits."""
+
+
+@dataclass(slots=True)
+class Request:
+    """A command that was sent. `error` is QEMU's description if the command failed."""
+
+    command: str
+    is_answered: bool = False
+    error: str = ""
+
+
+class Monitor:
+    """Sends commands, which QEMU answers in order, and collects events."""
+
+    def __init__(self, sock: socket.socket) -> None:
+        self._socket = sock
+        self._partial = b""
+        self._unanswered: collections.deque[Request] = collections.deque()
+
+    @property
+    def fd(self) -> int:
+        return self._socket.fileno()
+
+    def send(
+        self, command: str, arguments: dict[str, Any] | None = None, fd: int | None = None
+    ) -> Request:
+        """Send a command, with a descriptor if given. `receive` completes the request."""
+        line = json.dumps({"execute": command, "arguments": arguments or {}}).encode()
+        try:
+            socket.send_fds(self._socket, [line], [] if fd is None else [fd])
+        except ConnectionError:
+            pass  # `receive` reports it, after the last events
+        self._unanswered.append(request := Request(command))
+        return request
+
+    def receive(self) -> list[tuple[str, dict[str, Any]]]:
+        """Read from the readable socket, and return the events as (name, data).
+
+        Raises MonitorClosed at its end.
+        """
+        try:
+            data = self._socket.recv(_RECEIVE_BYTES)
+        except ConnectionError:
+            data = b""
+        if not data:
+            raise MonitorClosed
+        *lines, self._partial = (self._partial + data).split(b"\n")
+        events = []
+        for message in map(json.loads, lines):
+            if "event" in message:
+                events.append((message["event"], message.get("data", {})))
+            elif "QMP" not in message:
+                request = self._unanswered.popleft()
+                request.is_answered = True
+                request.error = message["error"]["desc"] if "error" in message else ""
+        return events

@@ -1,0 +1,142 @@
+"""The QEMU process of one guest: its start, its mapping of the VM's memory, and its exit."""
+
+import contextlib
+import ctypes
+import os
+import signal
+import socket
+import stat
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+import numpy as np
+
+from agent.vm.qemu.command_line import Descriptors, qemu_arguments
+from agent.vm.qemu.io.device import Device
+from agent.vm.qemu.io.image import boot_files
+from agent.vm.qemu.io.inject import spawn_tracked
+from agent.vm.qemu.io.monitor import Monitor
+from agent.vm.qemu.io.probe import PROGRAM, find_qemu
+from protocol.errors import Refused
+from protocol.io.kernel import memfd_create
+from protocol.names import VmSpec
+
+_EXIT_TIMEOUT_S = 5.0
+_OUTPUT_BYTES = 4096
+_OUTPUT_LINES = 3
+_FAULT_AROUND_BYTES = 64 * 1024
+_IOV_MAX = 1024
+
+_libc = ctypes.CDLL(None, use_errno=True)
+_libc.process_vm_readv.argtypes = (
+    ctypes.c_int,
+    *(ctypes.c_void_p, ctypes.c_ulong) * 2,
+    ctypes.c_ulong,
+)
+
+
+class QemuProcess:
+    """A child of the worker. The kernel kills it when the worker exits."""
+
+    def __init__(
+        self, spec: VmSpec, memory_fd: int, devices: Sequence[Device], *, is_incoming: bool
+    ) -> None:
+        """Start QEMU with its guest stopped. Raises ClusterError or OSError."""
+        assert spec.guest is not None, "not a Linux guest"
+        program = find_qemu()
+        if program is None:
+            raise Refused(f"{PROGRAM} is no longer installed: install QEMU 7.2 or later.")
+        kernel, initrd = boot_files(spec.guest)
+        self._memory_fd = memory_fd
+        self._output_fd = memfd_create("qemu-output")
+        self._is_frozen = False
+        ours, theirs = socket.socketpair()
+        with contextlib.ExitStack() as inherited:
+            inherited.enter_context(theirs)
+            kernel_fd = _open_boot_file("kernel", kernel, inherited)
+            initrd_fd = None if initrd is None else _open_boot_file("initrd", initrd, inherited)
+            self._file_names = {kernel_fd: kernel, initrd_fd: initrd}
+            fds = Descriptors(memory_fd, theirs.fileno(), kernel_fd, initrd_fd)
+            words = [word for device in devices for word in device.kernel_arguments()]
+            argv = [program, *qemu_arguments(spec, fds, words, is_incoming=is_incoming)]
+            passed = [fd for fd in (memory_fd, fds.monitor, kernel_fd, initrd_fd) if fd is not None]
+            for device in devices:
+                argv += device.arguments()
+                passed += device.child_fds()
+            child = spawn_tracked(argv, passed, self._output_fd)
+        self._process = child.process
+        self.pid = child.process.pid
+        self.uffd = child.uffd
+        self.sees_kernel_faults = child.sees_kernel_faults
+        self.monitor = Monitor(ours)
+
+    def find_ram(self) -> int:
+        """Return the address of the guest's RAM in QEMU, which must have answered a command."""
+        inode = str(os.fstat(self._memory_fd).st_ino)
+        for line in Path(f"/proc/{self.pid}/maps").read_text(errors="replace").splitlines():
+            if "/memfd:" in line and line.split()[4] == inode:
+                return int(line.partition("-")[0], 16)
+        raise Refused("QEMU has not mapped the VM's memory.")
+
+    def map_ram(self, address: int, length_bytes: int) -> None:
+        """Fill QEMU's page table, so that a migrated guest does not fault on every first access.
+
+        A read fault maps the pages around it too, but only until writes are tracked. This is an
+        optimisation, so errors are ignored.
+        """
+        starts = np.arange(address, address + length_bytes, _FAULT_AROUND_BYTES, dtype=np.uint64)
+        remote = np.column_stack((starts, np.ones_like(starts)))
+        scratch = np.empty(_IOV_MAX, np.uint8)
+        local = np.array([scratch.ctypes.data, _IOV_MAX], np.uint64)
+        for first in range(0, len(remote), _IOV_MAX):
+            part = remote[first : first + _IOV_MAX]
+            _libc.process_vm_readv(self.pid, local.ctypes.data, 1, part.ctypes.data, len(part), 0)
+
+    @property
+    def is_frozen(self) -> bool:
+        return self._is_frozen
+
+    def set_frozen(self, is_frozen: bool) -> None:
+        """Stop or continue the whole process by a signal. The guest's clocks keep running."""
+        if is_frozen != self._is_frozen:
+            self._is_frozen = is_frozen
+            self._process.send_signal(signal.SIGSTOP if is_frozen else signal.SIGCONT)
+
+    def describe_exit(self) -> str:
+        """Wait for a QEMU that has closed its monitor, and return how it ended and why."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._process.wait(_EXIT_TIMEOUT_S)
+        self.kill()
+        status = self._process.returncode
+        if status < 0:
+            ending = f"QEMU was killed by {signal.Signals(-status).name}"
+        else:
+            ending = f"QEMU exited with status {status}"
+        errors = self._last_errors()
+        return f"{ending}: {errors}" if errors else ending
+
+    def _last_errors(self) -> str:
+        start = max(0, os.fstat(self._output_fd).st_size - _OUTPUT_BYTES)
+        text = os.pread(self._output_fd, _OUTPUT_BYTES, start).decode(errors="replace")
+        for fd, path in self._file_names.items():
+            text = text.replace(f"'/proc/self/fd/{fd}'", repr(str(path)))
+        lines = [line for line in text.splitlines() if line and "warning:" not in line]
+        return "; ".join(line.removeprefix(f"{PROGRAM}: ") for line in lines[-_OUTPUT_LINES:])
+
+    def kill(self) -> None:
+        """Kill QEMU and reap it."""
+        self._process.kill()
+        self._process.wait()
+
+
+def _open_boot_file(kind: str, path: Path, opened: contextlib.ExitStack) -> int:
+    remedy = "it must be a readable file at that path on every node"
+    try:
+        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+    except OSError as error:
+        raise Refused(f"Cannot open {kind} {str(path)!r} ({error.strerror}): {remedy}.") from error
+    opened.callback(os.close, fd)
+    if not stat.S_ISREG(os.fstat(fd).st_mode):
+        raise Refused(f"The {kind} {str(path)!r} is not a regular file: {remedy}.")
+    return fd

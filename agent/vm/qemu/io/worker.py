@@ -1,0 +1,364 @@
+"""The worker of a Linux guest: runs it in QEMU, subject to the agent's holds and lease.
+
+To the agent it looks like the worker of a synthetic guest. When it acknowledges a pause for a
+migration or a save, the whole guest is in the VM's memory, including its device state. A step is a
+millisecond of running.
+"""
+
+import collections
+import math
+import os
+import select
+import time
+from collections.abc import Callable
+from typing import Any
+
+from agent.io.clock import boottime, boottime_ns
+from agent.memory.io import uffd_missing
+from agent.memory.io.uffd_write_protect import register_mapping
+from agent.vm.holds import may_run
+from agent.vm.io.control_block import Command, WorkerState
+from agent.vm.io.worker import (
+    EXIT_AGENT_GONE,
+    EXIT_FAILED,
+    EXIT_POWERED_OFF,
+    AgentGone,
+    SharedResources,
+    WorkerConfig,
+)
+from agent.vm.qemu.console_tail import ConsoleTail
+from agent.vm.qemu.device_state import STREAM_BYTES_MAX, DeviceState, decode_state, encode_state
+from agent.vm.qemu.io.device import DeviceContext
+from agent.vm.qemu.io.devices import create_devices
+from agent.vm.qemu.io.monitor import MonitorClosed, Request
+from agent.vm.qemu.io.process import QemuProcess
+from agent.vm.throttle import CpuThrottle
+from protocol.errors import ClusterError, Refused
+from protocol.io.kernel import memfd_create
+from protocol.io.realtime import THIS_THREAD, unboost
+from protocol.names import PAGE_BYTES, Hold
+
+LEASE_MARGIN_S = 0.1
+"""The guest is stopped this long before the lease expires, since QEMU takes time to obey."""
+
+_POLL_S = 0.01
+_HELD_POLL_S = 0.05
+_THROTTLED_POLL_S = 0.001
+_QUIESCE_MAX_S, _QUIESCE_POLL_S = 0.02, 0.0002
+_SLOW_STOP_S = 0.05
+"""After this long, a pause is acknowledged although QEMU still waits for its disk."""
+
+_PING_INTERVAL_S = 1.0
+_RESETS_MAX, _RESETS_WINDOW_MS = 8, 5000
+"""So many resets in so much running time are a boot loop. One reboot can take two."""
+
+_HOLDS_THAT_SAVE = Hold.ATTEMPT | Hold.OPERATOR
+
+
+class QemuWorker:
+    """Runs one Linux guest until it powers off or fails, or the agent exits or kills it."""
+
+    def __init__(self, config: WorkerConfig, shared: SharedResources) -> None:
+        """Start QEMU. Raises ClusterError or OSError."""
+        self._config = config
+        self._shared = shared
+        self._control = shared.control
+        self._console = ConsoleTail()
+        self._context = DeviceContext(config, shared, self._console)
+        self._devices = create_devices(self._context)
+        self._qemu = QemuProcess(
+            config.spec, shared.memory.fd, self._devices, is_incoming=not config.boot
+        )
+        self._monitor = self._qemu.monitor
+        for device in self._devices:
+            device.on_spawned()
+        self._ran_ns = 0
+        self._has_state = config.boot
+        """QEMU has the guest: it was booted here, or its device state was loaded."""
+
+        self._is_saved = not config.boot
+        """The device state in the VM's memory is not older than QEMU's."""
+
+        self._is_halted = True
+        self._is_powered_off = False
+        self._stop: Request | None = None
+        """The `stop` command, until the devices have been told of its completion."""
+
+        self._stop_sent_s = 0.0
+        self._transfer_status = ""
+        self._resets_ms: collections.deque[int] = collections.deque(maxlen=_RESETS_MAX)
+        self._has_replied = False
+
+    def run(self) -> int:
+        """Run the guest, and return the exit status of the process."""
+        try:
+            self._set_up()
+            while True:
+                self._wait_until_runnable()
+                self._resume()
+                self._run_until_paused()
+                self._begin_stop()
+        except AgentGone:
+            return EXIT_AGENT_GONE
+        except MonitorClosed:
+            if self._is_powered_off:
+                return self._report_exit(EXIT_POWERED_OFF, "The guest powered off.")
+            ending = self._qemu.describe_exit()
+            if self._transfer_status and not self._has_state:
+                ending = f"The device state did not load. {ending}"
+            return self._report_exit(EXIT_FAILED, ending)
+        except (ClusterError, OSError) as error:
+            return self._report_exit(EXIT_FAILED, str(error))
+        finally:
+            self._qemu.kill()
+
+    def _set_up(self) -> None:
+        """Configure QEMU's migration to leave out the guest's RAM, and start dirty tracking."""
+        capabilities = [{"capability": c, "state": True} for c in ("x-ignore-shared", "events")]
+        self._complete(
+            self._monitor.send("qmp_capabilities"),
+            self._monitor.send("migrate-set-capabilities", {"capabilities": capabilities}),
+            self._monitor.send(
+                "migrate-set-parameters", {"max-bandwidth": 1 << 40, "announce-rounds": 0}
+            ),
+        )
+        qemu, ram_bytes = self._qemu, self._config.spec.ram_pages * PAGE_BYTES
+        address = qemu.find_ram()
+        qemu.map_ram(address, ram_bytes)
+        # QEMU passes guest pages to system calls, which must be able to wait for a missing one.
+        may_miss = self._config.may_miss and qemu.sees_kernel_faults
+        register_mapping(qemu.uffd, address, ram_bytes, missing=may_miss)
+        if may_miss:
+            uffd_missing.send_uffd(self._shared.watch_fd, qemu.uffd)
+        self._control.set_tracked_pid(qemu.pid)
+        self._control.set_address(address)
+        if not (self._config.boot or self._config.is_incoming):
+            self._load_state()  # from a saved VM
+
+    # ---- Running
+
+    def _may_run(self, command: Command) -> bool:
+        return may_run(command.holds, self._shared.lease.end_s - LEASE_MARGIN_S, boottime())
+
+    def _resume(self) -> None:
+        assert self._has_state, "the guest was released before its device state was loaded"
+        self._is_halted = self._is_saved = False
+        while True:
+            request = self._monitor.send("cont")
+            self._wait_for(request)
+            if "not finalized" not in request.error:  # QEMU is still cleaning up after a save
+                break
+            time.sleep(_QUIESCE_POLL_S)
+        self._complete(request)
+        for device in self._devices:
+            device.resume()
+
+    def _run_until_paused(self) -> None:
+        """Throttle the running guest and report its progress until it must pause.
+
+        Steps advance only while QEMU answers, so that health checks notice a QEMU that hangs.
+        """
+        last_ns = boottime_ns()
+        acked_sequence, throttle = None, CpuThrottle(last_ns)
+        ping, ping_s = Request("", is_answered=True), last_ns / 1e9
+        while True:
+            now_ns, command = boottime_ns(), self._control.command
+            if not self._may_run(command):
+                return
+            if command.sequence != acked_sequence:
+                self._reply(command, WorkerState.RUNNING, now_ns)
+                acked_sequence = command.sequence
+            is_ping_due = now_ns / 1e9 - ping_s >= _PING_INTERVAL_S
+            if is_ping_due and ping.is_answered:
+                ping, ping_s = self._monitor.send("query-status"), now_ns / 1e9
+            if ping.is_answered or not is_ping_due:
+                self._ran_ns += now_ns - last_ns
+            last_ns, share = now_ns, self._control.throttle
+            throttle.advance(now_ns, share)
+            self._qemu.set_frozen(not throttle.is_open)
+            self._control.write_progress(self._steps, 0, now_ns)
+            self._poll(max(throttle.opens_in_s, _THROTTLED_POLL_S) if share else _POLL_S)
+
+    @property
+    def _steps(self) -> int:
+        return self._ran_ns // 1_000_000
+
+    # ---- Pausing
+
+    def _begin_stop(self) -> None:
+        """Let QEMU read its pending input, then tell it to stop the guest."""
+        if self._context.has_lease():
+            self._qemu.set_frozen(False)
+        deadline_s = boottime() + _QUIESCE_MAX_S
+        while True:
+            are_quiet = [device.quiesce() for device in self._devices]
+            if all(are_quiet) or boottime() >= deadline_s or not self._context.has_lease():
+                break
+            time.sleep(_QUIESCE_POLL_S)
+            self._poll(0)
+        self._stop, self._stop_sent_s = self._monitor.send("stop"), boottime()
+
+    def _wait_until_runnable(self) -> None:
+        """Complete the stop, and stay paused until the guest may run.
+
+        QEMU halts the processor at once, but answers `stop` only when its disk requests have
+        completed. If that takes long, the pause is acknowledged with the state still pending.
+        """
+        acked_sequence = None
+        while True:
+            command = self._control.command
+            self._qemu.set_frozen(not (self._is_halted or self._context.has_lease()))
+            self._finish_stop()
+            if self._stop is None:
+                if self._may_run(command):
+                    self._set_state_pending(False)
+                    return
+                if self._control.is_load_requested and not self._has_state:
+                    self._load_state()
+                if command.holds & _HOLDS_THAT_SAVE and not self._is_saved:
+                    self._save_state()
+            self._set_state_pending(self._stop is not None)
+            if self._is_halted or self._qemu.is_frozen:
+                now_ns = boottime_ns()
+                self._control.write_progress(self._steps, 0, now_ns)
+                is_due = self._stop is None or now_ns / 1e9 - self._stop_sent_s >= _SLOW_STOP_S
+                if is_due and command.sequence != acked_sequence:
+                    self._reply(command, WorkerState.PAUSED, now_ns)
+                    acked_sequence = command.sequence
+            if self._control.command == command:  # a save or load may have consumed the wake-up
+                self._poll(_HELD_POLL_S if command.holds and self._stop is None else _POLL_S)
+
+    def _finish_stop(self) -> None:
+        if self._stop is not None and self._stop.is_answered:
+            self._complete(self._stop)
+            self._stop, self._is_halted = None, True
+            self._qemu.set_frozen(False)
+            for device in self._devices:
+                device.on_stopped()
+
+    def _set_state_pending(self, is_pending: bool) -> None:
+        if is_pending != self._control.is_state_pending:
+            self._control.set_state_pending(is_pending)
+            if not is_pending:
+                os.eventfd_write(self._shared.reply_fd, 1)
+
+    # ---- The device state
+
+    def _save_state(self) -> None:
+        """Have QEMU serialise its devices, and put the result into the VM's last pages."""
+        fd = memfd_create("device-state")
+        try:
+            self._transfer("migrate", fd)
+            content = encode_state(DeviceState(self._steps, os.pread(fd, STREAM_BYTES_MAX + 1, 0)))
+        finally:
+            os.close(fd)
+        assert self._shared.marks is not None, "a Linux guest has a dirty map"
+        first = self._config.spec.ram_pages
+        start = first * PAGE_BYTES
+        marks = self._shared.marks.marks[first : first + math.ceil(len(content) / PAGE_BYTES)]
+        marks[:] = 1  # before the write, as the kernel does it
+        self._shared.memory.view[start : start + len(content)] = content
+        marks[:] = 1  # a round may have cleared them meanwhile
+        self._is_saved = True
+
+    def _load_state(self) -> None:
+        """Load the device state from the VM's last pages. QEMU exits if it does not accept it."""
+        state = decode_state(self._shared.memory.view[self._config.spec.ram_pages * PAGE_BYTES :])
+        fd = memfd_create("device-state")
+        try:
+            os.pwrite(fd, state.stream, 0)
+            self._transfer("migrate-incoming", fd)
+        finally:
+            os.close(fd)
+        self._ran_ns, self._has_state = state.steps * 1_000_000, True
+        self._control.set_loaded()
+        os.eventfd_write(self._shared.reply_fd, 1)
+
+    def _transfer(self, command: str, fd: int) -> None:
+        """Run QEMU's own migration to or from a file."""
+        self._transfer_status = "setup"
+        self._complete(
+            self._monitor.send("getfd", {"fdname": "state"}, fd),
+            self._monitor.send(command, {"uri": "fd:state"}),
+        )
+        # After a failed load QEMU exits, and its last words say why.
+        ends = ("completed", "failed") if self._has_state else ("completed",)
+        self._poll_until(lambda: self._transfer_status in ends)
+        if self._transfer_status == "failed":
+            raise Refused("QEMU could not save the device state.")
+
+    # ---- The poll loop
+
+    def _complete(self, *requests: Request) -> None:
+        """Wait for the answers. Raises `Refused` if one is an error."""
+        for request in requests:
+            self._wait_for(request)
+            if request.error:
+                raise Refused(f"QEMU refused the command {request.command}: {request.error}")
+
+    def _wait_for(self, request: Request) -> None:
+        self._poll_until(lambda: request.is_answered)
+
+    def _poll_until(self, is_done: Callable[[], bool]) -> None:
+        while not is_done():
+            self._poll(_POLL_S)
+
+    def _poll(self, timeout_s: float) -> None:
+        """Wait for anything to happen, then serve the devices and the monitor.
+
+        Raises AgentGone or MonitorClosed if that process has exited.
+        """
+        if self._has_replied:  # a boost for a command lasts only until it is answered
+            self._has_replied = False
+            unboost(THIS_THREAD)
+        shared, poll = self._shared, select.poll()
+        for fd in (shared.command_fd, shared.agent_fd, self._monitor.fd):
+            poll.register(fd, select.POLLIN)
+        for device in self._devices:
+            for fd, events in device.watched().items():
+                poll.register(fd, events)
+        ready = dict(poll.poll(math.ceil(timeout_s * 1000)))
+        if shared.agent_fd in ready:
+            raise AgentGone
+        if shared.command_fd in ready:
+            os.eventfd_read(shared.command_fd)
+        received = self._monitor.receive() if self._monitor.fd in ready else []
+        self._is_powered_off |= any(
+            name == "SHUTDOWN" and data["guest"] for name, data in received
+        )
+        for device in self._devices:
+            device.service(ready)
+        for name, data in received:  # after the devices, so that the console is up to date
+            self._on_event(name, data)
+
+    def _on_event(self, name: str, data: dict[str, Any]) -> None:
+        if name == "STOP":
+            self._is_halted = True
+        elif name == "MIGRATION":
+            self._transfer_status = data["status"]
+        elif name == "RESET" and data["guest"]:
+            self._on_reset()
+
+    def _on_reset(self) -> None:
+        """Let the guest reboot in place, unless its kernel has panicked or does not boot."""
+        if self._console.has_panic:
+            raise Refused(f"The guest's kernel panicked. {self._console.describe()}")
+        self._resets_ms.append(self._steps)
+        if (
+            len(self._resets_ms) == _RESETS_MAX
+            and self._steps - self._resets_ms[0] < _RESETS_WINDOW_MS
+        ):
+            raise Refused(
+                "The guest resets again and again: check its kernel, and give it more memory. "
+                f"{self._console.describe()}"
+            )
+
+    def _reply(self, command: Command, state: WorkerState, now_ns: int) -> None:
+        self._control.write_reply(command.sequence, state, self._control.granted_epoch, now_ns)
+        os.eventfd_write(self._shared.reply_fd, 1)
+        self._has_replied = True
+
+    def _report_exit(self, status: int, reason: str) -> int:
+        self._control.set_reason(reason)
+        self._reply(self._control.command, WorkerState.ENDED, boottime_ns())
+        return status
