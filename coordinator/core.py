@@ -103,6 +103,7 @@ class CoordinatorCore:
         self._ping_at = float("inf")
         self._ping_seq = 0
         self._resignation_entry: entries.LogEntry | None = None
+        self._waiting_forces: list[tuple[RequestId, ForceQuorum]] = []
         self._term_confirmed_at = now
         """When the store last confirmed that this coordinator's term is current."""
 
@@ -146,6 +147,10 @@ class CoordinatorCore:
                 state.neighbours = neighbours
             case _:
                 assert_never(event)
+        if self._waiting_forces:
+            waiting, self._waiting_forces = self._waiting_forces, []
+            for request, body in waiting:
+                self._on_request(request, body)
         return self._flush()
 
     def wake_at(self) -> float:
@@ -343,6 +348,8 @@ class CoordinatorCore:
             self._memory_maps.on_request(request, body.attempt)
         elif (full := self._space.refusal) is not None:
             self._context.answer(request, full)
+        elif isinstance(body, ForceQuorum) and self._force_must_wait(body):
+            self._waiting_forces.append((request, body))
         elif self._context.state.is_split and not isinstance(body, SetNetwork):
             self._on_request_while_split(request, body)
         elif self._leadership.leads:
@@ -363,6 +370,12 @@ class CoordinatorCore:
             )
         else:
             self._context.answer(request, self._no_quorum_error())
+
+    def _force_must_wait(self, body: ForceQuorum) -> bool:
+        is_gathering = self._leadership.is_gathering
+        return not self.deposed and force.must_wait(
+            self._context.state, body, is_gathering=is_gathering
+        )
 
     def _on_request_while_split(self, request: RequestId, body: Request) -> None:
         if not isinstance(body, ForceQuorum):

@@ -13,6 +13,7 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.networks.networks import as_member
+from coordinator.quorum.arbitration import have_quorum
 from coordinator.quorum.assignment import (
     check_vote_change,
     has_configured_quorum,
@@ -54,6 +55,21 @@ def check_force(state: CoreState, body: ForceQuorum) -> Declined | None:
             message = f"Node {node} is not connected: start its agent, or leave it out."
             return Declined(409, "node-unreachable", message)
     return None
+
+
+def must_wait(state: CoreState, body: ForceQuorum, *, is_gathering: bool) -> bool:
+    """Return whether a valid request arrived while quorum is being lost, and has no answer yet.
+
+    Status shows the loss as soon as links close, but the leader resigns a lease period later, and
+    the surviving agents then have to reconnect.
+    """
+    refusal = check_force(state, body)
+    if state.is_split or (refusal is not None and refusal.code != "node-unreachable"):
+        return False
+    if state.resigned_at is None:
+        return not have_quorum(state, responsive_members(state))
+    is_reconnecting = state.now - state.resigned_at < state.cache.timing.grant_s
+    return is_reconnecting and (refusal is not None or not is_gathering)
 
 
 @dataclass(frozen=True, slots=True)

@@ -218,3 +218,41 @@ def test_votes_that_can_never_come_to_hold_are_forced_away() -> None:
     assert world.core.leads
     assert world.row("view")["held"] is True
     assert quorum(world)["votes"] == [["a", 1], ["b", 1]]
+
+
+def test_request_right_after_the_loss_waits_for_the_resignation_and_the_reconnect():
+    world = formed("abc")
+    world.die("b", "c")
+    assert not world.core.snapshot().quorum["has_quorum"]
+    world.answers.clear()
+
+    assert world.ask(ForceQuorum((A,), confirmed=True)) is None
+    while world.core.leads:
+        world.after(0.1)
+    assert world.answers == {}
+    world.connect("a")
+    world.after(2 * TIMING.grant_expiry_s + 5)
+
+    assert list(world.answers.values()) == [Accepted({"nodes": ["a"], "forced": True})]
+
+
+def test_waiting_request_is_declined_if_quorum_returns():
+    world = formed("abc")
+    world.disconnect("b", "c")
+    world.answers.clear()
+
+    assert world.ask(ForceQuorum((A,), confirmed=True)) is None
+    world.connect("b")
+
+    assert [answer.code for answer in world.answers.values()] == ["quorum-present"]
+
+
+def test_waiting_request_is_declined_if_its_node_does_not_reconnect():
+    world = formed("abc")
+    world.die("a", "b", "c")
+    world.answers.clear()
+
+    assert world.ask(ForceQuorum((A,), confirmed=True)) is None
+    world.after(3 * TIMING.grant_s + 1)
+
+    assert [answer.code for answer in world.answers.values()] == ["node-unreachable"]
