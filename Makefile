@@ -52,8 +52,8 @@ demo: $(RUNTIME) ## live-migrate a running VM between two node processes
 	@.venv/bin/hvlab demo
 
 test: setup ## run all tests; as root, install system-packages.txt first
-	@echo "test: running all tests in two processes"
-	@.venv/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder tests
+	@echo "test: running all tests, two files of live tests at a time and the simulations beside them"
+	@.venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder tests
 
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile -m "not live and not slow" \

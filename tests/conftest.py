@@ -9,9 +9,11 @@ import signal
 from collections.abc import AsyncIterator, Callable, Generator, Iterator, Mapping
 from pathlib import Path
 
+import hypothesis
 import pytest
 import uvloop
 
+from tests.support import scheduling
 from tests.support.virtual_time import VirtualTimeLoop
 
 STORY = pytest.StashKey[list[Path]]()
@@ -33,10 +35,22 @@ def pytest_asyncio_loop_factories(
     return {"virtual": VirtualTimeLoop}
 
 
-def pytest_configure() -> None:
-    """What a script starts in the background ignores Ctrl-C, and hands that on to all it starts."""
+def pytest_configure(config: pytest.Config) -> None:
+    scheduling.lower_priority_of_background_worker(config)
+    # How long an example takes depends on the machine's load.
+    too_slow = {hypothesis.HealthCheck.too_slow, *hypothesis.settings().suppress_health_check}
+    hypothesis.settings.register_profile(
+        "untimed", hypothesis.settings(), deadline=None, suppress_health_check=too_slow
+    )
+    hypothesis.settings.load_profile("untimed")
+    # A background job ignores Ctrl-C, and its children would inherit that.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log) -> scheduling.Scheduler | None:
+    return scheduling.Scheduler(config, log) if config.getvalue("dist") == "loadfile" else None
 
 
 @pytest.hookimpl(tryfirst=True)
