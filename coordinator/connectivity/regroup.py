@@ -9,7 +9,7 @@ import enum
 from collections.abc import Callable, Iterator, Sequence, Set
 from dataclasses import dataclass
 
-from protocol.names import Incarnation, NodeName
+from protocol.names import Incarnation, NetworkName, NodeName
 
 EXACT_MAX = 16
 """Up to this many members, the clique search is exhaustive."""
@@ -77,6 +77,53 @@ def is_fully_connected(links: tuple[int, ...]) -> bool:
     return all(mask | 1 << index == all_nodes for index, mask in enumerate(links))
 
 
+Report = dict[NodeName, set[NetworkName]]
+"""One member's report of the networks on which it reaches each peer."""
+
+
+def is_link_up(
+    one: NodeName, report: Report | None, other: NodeName, peer_report: Report | None
+) -> bool | None:
+    """Return whether some network works in both directions, or None if neither end reports."""
+    if report is None or peer_report is None:
+        if report is None and peer_report is None:
+            return None
+        return other in (report or ()) or one in (peer_report or ())
+    return not report.get(other, set()).isdisjoint(peer_report.get(one, ()))
+
+
+class ReportedLinks:
+    """The link masks that follow from the reports. A new report costs one step per member."""
+
+    def __init__(self) -> None:
+        self._nodes: Sequence[NodeName] = ()
+        self._reports: Sequence[Report | None] = ()
+        self._masks: list[int] = []
+
+    def update(self, nodes: Sequence[NodeName], reports: Sequence[Report | None]) -> list[int]:
+        """Return each node's mask of the peers to which its link is not known to be down.
+
+        A report that is the same object as in the last call counts as unchanged.
+        """
+        count = len(nodes)
+        if nodes == self._nodes:
+            changed = [one for one in range(count) if reports[one] is not self._reports[one]]
+        else:
+            changed, self._masks = list(range(count)), [0] * count
+        self._nodes, self._reports, masks = nodes, reports, self._masks
+        others = set(range(count))
+        for one in changed:
+            others.remove(one)
+            for other in others:
+                if is_link_up(nodes[one], reports[one], nodes[other], reports[other]) is False:
+                    masks[one] &= ~(1 << other)
+                    masks[other] &= ~(1 << one)
+                else:
+                    masks[one] |= 1 << other
+                    masks[other] |= 1 << one
+        return list(masks)
+
+
 Quorate = Callable[[Set[NodeName]], bool]
 """Whether the responsive members of a set have quorum. Must be monotonic in the set."""
 
@@ -95,6 +142,7 @@ class Regroup:
         self.confirmed: set[Incarnation] = set()
         """Incarnations whose links to all other members were confirmed once. Only these are Up."""
 
+        self.reported_links = ReportedLinks()
         self._since = 0.0
         self._last_graph: tuple[frozenset[NodeName], tuple[int, ...]] | None = None
         self._graph_changed_at = 0.0

@@ -152,4 +152,6 @@ def _check_liveness(
 
 
 def _updated_history(history: History, now: float, steps: int, checked_at: float) -> History:
-    return replace(history, seen_at=now, checked_at=checked_at, steps=steps)
+    # Runs for every busy VM on every tick, and `replace` is several times slower.
+    key = history.incarnation, history.epoch, history.phase
+    return History(*key, history.since, now, checked_at, steps, history.is_reported)

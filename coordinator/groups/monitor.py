@@ -1,6 +1,6 @@
 """The health monitor: each VM's health history and its pending failure."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups import health
@@ -38,6 +38,12 @@ class HealthMonitor:
     def forget(self, vm: VmName) -> None:
         self._histories.pop(vm, None)
         self._failures.pop(vm, None)
+
+    def catch_up(self, vm: VmName, checked_at: float) -> None:
+        """Credit a healthy VM with the checks that were skipped, the last at `checked_at`."""
+        history = self._histories.get(vm)
+        if history is not None and history.seen_at < checked_at:
+            self._histories[vm] = replace(history, seen_at=checked_at, checked_at=checked_at)
 
     def pending_failure(self, row: VmRow) -> Failure | None:
         """Return the VM's pending failure.

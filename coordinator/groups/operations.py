@@ -64,7 +64,7 @@ def find_resource(state: CoreState, name: str) -> tuple[VmRow, str] | None:
         if not name.lower().startswith(prefix.lower()):
             continue
         wanted = name[len(prefix) :]
-        vm = state.cache.vms.get(VmName(resolve(wanted, state.cache.vms)))
+        vm = state.cache.vms.get(VmName(resolve(wanted, state.cache.spellings_of(wanted))))
         if vm is not None and vm.clustered:
             return vm, part
     return None

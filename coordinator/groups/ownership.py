@@ -4,6 +4,7 @@ A live VM belongs to one incarnation. It is not reassigned until that incarnatio
 stopped, or a view without that incarnation is committed.
 """
 
+from collections.abc import Hashable
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -13,6 +14,7 @@ from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import holding, processors
 from coordinator.groups.placement import (
     NO_GROUP,
+    Candidates,
     accepts_groups,
     best_node,
     eligible_nodes,
@@ -145,7 +147,7 @@ def choose_node(
     if group.move_to is not None or (stays and not group.preferred):
         wanted = group.move_to or vm.owner
         rules = group if group.move_to is None else without_anti_affinity(group)
-        if wanted in eligible_nodes(state, size, rules, cleaning, vm.owner, soon):
+        if wanted in Candidates(state, size, rules, cleaning, vm.owner, soon):
             return wanted
     return best_node(state, size, cleaning, vm.owner, group, soon)
 
@@ -158,6 +160,9 @@ def awaits_best_node(state: CoreState, vm: VmRow, stays: bool) -> bool:
     """
     if stays and _is_confirming_links(state, vm.owner):
         return True
+    rows = requirements.rows_for(state, vm.spec)
+    if not any(row is not None and requirements.is_recovering(state, row) for row in rows):
+        return False
     if not any(requirements.is_reconnecting(state, node, vm.spec) for node in state.cache.nodes):
         return False
     node = choose_node(state, vm, stays, soon=True)
@@ -258,6 +263,16 @@ class PlaceVm(InternalPlan):
         vm = core_state.cache.vms.get(self.vm)
         if vm is None or not vm.on or vm.live or vm.failed:
             return None
+        if core_state.futile is None:
+            return self._place(core_state, vm)
+        # Thousands of VMs may wait for memory or a volume, and each try examines all nodes.
+        needs = _placement_needs(core_state, vm)
+        write_set = None if needs in core_state.futile else self._place(core_state, vm)
+        if write_set is None:
+            core_state.futile.add(needs)
+        return write_set
+
+    def _place(self, core_state: CoreState, vm: VmRow) -> WriteSet | None:
         if holding.may_not_start(core_state, vm) or _awaits_volumes(core_state, vm):
             return None
         reason = preferred_owner_wait(core_state, vm)
@@ -282,6 +297,20 @@ class PlaceVm(InternalPlan):
             puts=((vm_key(vm.name), row.data()), *group_puts(core_state, group)),
             log_entries=(entries.group_coming_online(vm.name, node, row.epoch, detail),),
         )
+
+
+def _placement_needs(state: CoreState, vm: VmRow) -> Hashable:
+    """Return all that `PlaceVm` reads of a VM, so that VMs with equal needs share its outcome."""
+    group, rules = state.cache.groups.get(vm.name), None
+    if group is not None:
+        if group.names("AntiAffinityClassNames"):
+            return vm.name
+        resources = group.configuration.settings, group.machine.settings
+        rules = group.preferred, group.move_to, group.waits_until, group.settings, resources
+    if vm.spec.saved is not None or nodes_cleaning_up(state, vm.name):
+        return vm.name
+    spec = vm.spec.memory_bytes, vm.spec.volumes, vm.spec.switch
+    return vm.owner, vm.clustered, vm.waiting, spec, rules
 
 
 @dataclass(frozen=True, slots=True)

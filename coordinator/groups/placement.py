@@ -1,7 +1,8 @@
 """VM placement: filter the nodes, then pick the one with the fewest groups, as 2008 R2 does."""
 
-from collections.abc import Set
+from collections.abc import Iterable, Iterator, Set
 from dataclasses import replace
+from itertools import chain
 
 from coordinator.groups import processors
 from coordinator.storage.vm import requirements
@@ -79,6 +80,71 @@ def node_list(state: CoreState, group: GroupRow) -> list[NodeName]:
     return preferred + others
 
 
+class Candidates:
+    """The nodes that can take a VM: possible owners that accept groups and have enough memory.
+
+    A VM with files on shared volumes needs a node that reaches them, and cannot be placed while
+    fencing is pending. A VM that is not highly available can run only on its current node. On
+    `already_on`, the VM's own memory counts as free. With `soon`, nodes that are reconnecting to
+    its volumes are included.
+
+    AntiAffinityClassNames is a soft constraint, ignored if no node satisfies it.
+
+    Nodes are checked on demand, because the first choice is usually eligible.
+    """
+
+    def __init__(
+        self,
+        state: CoreState,
+        memory_bytes: int,
+        group: GroupRow = NO_GROUP,
+        avoid: Set[NodeName] = frozenset(),
+        already_on: NodeName | None = None,
+        soon: bool = False,
+    ) -> None:
+        self._state, self._memory_bytes, self._group = state, memory_bytes, group
+        self._avoid, self._already_on, self._soon = avoid, already_on, soon
+        self._reserved = reserved_bytes(state)
+        self._vm = state.cache.vms.get(group.name)
+        self._stays_on = None if self._vm is None else requirements.pinned_node(state, self._vm)
+        self._classes = group.names("AntiAffinityClassNames")
+
+    def among(self, nodes: Iterable[NodeName]) -> Iterator[NodeName]:
+        """Yield the eligible nodes in the order of `nodes`, which must list the whole cluster."""
+        conflicting, has_conflict_free = [], False
+        for node in filter(self._fits, nodes):
+            if _has_affinity_conflict(self._state, node, self._group.name, self._classes):
+                conflicting.append(node)
+            else:
+                has_conflict_free = True
+                yield node
+        if not has_conflict_free:
+            yield from conflicting
+
+    def __contains__(self, node: NodeName) -> bool:
+        nodes = self._state.cache.nodes
+        return node in nodes and next(self.among(chain([node], nodes)), None) == node
+
+    def _fits(self, node: NodeName) -> bool:
+        state, vm = self._state, self._vm
+        if node in self._avoid or self._stays_on not in (None, node):
+            return False
+        available_bytes = (
+            node_memory_bytes(state, node)
+            - self._reserved.get(node, 0)
+            - state.cache.ownership.owned_by(node).memory_bytes
+        )
+        if node == self._already_on:
+            available_bytes += self._memory_bytes
+        return (
+            available_bytes >= self._memory_bytes
+            and self._group.is_possible_owner(node)
+            and accepts_groups(state, node)
+            and (vm is None or requirements.may_run(state, node, vm.spec, self._soon))
+            and (vm is None or processors.fits(state, node, vm))
+        )
+
+
 def eligible_nodes(
     state: CoreState,
     memory_bytes: int,
@@ -87,40 +153,9 @@ def eligible_nodes(
     already_on: NodeName | None = None,
     soon: bool = False,
 ) -> list[NodeName]:
-    """Return the possible owners that accept groups and have enough memory, in node list order.
-
-    A VM with files on shared volumes needs a node that reaches them, and cannot be placed while
-    fencing is pending. A VM that is not highly available can run only on its current node. On
-    `already_on`, the VM's own memory counts as free. With `soon`, nodes that are reconnecting to
-    its volumes are included.
-
-    AntiAffinityClassNames is a soft constraint, ignored if no node satisfies it.
-    """
-    reserved, ownership = reserved_bytes(state), state.cache.ownership
-    vm = state.cache.vms.get(group.name)
-    stays_on = None if vm is None else requirements.pinned_node(state, vm)
-    found = []
-    for node in node_list(state, group):
-        if node in avoid or not group.is_possible_owner(node) or stays_on not in (None, node):
-            continue
-        if vm is not None and not requirements.may_run(state, node, vm.spec, soon):
-            continue
-        if vm is not None and not processors.fits(state, node, vm):
-            continue
-        available_bytes = (
-            node_memory_bytes(state, node)
-            - reserved.get(node, 0)
-            - ownership.owned_by(node).memory_bytes
-        )
-        if node == already_on:
-            available_bytes += memory_bytes
-        if available_bytes >= memory_bytes and accepts_groups(state, node):
-            found.append(node)
-    classes = group.names("AntiAffinityClassNames")
-    conflict_free = [
-        node for node in found if not _has_affinity_conflict(state, node, group.name, classes)
-    ]
-    return conflict_free or found
+    """Return all `Candidates`, in node list order."""
+    candidates = Candidates(state, memory_bytes, group, avoid, already_on, soon)
+    return list(candidates.among(node_list(state, group)))
 
 
 def without_anti_affinity(group: GroupRow) -> GroupRow:
@@ -149,16 +184,15 @@ def best_node(
 
     Ties are broken by node list order.
     """
-    found = eligible_nodes(state, memory_bytes, group, avoid, already_on, soon)
-    preferred = set(group.preferred)
-    for node in found:
+    ownership, preferred = state.cache.ownership, set(group.preferred)
+
+    def rank(node: NodeName) -> int:
         if node in preferred:
-            return node
-    ownership = state.cache.ownership
-    counts = [
-        (len(ownership.owned_by(n).groups) - (n == already_on), nth) for nth, n in enumerate(found)
-    ]
-    return found[min(counts)[1]] if found else None
+            return -2
+        return len(ownership.owned_by(node).groups) - (node == already_on)
+
+    candidates = Candidates(state, memory_bytes, group, avoid, already_on, soon)
+    return next(candidates.among(sorted(node_list(state, group), key=rank)), None)
 
 
 def next_node(
@@ -167,5 +201,5 @@ def next_node(
     """Return the failover target: the next eligible node in the node list, wrapping around."""
     names = node_list(state, group)
     at = names.index(failed_on) + 1 if failed_on in names else 0
-    found = set(eligible_nodes(state, memory_bytes, group, avoid | {failed_on}))
-    return next((node for node in (*names[at:], *names[:at]) if node in found), None)
+    candidates = Candidates(state, memory_bytes, group, avoid | {failed_on})
+    return next(candidates.among((*names[at:], *names[:at])), None)

@@ -73,7 +73,8 @@ def incompatible_nodes(state: CoreState, spec: VmSpec) -> set[NodeName]:
 
 def fits(state: CoreState, node: NodeName, vm: VmRow) -> bool:
     """Return whether `vm` may start on `node`. Only a saved VM has processor requirements."""
-    return vm.spec.saved is None or node not in incompatible_nodes(state, vm.spec)
+    agent = None if vm.spec.saved is None else state.agents.by_node(node)
+    return agent is None or is_compatible(vm.spec.processor, agent.hello.processor)
 
 
 def check_saved(state: CoreState, vm: VmRow) -> Declined | None:

@@ -1,13 +1,16 @@
 """The VM reconciler: drives each VM to the desired state in its row, despite lost messages."""
 
+from collections.abc import Iterable
+
 from coordinator.connectivity.agents import Agent
-from coordinator.groups import holding, saving
+from coordinator.groups import health, holding, saving
 from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.saving import ConsumeSavedState, RecordSaveFailure
 from coordinator.groups.starts import StartLimiter
 from coordinator.groups.stops import Deadlocked, RecordStopped, Retry
 from coordinator.groups.transfer_reconciler import TransferReconciler
+from coordinator.groups.worklist import Worklist
 from coordinator.storage.vm import group_disks
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
@@ -35,36 +38,66 @@ class VmReconciler:
 
     def __init__(self, context: CoreContext) -> None:
         self._context = context
-        self._starts = StartLimiter()
-        self._monitor = HealthMonitor(context.state)
         self.transfers = TransferReconciler(context)
+        self.reset()
 
     def reset(self) -> None:
         """Discard all observations after a loss of leadership, as they will be stale."""
         self._starts = StartLimiter()
         self._monitor = HealthMonitor(self._context.state)
+        self._worklist = Worklist()
+        self._idle_guests: set[VmName] = set()
+        """The running VMs that are settled, and whose health checks are therefore skipped."""
+
+        self._swept_at = float("-inf")
 
     def reconcile_all(self) -> None:
-        """Reconcile all VMs by priority and name, which is the order in which they restart."""
+        """Reconcile all VMs, which takes work only for those that are not settled."""
         state = self._context.state
-        self._starts.recount(state)
-        for vm in state.by_priority(state.cache.vms):
-            self.reconcile(state.cache.vms[vm])
+        due = self._worklist.due(state)
+        self._starts.recount(state, due)
+        self.reconcile_many(due)
+        self._swept_at = state.now
+
+    def reconcile_many(self, vms: Iterable[VmName]) -> None:
+        """Reconcile VMs by priority and name, which is the order in which they restart."""
+        for vm in self._context.state.by_priority(vms):
+            self.reconcile_vm(vm)
 
     def reconcile_vm(self, vm: VmName) -> None:
         row = self._context.state.cache.vms.get(vm)
         if row is None:
             self._monitor.forget(vm)
+            self._idle_guests.discard(vm)
+            self._worklist.mark(vm, is_settled=True)
         else:
             self.reconcile(row)
 
     def reconcile(self, row: VmRow) -> None:
-        state, writer = self._context.state, self._context.writer
-        if not row.live:
+        if row.name in self._idle_guests:
+            self._idle_guests.remove(row.name)
+            self._monitor.catch_up(row.name, self._swept_at)
+        if row.live:
+            self._reconcile_live(row)
+            is_settled = row.name in self._idle_guests
+        else:
             self._monitor.forget(row.name)
             self.transfers.reconcile(row)
             self._restart_if_due(row)
-            return
+            is_settled = not self._is_awaiting_start(row) and not (
+                row.transfer is not None and row.transfer.is_open
+            )
+        self._worklist.mark(row.name, is_settled)
+
+    def _is_awaiting_start(self, row: VmRow) -> bool:
+        """Return whether a VM that is not live will be placed or retried without a request."""
+        state = self._context.state
+        if not row.on or holding.may_not_start(state, row):
+            return False
+        return not row.failed or state.cache.group(row.name).retry_at is not None
+
+    def _reconcile_live(self, row: VmRow) -> None:
+        state, writer = self._context.state, self._context.writer
         incarnation = row.owner_incarnation
         assert incarnation is not None, "a live VM has an owner"
         if not state.in_committed_view(row.owner, incarnation):
@@ -121,6 +154,12 @@ class VmReconciler:
         failure = self._monitor.check(row, agent, stopping=False)
         if isinstance(failure, Failure):
             self._terminate(agent, row, failure)
+        elif (
+            not health.makes_steps(row.spec.workload)
+            and agent.has_vm(row.name, row.epoch)
+            and agent.is_online(row.name, row.epoch)
+        ):
+            self._idle_guests.add(row.name)  # it cannot fail a check while it is reported
 
     def _check_deadlock(self, row: VmRow, agent: Agent) -> None:
         stuck = self._monitor.check(row, agent, stopping=True)

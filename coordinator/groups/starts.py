@@ -1,5 +1,7 @@
 """Limits concurrent VM starts to 32 per node. Further starts wait in a FIFO queue."""
 
+from collections.abc import Iterable
+
 from coordinator.connectivity.agents import Agent
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
@@ -26,11 +28,14 @@ class StartLimiter:
         self._in_flight: dict[NodeName, set[VmName]] = {}
         self._queues: dict[NodeName, dict[VmName, None]] = {}
 
-    def recount(self, state: CoreState) -> None:
-        """Rebuild the in-flight sets from rows and reports, which corrects any missed update."""
+    def recount(self, state: CoreState, vms: Iterable[VmName]) -> None:
+        """Rebuild the in-flight sets from rows and reports, which corrects any missed update.
+
+        `vms` must include all VMs that may be starting.
+        """
         self._in_flight.clear()
-        for row in state.cache.vms.values():
-            if not (row.live and row.on):
+        for row in map(state.cache.vms.get, vms):
+            if row is None or not (row.live and row.on):
                 continue
             agent = state.agents.by_incarnation(row.owner, row.owner_incarnation)
             if agent is not None and is_starting(agent, row):

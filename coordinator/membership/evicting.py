@@ -77,7 +77,7 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
     if len(cache.nodes) == 1:
         message = f"Node {node} is the last node of the cluster (5939): remove the cluster instead."
         return Declined(409, "last-node", message)
-    running = sorted(vm.name for vm in cache.vms.values() if vm.owner == node and vm.live)
+    running = sorted(vm for vm in cache.ownership.owned_by(node).groups if cache.vms[vm].live)
     if running and state.node_state(node) is not NodeState.DOWN:
         message = f"Node {node} runs {', '.join(running)}: drain it before you evict it."
         return Declined(409, "node-owns-groups", message)
@@ -91,8 +91,12 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
 
 def _stopped_vms(state: CoreState, node: NodeName) -> list[VmRow]:
     """Return the node's VMs that are not live. Saved ones are last: their memory is on the node."""
-    stopped = (vm for vm in state.cache.vms.values() if vm.owner == node and not vm.live)
-    return sorted(stopped, key=lambda vm: vm.spec.saved is not None)
+    cache = state.cache
+    owned = (cache.vms[name] for name in cache.ownership.owned_by(node).groups)
+    return sorted(
+        (vm for vm in owned if not vm.live),
+        key=lambda vm: (vm.spec.saved is not None, cache.revision(vm_key(vm.name)), vm.name),
+    )
 
 
 def _reassign_vms(state: CoreState, node: NodeName, vms: list[VmRow]) -> list[VmRow]:

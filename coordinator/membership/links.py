@@ -3,10 +3,10 @@
 from collections.abc import Set
 
 from coordinator import properties
-from coordinator.connectivity.regroup import LinkGraph, Peer, is_fully_connected
+from coordinator.connectivity.regroup import LinkGraph, Peer, Report, is_fully_connected, is_link_up
 from coordinator.quorum import arbitration
 from coordinator.txn.state import CoreState
-from protocol.names import Member, NetworkName, NodeName, Timing, VoteConfig
+from protocol.names import Member, NodeName, Timing, VoteConfig
 
 
 def run_regroup(state: CoreState, gone: Set[NodeName]) -> frozenset[NodeName]:
@@ -37,18 +37,12 @@ def build_graph(state: CoreState, members: tuple[Member, ...]) -> LinkGraph:
 def link_masks(state: CoreState, members: tuple[Member, ...]) -> tuple[int, ...]:
     """Return each member's link mask. A link is up if its reporting ends agree on a network."""
     reports = [_report(state, member) for member in members]
-    masks = [0] * len(members)
-    for one in range(len(members)):
-        for other in range(one):
-            up = _is_up(members[one], reports[one], members[other], reports[other])
-            if (
-                up is not False
-                or in_grace_period(state, members[one])
-                or in_grace_period(state, members[other])
-            ):
-                masks[one] |= 1 << other
-                masks[other] |= 1 << one
-    return tuple(masks)
+    masks = state.regroup.reported_links.update([member.node for member in members], reports)
+    new = sum(1 << one for one, member in enumerate(members) if in_grace_period(state, member))
+    everyone = (1 << len(members)) - 1
+    return tuple(
+        (everyone if new >> one & 1 else mask | new) & ~(1 << one) for one, mask in enumerate(masks)
+    )
 
 
 def _peers(state: CoreState, members: tuple[Member, ...], config: VoteConfig) -> tuple[Peer, ...]:
@@ -73,10 +67,6 @@ def _reported_at(state: CoreState, member: Member) -> float | None:
     return agent.heard_at if agent is not None and agent.has_reported else float("-inf")
 
 
-Report = dict[NodeName, set[NetworkName]]
-"""One member's report of the networks on which it reaches each peer."""
-
-
 def _report(state: CoreState, member: Member) -> Report | None:
     """Return the member's last route report, or None while it is silent.
 
@@ -87,17 +77,6 @@ def _report(state: CoreState, member: Member) -> Report | None:
     if agent is None or not agent.has_reported or state.is_silent(member.node):
         return None
     return agent.peer_networks
-
-
-def _is_up(
-    one: Member, report: Report | None, other: Member, peer_report: Report | None
-) -> bool | None:
-    """Return whether some network works in both directions, or None if neither end reports."""
-    if report is None or peer_report is None:
-        if report is None and peer_report is None:
-            return None
-        return other.node in (report or ()) or one.node in (peer_report or ())
-    return not report.get(other.node, set()).isdisjoint(peer_report.get(one.node, ()))
 
 
 # ---- New members
@@ -123,9 +102,8 @@ def track_members(state: CoreState, gone: Set[NodeName]) -> None:
             if first:
                 state.regroup.confirmed.add(member.incarnation)
     state.regroup.confirmed &= current
-    unconfirmed = [
-        m for m in members if m.incarnation in member_since.keys() - state.regroup.confirmed
-    ]
+    awaited = member_since.keys() - state.regroup.confirmed
+    unconfirmed = [member for member in members if member.incarnation in awaited]
     for member in unconfirmed:
         if _reaches_all(state, member, members):
             state.regroup.confirmed.add(member.incarnation)
@@ -144,9 +122,9 @@ def _reaches_all(state: CoreState, member: Member, members: tuple[Member, ...]) 
         return False
     report = _report(state, member)
     return report is not None and all(
-        _is_up(member, report, other, _report(state, other))
+        is_link_up(member.node, report, other.node, _report(state, other))
         for other in members
-        if other.node != member.node and committed.incarnation_of(other.node) == other.incarnation
+        if other.node != member.node and state.in_committed_view(other.node, other.incarnation)
     )
 
 

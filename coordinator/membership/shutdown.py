@@ -46,9 +46,8 @@ def run_state(state: CoreState) -> RunState:
     cache = state.cache
     if cache.cluster is None or not cache.cluster.stopped:
         return RunState.RUNNING
-    is_busy = any(row.is_served for row in cache.disks.values()) or any(
-        vm.live and is_stopped_with_cluster(state, vm) for vm in cache.vms.values()
-    )
+    needs_cluster = True in cache.vm_index.live_by_clustered or cache.vm_index.live_by_volume.keys()
+    is_busy = needs_cluster or any(row.is_served for row in cache.disks.values())
     return RunState.STOPPING if is_busy else RunState.STOPPED
 
 

@@ -40,7 +40,8 @@ def leave_reason(state: CoreState, member: Member) -> str:
 def has_groups(state: CoreState, member: Member) -> bool:
     """Return whether the incarnation still owns a live VM or is part of a migration."""
     incarnation, cache = member.incarnation, state.cache
-    return any(vm.live and vm.owner_incarnation == incarnation for vm in cache.vms.values()) or any(
+    owned = (cache.vms[name] for name in cache.ownership.owned_by(member.node).groups)
+    return any(vm.live and vm.owner_incarnation == incarnation for vm in owned) or any(
         incarnation in (attempt.source_incarnation, attempt.target_incarnation)
         for attempt in cache.unclosed.values()
     )

@@ -157,7 +157,7 @@ class Orchestrator:
                 self._merge_final_report(active, message)
                 if not is_source and message.decision is Decision.COMMITTED:
                     # The guest is running, so the next request need not wait for a status report.
-                    agent.online[row.vm] = Epoch(row.epoch + 1)
+                    agent.on_vm_started(row.vm, Epoch(row.epoch + 1))
                 self.dispatch(row, PeerFinished(is_source))
             case _:
                 pass

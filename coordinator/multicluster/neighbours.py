@@ -60,7 +60,7 @@ def collect_neighbours(
         witness = None if cache.view is None else cache.view.view.votes.witness
         if witness is not None and (disk := witness_disk(witness.path)) is not None:
             disks[disk] = name
-        addresses |= {vm.spec.address for vm in cache.vms.values() if vm.spec.address}
+        addresses |= cache.vm_index.by_address.keys()
     return Neighbours(tuple(names), nodes, disks, frozenset(addresses), tuple(validations))
 
 

@@ -9,6 +9,7 @@ from coordinator.connectivity.agents import Agent
 from coordinator.networks.interfaces import NetworkHealth, NetworkState, PathReport, network_health
 from coordinator.store.network_rows import MigrationNetworksRow, effective_networks
 from coordinator.txn.state import CoreState
+from protocol.messages import RouteReport
 from protocol.names import Endpoint, Member, NetworkName, NodeName, NodeState
 
 Data = dict[str, Any]
@@ -161,7 +162,21 @@ def health_by_network(state: CoreState) -> dict[NetworkName, NetworkHealth]:
     """Return the health of every configured network, from the members' route reports."""
     endpoints = _endpoints(state)
     is_up = {node: state.node_state(node) in UP_STATES for node in endpoints}
-    reports = _reports(state)
+    networks = current_networks(state)
+    routes = {
+        a.node: a.routes for a in state.agents if state.in_committed_view(a.node, a.incarnation)
+    }
+    inputs = networks, endpoints, is_up, routes
+    return state.memoized("network health", inputs, lambda: _compute_health(*inputs))
+
+
+def _compute_health(
+    networks: Sequence[Network],
+    endpoints: Mapping[NodeName, Endpoint],
+    is_up: Mapping[NodeName, bool],
+    routes: Mapping[NodeName, tuple[RouteReport, ...]],
+) -> dict[NetworkName, NetworkHealth]:
+    reports = _reports(routes, is_up)
     return {
         network.name: network_health(
             {
@@ -171,19 +186,25 @@ def health_by_network(state: CoreState) -> dict[NetworkName, NetworkHealth]:
             },
             reports.get(network.name, ()) if network.role > 0 else (),
         )
-        for network in current_networks(state)
+        for network in networks
     }
 
 
-def _reports(state: CoreState) -> dict[NetworkName, list[PathReport]]:
-    """Return the route reports for networks with a route down. All others are healthy."""
-    members = [a for a in state.agents if state.in_committed_view(a.node, a.incarnation)]
-    down = {route.network for agent in members for route in agent.routes if not route.up}
+def _reports(
+    routes: Mapping[NodeName, tuple[RouteReport, ...]], is_up: Mapping[NodeName, bool]
+) -> dict[NetworkName, list[PathReport]]:
+    """Return the reports of networks that miss a node that is up. All others are healthy."""
+    down = {
+        route.network
+        for reported in routes.values()
+        for route in reported
+        if not route.up and is_up.get(route.node)
+    }
     found: dict[NetworkName, list[PathReport]] = {network: [] for network in down}
-    for agent in members if down else ():
-        for route in agent.routes:
+    for node, reported in routes.items() if down else ():
+        for route in reported:
             if route.network in down:
-                found[route.network].append(PathReport(agent.node, route.node, route.up))
+                found[route.network].append(PathReport(node, route.node, route.up))
     return found
 
 

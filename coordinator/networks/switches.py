@@ -16,7 +16,8 @@ def has_switch(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
 
 def nodes_without_switch(state: CoreState, spec: VmSpec) -> set[NodeName]:
     """Return the nodes that lack the VM's switch."""
-    return {node for node in state.cache.nodes if not has_switch(state, node, spec)}
+    nodes = state.cache.nodes if spec.switch else {}
+    return {node for node in nodes if not has_switch(state, node, spec)}
 
 
 def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Declined | None:

@@ -1,5 +1,6 @@
 """Allocates IP addresses to VMs that serve clients."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Network
 
@@ -47,15 +48,21 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
             "--fabric netns."
         )
         return Declined(409, "no-address", message)
-    taken |= {IPv4Address(vm.spec.address) for vm in state.cache.vms.values() if vm.spec.address}
-    taken |= {IPv4Address(address) for address in state.neighbours.addresses}
-    last = int(subnet.broadcast_address) - 1
-    numbers = range(last, int(subnet.network_address), -1)
-    free = next((one for one in map(IPv4Address, numbers) if one not in taken), None)
+    reserved = {*map(str, taken), *state.neighbours.addresses}
+    of_vms = state.cache.vm_index.by_address.keys()
+    free = next(
+        (one for one in _descending(subnet) if one not in of_vms and one not in reserved), None
+    )
     if free is None:
         message = f"Every address of {network.name} ({subnet}) is in use: delete a VM that has one."
         return Declined(409, "no-address", message)
-    return replace(spec, address=str(free))
+    return replace(spec, address=free)
+
+
+def _descending(subnet: IPv4Network) -> Iterator[str]:
+    """Yield the subnet's host addresses from the highest, without the cost of `IPv4Address`."""
+    for number in range(int(subnet.broadcast_address) - 1, int(subnet.network_address), -1):
+        yield f"{number >> 24}.{number >> 16 & 255}.{number >> 8 & 255}.{number & 255}"
 
 
 def _node_addresses(state: CoreState, network: Network) -> set[IPv4Address]:

@@ -184,7 +184,7 @@ class ConfigureCoreGroup(RequestPlan):
 
 def _addresses_in_use(state: CoreState) -> set[str]:
     nodes = (address for agent in state.agents for _, address in agent.hello.endpoint.addresses)
-    guests = (vm.spec.address for vm in state.cache.vms.values())
+    guests = state.cache.vm_index.by_address.keys()
     return {*nodes, *guests, *state.neighbours.addresses}
 
 

@@ -7,6 +7,14 @@ from coordinator.store.changes import ChangeLog
 from coordinator.store.disk_rows import DiskRow, DiskTombstone
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.import_row import ImportRow
+from coordinator.store.indexes import (
+    DeletedIndexes,
+    DetachedIndexes,
+    OrphanIndexes,
+    OwnershipIndex,
+    TableIndexes,
+    VmIndexes,
+)
 from coordinator.store.interface import Row
 from coordinator.store.move_rows import OrphanedFilesRow
 from coordinator.store.network_rows import (
@@ -14,7 +22,6 @@ from coordinator.store.network_rows import (
     MigrationNetworksRow,
     NetworkRow,
 )
-from coordinator.store.ownership_index import OwnershipIndex
 from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import (
     CLUSTER,
@@ -33,8 +40,9 @@ from coordinator.store.validation_row import VALIDATIONS, ValidationRow
 from coordinator.store.vhd_rows import DetachedVhdRow
 from protocol.disks import DiskId
 from protocol.names import AttemptId, ClusterId, NetworkName, NodeName, Timing, VmName
+from protocol.naming import name_key
 
-K = TypeVar("K")
+K = TypeVar("K", bound=str)
 V = TypeVar("V")
 
 PREFIXES = (
@@ -65,7 +73,9 @@ class StoreCache:
         self.vms: dict[VmName, VmRow] = {}
         self.groups: dict[VmName, GroupRow] = {}
         self.ownership = OwnershipIndex()
+        self.vm_index = VmIndexes()
         self.deleted: dict[VmName, DeletedRow] = {}
+        self.deleted_index = DeletedIndexes()
         self.networks: dict[NetworkName, NetworkRow] = {}
         self.migration: MigrationNetworksRow | None = None
         """None if never set, in which case the startup configuration applies."""
@@ -73,7 +83,9 @@ class StoreCache:
         self.disks: dict[DiskId, DiskRow] = {}
         self.gone_disks: dict[DiskId, DiskTombstone] = {}
         self.orphaned_files: dict[str, OrphanedFilesRow] = {}
+        self.orphan_index = OrphanIndexes()
         self.detached_vhds: dict[str, DetachedVhdRow] = {}
+        self.detached_index = DetachedIndexes()
         self.importing: ImportRow | None = None
         """Set during a database restore, when the rows are a mix of old and restored ones."""
 
@@ -100,6 +112,10 @@ class StoreCache:
     def group(self, vm: VmName) -> GroupRow:
         """Return the VM's group row, or the defaults if it has never been modified."""
         return self.groups.get(vm) or GroupRow(vm)
+
+    def spellings_of(self, name: str) -> list[VmName]:
+        """Return the VMs that have this name apart from case and Unicode form."""
+        return [vm.name for vm in self.vm_index.by_name[name_key(name)]]
 
     def revision(self, key: str) -> int:
         return self.revisions.get(key, 0)
@@ -147,15 +163,15 @@ class StoreCache:
             case "gone-disk":
                 _set_row(self.gone_disks, DiskId(name), value, DiskTombstone.read)
             case "left":
-                _set_row(self.orphaned_files, name, value, OrphanedFilesRow.read)
+                _set_row(self.orphaned_files, name, value, OrphanedFilesRow.read, self.orphan_index)
             case "vhd":
-                _set_row(self.detached_vhds, name, value, DetachedVhdRow.read)
+                _set_row(self.detached_vhds, name, value, DetachedVhdRow.read, self.detached_index)
             case "migration-networks":
                 self.migration = None if value is None else MigrationNetworksRow.read(value)
             case "cluster-import":
                 self.importing = None if value is None else ImportRow.read(value)
             case "deleted":
-                _set_row(self.deleted, VmName(name), value, DeletedRow.read)
+                _set_row(self.deleted, VmName(name), value, DeletedRow.read, self.deleted_index)
             case "queued":
                 _set_row(self.queued, AttemptId(int(name)), value, QueuedRow.read)
             case "validation":
@@ -173,7 +189,7 @@ class StoreCache:
             self.validations[number] = ValidationRow.read(value)
 
     def _apply_vm(self, name: VmName, value: Mapping[str, Any] | None) -> None:
-        _set_row(self.vms, name, value, VmRow.read)
+        _set_row(self.vms, name, value, VmRow.read, self.vm_index)
         self._update_ownership(name)
 
     def _apply_group(self, name: VmName, value: Mapping[str, Any] | None) -> None:
@@ -199,8 +215,17 @@ class StoreCache:
             self.unclosed[attempt] = row
 
 
-def _set_row(rows: dict[K, V], key: K, value: Data | None, read: Callable[[Data], V]) -> None:
+def _set_row(
+    rows: dict[K, V],
+    key: K,
+    value: Data | None,
+    read: Callable[[Data], V],
+    indexes: TableIndexes[V] | None = None,
+) -> None:
     """Store the parsed `value` under `key`, or remove the key if `value` is None."""
-    rows.pop(key, None)
-    if value is not None:
-        rows[key] = read(value)
+    new = None if value is None else read(value)
+    old = rows.pop(key, None)
+    if new is not None:
+        rows[key] = new
+    if indexes is not None:
+        indexes.replace(key, old, new)

@@ -156,6 +156,15 @@ class ViewRow:
     previous one.
     """
 
+    incarnations: dict[NodeName, Incarnation] = field(init=False, compare=False, repr=False)
+    held_incarnations: dict[NodeName, Incarnation] = field(init=False, compare=False, repr=False)
+    """The members of `view` and of `held` by node. Derived, and not stored."""
+
+    def __post_init__(self) -> None:
+        for name, view in (("incarnations", self.view), ("held_incarnations", self.held)):
+            members = () if view is None else view.members
+            object.__setattr__(self, name, {m.node: m.incarnation for m in members})
+
     @property
     def is_committed(self) -> bool:
         return self.held is not None and self.held.number == self.view.number

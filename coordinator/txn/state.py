@@ -1,8 +1,8 @@
 """The state that plans may read: rows, agent reports, time and term."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Hashable, Iterable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeVar
 
 from coordinator.config import CoordinatorConfig
 from coordinator.connectivity.agents import Agent, Agents
@@ -20,6 +20,8 @@ from protocol.names import (
     ViewNumber,
     VmName,
 )
+
+T = TypeVar("T")
 
 LEAP_MAX = 1_000_000
 """How far a number reported by a node may exceed the store's own.
@@ -79,6 +81,24 @@ class CoreState:
     regroup: Regroup = field(default_factory=Regroup)
     rejoin_backoff: RejoinBackoff = field(default_factory=RejoinBackoff)
 
+    futile: set[Hashable] | None = None
+    """Where plans may note work that led to nothing, so that similar plans skip it.
+
+    The writer provides an empty set for each run of plans between which the state cannot change.
+    """
+
+    _memos: dict[str, tuple[object, Any]] = field(default_factory=dict)
+
+    def memoized(self, name: str, inputs: object, compute: Callable[[], T]) -> T:
+        """Return `compute()`, or its last result if `inputs` are equal to those of that call.
+
+        `inputs` must hold all that the result depends on. Neither may be modified afterwards.
+        """
+        if name not in self._memos or self._memos[name][0] != inputs:
+            self._memos[name] = inputs, compute()
+        result: T = self._memos[name][1]
+        return result
+
     def start_leading(self) -> None:
         """Reset the state for a new leader.
 
@@ -108,13 +128,15 @@ class CoreState:
         """Sort VMs in the order in which they start and move: by Priority, then by name."""
         return sorted(vms, key=lambda vm: (-self.priority_of(vm), vm))
 
+    def committed_incarnation(self, node: NodeName) -> Incarnation | None:
+        """Return the node's incarnation in the committed view, or None if it is no member."""
+        return None if self.cache.view is None else self.cache.view.held_incarnations.get(node)
+
     def in_committed_view(self, node: NodeName | None, incarnation: Incarnation | None) -> bool:
-        committed = self.committed_view
         return (
-            committed is not None
-            and node is not None
+            node is not None
             and incarnation is not None
-            and committed.incarnation_of(node) == incarnation
+            and self.committed_incarnation(node) == incarnation
         )
 
     def may_own(self, node: NodeName, incarnation: Incarnation) -> bool:
@@ -123,7 +145,7 @@ class CoreState:
         return (
             row is not None
             and self.in_committed_view(node, incarnation)
-            and row.view.incarnation_of(node) == incarnation
+            and row.incarnations.get(node) == incarnation
         )
 
     def is_silent(self, node: NodeName) -> bool:
@@ -177,9 +199,7 @@ class CoreState:
         """
         row = self.cache.nodes.get(node)
         agent = self.agents.by_node(node)
-        incarnation = (
-            None if self.committed_view is None else self.committed_view.incarnation_of(node)
-        )
+        incarnation = self.committed_incarnation(node)
         if incarnation is not None and (
             self.agents.by_incarnation(node, incarnation) is not None
             or self.is_reachable_by_peers(node)

@@ -226,6 +226,13 @@ class TxnWriter:
         """Start the next transaction, or retry an indefinite one whose backoff has elapsed."""
         if self._in_flight is not None:
             return [], self._retry(self._in_flight, state.now, work)
+        state.futile = set()
+        try:
+            return self._start_next(state, work)
+        finally:
+            state.futile = None
+
+    def _start_next(self, state: CoreState, work: WorkId) -> tuple[list[Outcome], Transact | None]:
         outcomes: list[Outcome] = []
         while self._queue:
             plan = self._queue.popleft()

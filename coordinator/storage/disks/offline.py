@@ -19,9 +19,7 @@ def is_wanted_offline(state: CoreState, row: DiskRow) -> bool:
 
 def must_be_offline(state: CoreState, row: DiskRow) -> bool:
     """Return whether the disk may have no owner now. It is served until its VMs have stopped."""
-    return is_wanted_offline(state, row) and not any(
-        vm.live for vm in queries.vms_using(state, row)
-    )
+    return is_wanted_offline(state, row) and not queries.has_live_vms(state, row)
 
 
 @dataclass(frozen=True, slots=True)

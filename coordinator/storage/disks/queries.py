@@ -217,8 +217,12 @@ def has_pending_handover(state: CoreState, incarnation: Incarnation) -> bool:
 
 def users_of(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     """Return the VMs that have files on the volume."""
-    vms = state.cache.vms.values()
-    return tuple(sorted(vm.name for vm in vms if volume and volume in vm.spec.volumes))
+    vms = state.cache.vm_index.by_volume[volume] if volume else []
+    return tuple(sorted(vm.name for vm in vms))
+
+
+def has_live_vms(state: CoreState, row: DiskRow) -> bool:
+    return bool(row.volume) and row.volume in state.cache.vm_index.live_by_volume
 
 
 def vms_using(state: CoreState, row: DiskRow) -> list[VmRow]:
@@ -232,10 +236,8 @@ def mode_of(state: CoreState, row: DiskRow) -> VolumeMode:
     """
     if not row.is_served:
         return VolumeMode.OFFLINE
-    if row.maintenance:
-        running = any(state.cache.vms[vm].live for vm in users_of(state, row.volume))
-        if not running:
-            return VolumeMode.MAINTENANCE
+    if row.maintenance and not has_live_vms(state, row):
+        return VolumeMode.MAINTENANCE
     return VolumeMode.REDIRECTED if row.redirected else VolumeMode.DIRECT
 
 

@@ -51,7 +51,7 @@ from protocol.messages import (
     StorageReport,
     VolumeChecked,
 )
-from protocol.names import NO_VOLUME, Epoch, NodeName, VolumeName
+from protocol.names import NO_VOLUME, Epoch, NodeName, VmName, VolumeName
 
 OWNER_BACKOFF_S = 15.0
 """How long a node that failed to bring a disk online is excluded from owning it."""
@@ -117,7 +117,8 @@ class DiskReconciler:
             self._balanced_at = state.now
             self._context.writer.put(move)
 
-    def reconcile(self) -> None:
+    def reconcile(self, only: Agent | None = None) -> None:
+        """Reconcile all disks, and the storage configuration of all members or of `only` one."""
         state = self._context.state
         if state.committed_view is None:
             return
@@ -129,21 +130,13 @@ class DiskReconciler:
             self._reconcile_disk(row)
         networks = networks_for_csv(state)
         for agent in queries.members(state):
-            self._node_sync.sync(agent, networks)
+            if only is None or agent is only:
+                self._node_sync.sync(agent, networks)
 
     def on_commit(self, plan: Plan, write_set: WriteSet) -> None:
         """React to a committed transaction that may affect disks."""
-        rows = self._context.state.cache.disks.values()
         keys = [*(key for key, _ in write_set.puts), *write_set.deletes]
-        # VM rows matter only in these cases: a disk enters maintenance or goes offline when the
-        # last VM has stopped, and a dedicated disk follows its VM.
-        state = self._context.state
-        depends_on_vms = any(
-            r.maintenance or group_disks.is_dedicated(r) or offline.is_wanted_offline(state, r)
-            for r in rows
-        )
-        kinds = (*ROW_PREFIXES, "vm/") if depends_on_vms else ROW_PREFIXES
-        if rows and any(key in (VIEW, CLUSTER) or key.startswith(kinds) for key in keys):
+        if self._context.state.cache.disks and any(map(self._affects_disks, keys)):
             self.reconcile()
         self._moves.on_commit(plan)
         if isinstance(plan, RequestVolumeCheck):
@@ -152,13 +145,31 @@ class DiskReconciler:
             row = queries.by_name(self._context.state, plan.disk)
             self._reconcile_waiting_vms(NO_VOLUME if row is None else row.volume)
 
+    def _affects_disks(self, key: str) -> bool:
+        if not key.startswith("vm/"):
+            return key in (VIEW, CLUSTER) or key.startswith(ROW_PREFIXES)
+        # VM rows matter only in these cases: a disk enters maintenance or goes offline when the
+        # last VM has stopped, and a dedicated disk follows its VM.
+        state = self._context.state
+        vm = state.cache.vms.get(VmName(key.removeprefix("vm/")))
+        for row in state.cache.disks.values():
+            if group_disks.is_dedicated(row) and group_disks.vm_of(state, row) in (None, vm):
+                return True
+            awaits_vms = row.maintenance or offline.is_wanted_offline(state, row)
+            if awaits_vms and not queries.has_live_vms(state, row):
+                return True
+        return False
+
     def _reconcile_waiting_vms(self, volume: VolumeName) -> None:
         """Reconcile the VMs that may have been waiting for the volume."""
-        state = self._context.state
-        for vm in state.by_priority(queries.users_of(state, volume)):
-            row = state.cache.vms[vm]
-            if row.on and (not row.live or group_disks.rows_of(state, row.spec)):
-                self._vm_reconciler.reconcile(row)
+        state, index = self._context.state, self._context.state.cache.vm_index
+        waiting = index.unplaced_by_volume[volume]
+        # A VM that is placed waits only for its dedicated disks.
+        for disk in filter(group_disks.is_dedicated, state.cache.disks.values()):
+            vm = group_disks.vm_of(state, disk)
+            if vm is not None and vm.on and volume in vm.spec.volumes:
+                waiting.append(vm)
+        self._vm_reconciler.reconcile_many({vm.name for vm in waiting})
 
     # ---- per-disk reconciliation
 
@@ -302,7 +313,7 @@ class DiskReconciler:
         before, agent.storage = agent.storage, report
         if before == report:
             return
-        self.reconcile()
+        self.reconcile(only=agent)
         for access in report.volumes:
             self._reconcile_waiting_vms(access.volume)
 
@@ -335,10 +346,11 @@ class DiskReconciler:
         if row.is_served and row.owner_incarnation == agent.incarnation:
             plan = RecordReleased(disk, agent.incarnation, row.epoch, False, generation, reason)
             self._context.writer.put(plan)
-        for vm in queries.users_of(self._context.state, row.volume):
-            vm_row = self._context.state.cache.vms[vm]
-            if vm_row.live and vm_row.owner_incarnation == agent.incarnation:
-                self._vm_reconciler.fail(vm, MACHINE, reason)
+        cache = self._context.state.cache
+        for vm in map(cache.vms.__getitem__, sorted(cache.ownership.owned_by(agent.node).groups)):
+            is_here = vm.live and vm.owner_incarnation == agent.incarnation
+            if is_here and row.volume in vm.spec.volumes:
+                self._vm_reconciler.fail(vm.name, MACHINE, reason)
 
     def _drop_key(self, agent: Agent, disk: DiskId) -> None:
         report = agent.storage

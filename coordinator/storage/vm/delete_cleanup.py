@@ -52,8 +52,7 @@ def removal_puts(state: CoreState, vm: VmRow) -> list[tuple[str, dict[str, Any]]
 
 def deleted_vms_on(state: CoreState, disk: DiskId) -> list[DeletedRow]:
     """Return the deleted VMs that still have files on the disk, sorted by name."""
-    found = (deleted for deleted in state.cache.deleted.values() if disk in deleted.files)
-    return sorted(found, key=lambda deleted: deleted.name)
+    return sorted(state.cache.deleted_index.by_disk[disk], key=lambda deleted: deleted.name)
 
 
 def check_name_reusable(state: CoreState, earlier: DeletedRow) -> Declined | None:

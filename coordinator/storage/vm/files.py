@@ -120,15 +120,14 @@ def check_path_free(
 
 def default_paths(state: CoreState, folder: VmName, taken: Iterable[str] = ()) -> Iterator[str]:
     """Yield `FOLDER/diskN.vhd` for each N that is free on all volumes, and not in `taken`."""
-    paths = [
-        *taken,
-        *(disk.path for vm in state.cache.vms.values() for disk in vm.spec.disks),
-        *(vhd.path for vhd in state.cache.detached_vhds.values()),
-        *(orphans.path for orphans in state.cache.orphaned_files.values()),
-    ]
-    used = set(map(name_key, paths))
+    used, orphans = set(map(name_key, taken)), state.cache.orphan_index.by_subject
     candidates = (f"{folder}/disk{number}.vhd" for number in itertools.count(1))
-    return (path for path in candidates if name_key(path) not in used)
+    return (
+        path
+        for path in candidates
+        if not (name_key(path) in used or name_key(path) in orphans)
+        and not usage.is_path_used(state, path)
+    )
 
 
 def _check_capacity(state: CoreState, spec: VmSpec) -> Declined | None:

@@ -32,7 +32,7 @@ def rows_of(state: CoreState, spec: VmSpec) -> list[DiskRow]:
 def vm_of(state: CoreState, row: DiskRow) -> VmRow | None:
     if not is_dedicated(row):
         return None
-    return next((vm for vm in state.cache.vms.values() if row.volume in vm.spec.volumes), None)
+    return next(iter(state.cache.vm_index.by_volume[row.volume]), None)
 
 
 def open_attempt(state: CoreState, vm: VmRow) -> AttemptRow | None:
@@ -107,7 +107,7 @@ def is_unused(state: CoreState, row: DiskRow) -> bool:
         is_dedicated(row)
         and row.state is DiskState.ONLINE
         and vm_of(state, row) is None
-        and not any(row.id in deleted.files for deleted in state.cache.deleted.values())
+        and row.id not in state.cache.deleted_index.by_disk
     )
 
 

@@ -23,7 +23,7 @@ from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.disks import DiskId, DiskRole
 from protocol.messages import FilesRemoved, RemoveFiles
 from protocol.names import Epoch, Incarnation, VmName, VmSpec
-from protocol.naming import spellings
+from protocol.naming import name_key
 
 REUSE_GRACE_S = 10.0
 """How long after the removal the VM may not put files on that volume, as a removal request may
@@ -62,11 +62,14 @@ def file_put(
     return _put(OrphanedFilesRow(disk, VmName(folder), Epoch(epoch), path=path))
 
 
+def _is_orphaned(state: CoreState, disk: DiskId, subject: str) -> bool:
+    return any(row.disk == disk for row in state.cache.orphan_index.by_subject[name_key(subject)])
+
+
 def is_being_removed(state: CoreState, disk: DiskId, path: str) -> bool:
     """Return whether a request to remove the file or its folder may be in flight."""
     top = VmName(path.partition("/")[0])
-    orphans = state.cache.orphaned_files
-    return any(spellings(f"{disk}/{name}", orphans) for name in (path, top)) or any(
+    return any(_is_orphaned(state, disk, name) for name in (path, top)) or any(
         disk in earlier.files for earlier in namesakes.tombstones(state, top)
     )
 
@@ -75,7 +78,7 @@ def check_no_orphans(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | N
     """Return a refusal if the VM's folder is still being removed from one of its volumes."""
     for volume in spec.volumes:
         row = queries.volume_row(state, volume)
-        if row and spellings(f"{row.id}/{spec.folder_of(vm)}", state.cache.orphaned_files):
+        if row and _is_orphaned(state, row.id, spec.folder_of(vm)):
             message = (
                 f"Files of {vm} from an earlier move are still being removed from {volume}: wait"
                 " until they are gone."
@@ -143,7 +146,9 @@ class ForgetDetachedVhd(InternalPlan):
     vhd: DetachedVhdRow
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
-        is_stored = self.vhd in core_state.cache.detached_vhds.values()
+        is_stored = (
+            core_state.cache.detached_vhds.get(f"{self.vhd.disk}/{self.vhd.path}") == self.vhd
+        )
         if not is_stored or not _has_left(core_state, self.vhd.disk):
             return None
         return WriteSet(deletes=(self.vhd.key,))
@@ -166,8 +171,9 @@ class OrphanCleanup:
 
     def tick(self) -> None:
         state = self._context.state
-        for vhd in list(state.cache.detached_vhds.values()):
-            if _has_left(state, vhd.disk):
+        detached = state.cache.detached_index.by_disk
+        for disk in sorted(detached.keys()):
+            for vhd in detached[disk] if _has_left(state, DiskId(disk)) else ():
                 self._context.writer.put(ForgetDetachedVhd(vhd))
         for orphans in list(state.cache.orphaned_files.values()):
             is_expired = (
@@ -185,7 +191,7 @@ class OrphanCleanup:
         closed.
         """
         state, row = self._context.state, self._context.state.cache.disks[orphans.disk]
-        vms = state.cache.vms.values()
+        vms = state.cache.vm_index.by_folder[name_key(orphans.vm)]
         is_moving = any(vm.is_moving_storage and vm.folder == orphans.vm for vm in vms)
         if is_moving or row.maintenance or not queries.has_files(row):
             return

@@ -55,9 +55,8 @@ class StorageMoveReconciler:
         """Run the periodic work. Called at each leader ping."""
         self._resend.retain_links(links)
         self._orphan_cleanup.retain_links(links)
-        for vm in list(self._context.state.cache.vms.values()):
-            if vm.is_moving_storage:
-                self._reconcile(vm)
+        for vm in self._context.state.cache.vm_index.moving_storage():
+            self._reconcile(vm)
         self._orphan_cleanup.tick()
 
     def on_commit(self, plan: Plan) -> None:

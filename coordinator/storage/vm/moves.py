@@ -44,8 +44,7 @@ def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
 
 def vms_moving_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
     """Return the VMs whose files are being moved to the volume."""
-    found = (vm for vm in state.cache.vms.values() if vm.move is not None and vm.is_moving_storage)
-    return tuple(sorted(vm.name for vm in found if vm.move and vm.move.volume == volume))
+    return tuple(sorted(vm.name for vm in state.cache.vm_index.moving_by_volume[volume]))
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,20 +12,21 @@ import itertools
 
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
+from coordinator.storage.vm import usage
 from coordinator.store.tombstones import DeletedRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
 from protocol.names import Epoch, VmName, VmSpec
-from protocol.naming import VM_NAME_CHARS_MAX, name_key, spellings
+from protocol.naming import VM_NAME_CHARS_MAX, name_key
 
 
 def sharing_folder(
     state: CoreState, folder: VmName, disk: DiskId, other_than: str = ""
 ) -> VmName | None:
     """Return a VM that has `folder` on the disk, or is moving its files there."""
-    volume, key = state.cache.disks[disk].volume, name_key(folder)
-    for other in state.cache.vms.values():
-        if other.name == other_than or name_key(other.folder) != key:
+    volume = state.cache.disks[disk].volume
+    for other in state.cache.vm_index.by_folder[name_key(folder)]:
+        if other.name == other_than:
             continue
         is_moving_in = other.move is not None and other.move.is_open and other.move.volume == volume
         if volume == other.spec.home or is_moving_in:
@@ -35,16 +36,21 @@ def sharing_folder(
 
 def choose_folder(state: CoreState, vm: VmName) -> VmName:
     """Return the folder for a new VM: its name, with a number if that folder is taken."""
-    taken = {name_key(other.folder) for other in state.cache.vms.values()}
-    # A virtual disk at the top of a volume has no folder, and its name cannot be that of one.
-    taken |= {name_key(vhd.path) for vhd in state.cache.detached_vhds.values()}
-    taken |= {name_key(d.path) for other in state.cache.vms.values() for d in other.spec.disks}
-    if name_key(vm) not in taken:
+    if not _is_folder_taken(state, vm):
         return vm
-    taken |= {name_key(row.name) for row in state.cache.deleted.values() if row.files}
     stem = vm[: VM_NAME_CHARS_MAX - 8] if vm.isascii() else vm[:40]
     numbered = (VmName(f"{stem}-{number}") for number in itertools.count(2))
-    return next(folder for folder in numbered if name_key(folder) not in taken)
+    return next(
+        folder
+        for folder in numbered
+        if not _is_folder_taken(state, folder)
+        and not any(row.files for row in tombstones(state, folder))
+    )
+
+
+def _is_folder_taken(state: CoreState, folder: VmName) -> bool:
+    # A virtual disk at the top of a volume has no folder, and its name cannot be that of one.
+    return name_key(folder) in state.cache.vm_index.by_folder or usage.is_path_used(state, folder)
 
 
 def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
@@ -72,7 +78,7 @@ def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | 
 
 def tombstones(state: CoreState, vm: VmName) -> list[DeletedRow]:
     """Return the deleted VMs that had this name in any spelling."""
-    return [state.cache.deleted[name] for name in spellings(vm, state.cache.deleted)]
+    return state.cache.deleted_index.by_name[name_key(vm)]
 
 
 def highest_epoch(state: CoreState, vm: VmName) -> Epoch:
@@ -82,12 +88,8 @@ def highest_epoch(state: CoreState, vm: VmName) -> Epoch:
     a new VM starts from this epoch, which protects it from a delayed request, and a deleted VM's
     tombstone records it, so that its own request succeeds.
     """
-    key = name_key(vm)
-    living = [
-        row.epoch
-        for row in state.cache.vms.values()
-        if name_key(row.name) == key or (row.spec.folder and name_key(row.spec.folder) == key)
-    ]
+    key, index = name_key(vm), state.cache.vm_index
+    living = [row.epoch for row in (*index.by_name[key], *index.by_folder[key])]
     return max([*living, *(row.epoch for row in tombstones(state, vm))], default=Epoch(0))
 
 

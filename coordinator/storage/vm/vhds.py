@@ -20,7 +20,7 @@ from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
 from protocol.names import VmDisk, VmName
-from protocol.naming import resolve, same_name
+from protocol.naming import name_key, resolve, same_name
 from protocol.suggestions import unknown_name_message
 from protocol.units import exact_size
 from protocol.workload import check_workload_disks
@@ -113,7 +113,7 @@ def _check_new_file(state: CoreState, row: DiskRow, path: str, size_bytes: int) 
 def _check_file_name(state: CoreState, path: str) -> Declined | None:
     """Decline a path that could collide with a folder, a configuration or a saved state."""
     *folders, name = path.lower().split("/")
-    is_vm_folder = any(same_name(vm.folder, path) for vm in state.cache.vms.values())
+    is_vm_folder = name_key(path) in state.cache.vm_index.by_folder
     if not name.endswith(SUFFIXES):
         problem = "its name must end in .vhd or .vhdx"
     elif is_vm_folder or any(folder.endswith((*SUFFIXES, ".json")) for folder in folders):

@@ -68,6 +68,6 @@ def test_a_pass_counts_anew_what_is_in_flight() -> None:
     for vm in names(40):
         starts.try_acquire(A, vm)
         stage.vm(vm)
-    starts.recount(stage.state)
+    starts.recount(stage.state, stage.state.cache.vms)
 
     assert starts.try_acquire(A, VmName("vm039")), "all are online"

@@ -1,0 +1,162 @@
+"""Secondary indexes of the cached rows, so that no request or commit has to scan all VMs.
+
+`StoreCache.apply` keeps them current. Names and paths are indexed by their `name_key`.
+"""
+
+from collections.abc import Callable, Hashable, Iterable, KeysView
+from dataclasses import dataclass, field
+from typing import Generic, TypeVar
+
+from coordinator.store.move_rows import OrphanedFilesRow
+from coordinator.store.rows import VmRow
+from coordinator.store.tombstones import DeletedRow
+from coordinator.store.vhd_rows import DetachedVhdRow
+from protocol.names import NodeName, VmName, VmSpec
+from protocol.naming import name_key
+
+K = TypeVar("K", bound=Hashable)
+R = TypeVar("R")
+
+
+class Index(Generic[K, R]):
+    """Rows by the keys that `keys_of` derives from them. A row may have any number of keys."""
+
+    def __init__(self, keys_of: Callable[[R], Iterable[K]]) -> None:
+        self._keys_of = keys_of
+        self._rows: dict[K, dict[str, R]] = {}
+
+    def __getitem__(self, key: K) -> list[R]:
+        """Return the rows with this key, in the order in which they were last written."""
+        return list(self._rows[key].values()) if key in self._rows else []
+
+    def __contains__(self, key: K) -> bool:
+        return key in self._rows
+
+    def keys(self) -> KeysView[K]:
+        return self._rows.keys()
+
+    def replace(self, name: str, old: R | None, new: R | None) -> None:
+        for key in () if old is None else set(self._keys_of(old)):
+            del self._rows[key][name]
+            if not self._rows[key]:
+                del self._rows[key]
+        if new is not None:
+            for key in self._keys_of(new):
+                self._rows.setdefault(key, {})[name] = new
+
+
+class TableIndexes(Generic[R]):
+    """The indexes of one kind of row, which are its attributes."""
+
+    def replace(self, name: str, old: R | None, new: R | None) -> None:
+        for index in vars(self).values():
+            index.replace(name, old, new)
+
+
+def file_locations(vm: VmRow) -> tuple[VmSpec, ...]:
+    """Return where the VM's files are, and where an undecided storage move is putting them."""
+    return (vm.spec, vm.move.spec) if vm.move is not None and vm.move.is_open else (vm.spec,)
+
+
+def top_key(path: str) -> str:
+    """Return the key of a path's first part: its top folder, or the file if it is in none."""
+    return name_key(path.partition("/")[0])
+
+
+def _disk_tops(vm: VmRow) -> list[str]:
+    return [top_key(disk.path) for spec in file_locations(vm) for disk in spec.disks]
+
+
+class VmIndexes(TableIndexes[VmRow]):
+    def __init__(self) -> None:
+        self.by_name = Index[str, VmRow](lambda vm: (name_key(vm.name),))
+        self.by_folder = Index[str, VmRow](lambda vm: (name_key(vm.folder),))
+        self.by_address = Index[str, VmRow](lambda vm: filter(None, [vm.spec.address]))
+        self.by_disk_top = Index[str, VmRow](_disk_tops)
+        """By the `top_key` of each virtual disk in their `file_locations`."""
+
+        self.by_volume = Index[str, VmRow](lambda vm: vm.spec.volumes)
+        self.live_by_volume = Index[str, VmRow](lambda vm: vm.spec.volumes if vm.live else ())
+        self.unplaced_by_volume = Index[str, VmRow](
+            lambda vm: vm.spec.volumes if vm.on and not vm.live else ()
+        )
+        self.live_by_clustered = Index[bool, VmRow](lambda vm: (vm.clustered,) if vm.live else ())
+        self.moving_by_volume = Index[str, VmRow](
+            lambda vm: (vm.move.volume,) if vm.move and vm.is_moving_storage else ()
+        )
+        """VMs with an unclosed storage migration, by its destination."""
+
+    def moving_storage(self) -> list[VmRow]:
+        moving = self.moving_by_volume
+        return [vm for volume in sorted(moving.keys()) for vm in moving[volume]]
+
+
+class DeletedIndexes(TableIndexes[DeletedRow]):
+    def __init__(self) -> None:
+        self.by_name = Index[str, DeletedRow](lambda row: (name_key(row.name),))
+        self.by_disk = Index[str, DeletedRow](lambda row: row.files)
+        """By the disks from which their files must still be removed."""
+
+
+class DetachedIndexes(TableIndexes[DetachedVhdRow]):
+    def __init__(self) -> None:
+        self.by_top = Index[str, DetachedVhdRow](lambda row: (top_key(row.path),))
+        self.by_disk = Index[str, DetachedVhdRow](lambda row: (row.disk,))
+
+
+class OrphanIndexes(TableIndexes[OrphanedFilesRow]):
+    def __init__(self) -> None:
+        self.by_subject = Index[str, OrphanedFilesRow](lambda row: (name_key(row.subject),))
+
+
+@dataclass(slots=True)
+class OwnedGroups:
+    """The groups that one node owns, and their total memory."""
+
+    memory_bytes: int = 0
+    groups: set[VmName] = field(default_factory=set)
+    classes: dict[str, set[VmName]] = field(default_factory=dict)
+    """Groups by the `name_key` of their AntiAffinityClassNames."""
+
+
+NO_GROUPS = OwnedGroups()
+
+
+class OwnershipIndex:
+    """Groups by owner, for placement."""
+
+    def __init__(self) -> None:
+        self._nodes: dict[NodeName, OwnedGroups] = {}
+        self._indexed: dict[VmName, tuple[NodeName, int, tuple[str, ...]]] = {}
+
+    def owned_by(self, node: NodeName) -> OwnedGroups:
+        """Return what `node` owns. The caller must not modify the result."""
+        return self._nodes.get(node, NO_GROUPS)
+
+    def nodes(self) -> Iterable[NodeName]:
+        return self._nodes.keys()
+
+    def update(self, vm: VmRow, classes: tuple[str, ...]) -> None:
+        """Index `vm` under its current owner and anti-affinity classes."""
+        classes = tuple(dict.fromkeys(map(name_key, classes)))
+        entry = (vm.owner, vm.spec.memory_bytes, classes)
+        if self._indexed.get(vm.name) == entry:
+            return
+        self.remove(vm.name)
+        self._indexed[vm.name] = entry
+        owned = self._nodes.setdefault(vm.owner, OwnedGroups())
+        owned.memory_bytes += vm.spec.memory_bytes
+        owned.groups.add(vm.name)
+        for name in classes:
+            owned.classes.setdefault(name, set()).add(vm.name)
+
+    def remove(self, name: VmName) -> None:
+        indexed = self._indexed.pop(name, None)
+        if indexed is None:
+            return
+        node, memory_bytes, classes = indexed
+        owned = self._nodes[node]
+        owned.memory_bytes -= memory_bytes
+        owned.groups.discard(name)
+        for class_name in classes:
+            owned.classes[class_name].discard(name)
