@@ -104,6 +104,9 @@ class AgentConfig:
     installation: Installation = DEFAULT_INSTALLATION
     """The initial installation. Once it has been changed, the node record takes precedence."""
 
+    linux_problem: str | None = None
+    """What the machine lacks to run Linux guests; empty if nothing, None if it was not probed."""
+
     def __post_init__(self) -> None:
         if not self.node:
             raise ValueError("An agent needs a node name.")

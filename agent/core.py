@@ -485,6 +485,7 @@ class AgentCore:
             self.config.certificate,
             self.config.processor,
             self._installation(),
+            self.config.linux_problem,
         )
 
     def _pong(self, seq: int, now: float) -> Pong:
@@ -536,6 +537,7 @@ class AgentCore:
             self.config.limits,
             self.config.policies,
             found is not None and bool(found.spec.volumes),
+            found is not None and found.spec.has_device_state,
         )
 
     def _address_reports(self, outcome: Outcome) -> list[Action]:

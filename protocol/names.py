@@ -31,6 +31,9 @@ PAGE_BYTES = 4096
 DEVICE_STATE_BYTES = 1 << 20
 """The end of a Linux VM's memory, which holds its device state instead of guest RAM."""
 
+POWERED_OFF = "The guest powered off."
+"""The one reason for an unrequested stop that is no failure: the VM goes offline."""
+
 QEMU_MACHINE = "pc-i440fx-7.2"
 """The machine type of new Linux VMs. Being versioned, it migrates between QEMU releases."""
 
@@ -315,9 +318,14 @@ class VmSpec:
         return self.memory_bytes // PAGE_BYTES
 
     @property
+    def has_device_state(self) -> bool:
+        """Whether the guest has state that must be loaded before it can run from its memory."""
+        return self.guest is not None
+
+    @property
     def ram_pages(self) -> int:
         """The pages that the guest can address. Any others follow them and hold device state."""
-        return self.pages - (DEVICE_STATE_BYTES // PAGE_BYTES if self.guest else 0)
+        return self.pages - (DEVICE_STATE_BYTES // PAGE_BYTES if self.has_device_state else 0)
 
     @property
     def stays_empty(self) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from agent.config import Limits
 from agent.policies import BUILT_IN, PolicyRegistry
 from protocol.messages import AttemptAbandoned, Decided, Ended, Migrate, Reserve
-from protocol.names import ClusterId, Hold, Incarnation, Step, Term
+from protocol.names import ClusterId, Hold, Incarnation, Step, Term, Verify
 
 
 class IllegalEvent(AssertionError):
@@ -35,6 +35,13 @@ class NodeContext:
     policies: PolicyRegistry = BUILT_IN
     has_files: bool = False
     """The VM has files on a volume, whose owner must be asked before another node opens them."""
+
+    has_device_state: bool = False
+    """The target must load the guest's device state from the last pages before the commit."""
+
+    def can_prepare_early(self, verify: Verify) -> bool:
+        """Return whether the target may do S10 before the last pages have arrived."""
+        return verify is Verify.OFF and not (self.has_files or self.has_device_state)
 
 
 # ---- Events in addition to those in agent.events

@@ -404,9 +404,9 @@ def _finish_abort(
 
 # ---- Switchover (S8 to S11)
 #
-# The guest is paused, so everything that can overlap with the last pages does. If the memory is not
-# verified and the VM has no files on shared storage, one message carries the device state (S9) and
-# the request to open storage (S10). The target answers once, when it has all pages.
+# The guest is paused, so everything that can overlap with the last pages does. If the target can
+# prepare early, one message carries the device state (S9) and the request to open storage (S10).
+# The target answers once, when it has all pages.
 
 
 def _pause(
@@ -441,7 +441,7 @@ def send_last_pages(
     if switchover.precopy.post_copy:
         return _start_postcopy_switchover(switchover, order, context, report)
     last = SendLastPages(order.attempt, number, order.verify, rate)
-    if order.verify is not Verify.OFF or context.has_files:
+    if not context.can_prepare_early(order.verify):
         return SendingLastPages(switchover), (last, report)
     switchover = replace(switchover, pipelined=True)
     device = DeviceState(

@@ -24,7 +24,7 @@ from agent.vm import storage_move
 from agent.vm.holds import with_hold, without_hold
 from agent.vm.save_events import RemoveState, SavePhase
 from protocol.messages import CachedImage, VmReport
-from protocol.names import Epoch, Hold, VmName, VmSpec
+from protocol.names import POWERED_OFF, Epoch, Hold, VmName, VmSpec
 
 
 class Phase(enum.Enum):
@@ -93,6 +93,9 @@ class VmRegistry:
 
         self._saved_epochs: dict[VmName, Epoch] = {}
         """The epoch at which each VM was last saved here, for repeating the report."""
+
+        self._powered_off_epochs: dict[VmName, Epoch] = {}
+        """The epoch at which each guest last powered itself off here, for the same purpose."""
 
     def is_stale(self, vm: VmName, epoch: Epoch) -> bool:
         return epoch < self.highest_epochs.get(vm, Epoch(0))
@@ -168,6 +171,8 @@ class VmRegistry:
 
     def _stop_report(self, vm: VmName, epoch: Epoch, reason: str) -> Stopped:
         """Build the stop report. A saved VM is never reported as failed, even on a repeat."""
+        if self._powered_off_epochs.get(vm) == epoch:
+            return Stopped(vm, epoch, POWERED_OFF)
         is_saved = self._saved_epochs.get(vm) == epoch
         return Stopped(vm, epoch, "" if is_saved else reason, is_saved)
 
@@ -246,6 +251,8 @@ class VmRegistry:
         if record is None or record.phase is Phase.LEAVING:
             return []
         del self.vms[vm]
+        if reason == POWERED_OFF:
+            self._powered_off_epochs[vm] = record.epoch
         if (outcome := self._run_deferred(vm)) is not None:
             return outcome
         # The failure of an incoming VM is reported by its migration.

@@ -2,9 +2,8 @@
 
 from dataclasses import replace
 
-from coordinator.groups import vm_checks
+from coordinator.groups import capabilities, vm_checks
 from coordinator.groups.placement import best_node, free_bytes
-from coordinator.networks import switches
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.disks import fencing, queries
 from coordinator.storage.disks.plans import disk_busy, not_available_storage
@@ -73,10 +72,10 @@ def choose_node(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | De
     size = body.spec.memory_bytes
     reachable = {node for _, _, node in queries.candidates(state, row)}
     if body.node is None:
-        excluded = (set(state.cache.nodes) - reachable) | switches.nodes_without_switch(
+        excluded = (set(state.cache.nodes) - reachable) | capabilities.unsuitable_nodes(
             state, body.spec
         )
-        refusal = switches.check_anywhere(state, body.vm, body.spec)
+        refusal = capabilities.check_anywhere(state, body.vm, body.spec)
         return (
             best_node(state, size, excluded)
             or refusal
@@ -84,7 +83,7 @@ def choose_node(state: CoreState, body: CreateVm, row: DiskRow) -> NodeName | De
         )
     if refusal := vm_checks.check_accepts_vms(state, body.node):
         return refusal
-    if refusal := switches.check(state, body.node, body.vm, body.spec):
+    if refusal := capabilities.check(state, body.node, body.vm, body.spec):
         return refusal
     if body.node not in reachable:
         message = (

@@ -7,12 +7,11 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import processors, saving, vm_checks
+from coordinator.groups import capabilities, processors, saving, vm_checks
 from coordinator.groups.lifecycle import TurnOn
 from coordinator.groups.ownership import nodes_cleaning_up
 from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
 from coordinator.groups.stops import KINDS
-from coordinator.networks import switches
 from coordinator.requests import Declined, MoveType
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import requirements
@@ -268,7 +267,7 @@ class Relocate(RequestPlan):
             return Declined(409, "same-node", message)
         if refusal := vm_checks.check_accepts_vms(state, self.node):
             return refusal
-        if refusal := switches.check(state, self.node, vm.name, vm.spec):
+        if refusal := capabilities.check(state, self.node, vm.name, vm.spec):
             return refusal
         resumes = is_saved or vm.spec.saved is not None
         if resumes and (refusal := processors.check(state, self.node, vm)):

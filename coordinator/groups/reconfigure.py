@@ -6,11 +6,10 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import processors, vm_checks
+from coordinator.groups import capabilities, processors, vm_checks
 from coordinator.groups.lifecycle import group_keys
 from coordinator.groups.operations import Relocate
 from coordinator.groups.placement import free_bytes
-from coordinator.networks import switches
 from coordinator.networks.vm_addresses import NEEDS_ADDRESS
 from coordinator.requests import Declined, SetDefaultPaths, SetVm
 from coordinator.storage.vm import files, namesakes, requirements
@@ -116,8 +115,8 @@ def _check_switch(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
     if new.spec.address and not new.spec.switch:
         return Declined(422, "no-address", f"{NEEDS_ADDRESS}, so the VM must keep a switch.")
     if (node := requirements.pinned_node(state, new)) is not None:
-        return switches.check(state, node, new.name, new.spec)
-    return switches.check_anywhere(state, new.name, new.spec)
+        return capabilities.check(state, node, new.name, new.spec)
+    return capabilities.check_anywhere(state, new.name, new.spec)
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +180,7 @@ class Reregister(RequestPlan):
         refusal = (
             requirements.check_may_migrate(core_state, vm, self.node)
             or vm_checks.check_accepts_vms(core_state, self.node)
-            or switches.check(core_state, self.node, vm.name, vm.spec)
+            or capabilities.check(core_state, self.node, vm.name, vm.spec)
             or files.check_node_access(core_state, self.node, vm.spec)
             or (processors.check(core_state, self.node, vm) if vm.spec.saved else None)
         )

@@ -1,7 +1,7 @@
 """Checks of a new VM's name and specification, and of whether a node can receive a VM."""
 
+from coordinator.groups import capabilities
 from coordinator.groups.placement import accepts_groups, best_node, free_bytes, node_memory_bytes
-from coordinator.networks import switches
 from coordinator.preconditions import (
     unknown_node,
 )
@@ -86,14 +86,14 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
     if body.node is None:
-        excluded = files.nodes_without_access(state, body.spec) | switches.nodes_without_switch(
+        excluded = files.nodes_without_access(state, body.spec) | capabilities.unsuitable_nodes(
             state, body.spec
         )
-        refusal = switches.check_anywhere(state, body.vm, body.spec)
+        refusal = capabilities.check_anywhere(state, body.vm, body.spec)
         return best_node(state, size, excluded) or refusal or no_node_with_memory(state, size)
     if refusal := check_accepts_vms(state, body.node):
         return refusal
-    if refusal := switches.check(state, body.node, body.vm, body.spec):
+    if refusal := capabilities.check(state, body.node, body.vm, body.spec):
         return refusal
     if body.start and (refusal := files.check_node_access(state, body.node, body.spec)):
         return refusal

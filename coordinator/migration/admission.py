@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from coordinator.groups import holding, processors
+from coordinator.groups import capabilities, holding, processors
 from coordinator.groups.operations import already_moving
 from coordinator.groups.placement import (
     best_node,
@@ -11,7 +11,6 @@ from coordinator.groups.placement import (
 )
 from coordinator.groups.vm_checks import check_accepts_vms, insufficient_memory, no_node_with_memory
 from coordinator.migration import options
-from coordinator.networks import switches
 from coordinator.preconditions import attempts_involving, unknown_node, unknown_vm
 from coordinator.requests import Declined
 from coordinator.storage.vm import files, requirements
@@ -103,7 +102,7 @@ def check_target(
     if not state.cache.group(vm.name).is_possible_owner(target):
         message = f"Node {target} is not a possible owner of {vm.name}: choose one that is."
         return Declined(409, "not-possible-owner", message)
-    if refusal := switches.check(state, target, vm.name, vm.spec):
+    if refusal := capabilities.check(state, target, vm.name, vm.spec):
         return refusal
     if refusal := processors.check(state, target, vm):
         return refusal
@@ -153,7 +152,7 @@ def migration_target(
     later = best_node(state, size, excluded, None, group)
     refusal = None if later is None else check_slot(state, later, kept)
     refusal = refusal or _awaits_volume(state, row)
-    refusal = refusal or switches.check_anywhere(state, vm, row.spec, row.owner)
+    refusal = refusal or capabilities.check_anywhere(state, vm, row.spec, row.owner)
     return refusal or processors.check_anywhere(state, row) or _no_target(state, row)
 
 

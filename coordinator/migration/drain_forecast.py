@@ -7,10 +7,9 @@ they run in parallel, one per slot, each for its predicted time.
 
 import heapq
 
-from coordinator.groups import processors
+from coordinator.groups import capabilities, processors
 from coordinator.groups.placement import best_node
 from coordinator.migration.predictions import forecast_data
-from coordinator.networks import switches
 from coordinator.storage.vm import files, requirements
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
@@ -47,7 +46,7 @@ class DrainForecast:
         group = state.cache.group(vm.name)
         target = best_node(state, vm.spec.memory_bytes, avoid, None, group)
         if target is None:
-            why = switches.check_anywhere(state, vm.name, vm.spec, self.node)
+            why = capabilities.check_anywhere(state, vm.name, vm.spec, self.node)
             why = why or processors.check_anywhere(state, vm)
             message = f"No node that is Up has {format_size(vm.spec.memory_bytes)} of free memory."
             self.mark_unmovable(vm.name, why.message if why else message)

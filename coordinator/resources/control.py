@@ -11,11 +11,10 @@ from typing import Any
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import operations, processors
+from coordinator.groups import capabilities, operations, processors
 from coordinator.groups.lifecycle import TurnOn
 from coordinator.groups.ownership import group_puts
 from coordinator.groups.saving import TakeOffline, offline_row
-from coordinator.networks import switches
 from coordinator.requests import Declined
 from coordinator.resources import core_groups
 from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
@@ -227,7 +226,7 @@ def configuration_warnings(state: CoreState, vm: VmRow) -> list[str]:
 
 
 def _obstacles(state: CoreState, vm: VmRow, node: NodeName) -> list[str]:
-    refusals = [switches.check(state, node, vm.name, vm.spec)]
+    refusals = [capabilities.check(state, node, vm.name, vm.spec)]
     if vm.live or vm.spec.saved is not None:
         refusals.append(processors.check(state, node, vm))
     found = [refusal.message for refusal in refusals if refusal is not None]

@@ -1,6 +1,6 @@
 """Control link messages from an agent to the coordinator."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar
 
 from protocol.installation import DEFAULT_INSTALLATION, Installation
@@ -111,6 +111,8 @@ class Hello:
 
     processor: Processor = DEFAULT_PROCESSOR
     installation: Installation = DEFAULT_INSTALLATION
+    linux_problem: str | None = field(default=None, metadata={"optional": True})
+    """What the node lacks to run Linux guests; empty if nothing, None if its agent cannot."""
 
 
 @dataclass(frozen=True, slots=True)

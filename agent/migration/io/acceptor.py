@@ -82,6 +82,7 @@ class IncomingMigration:
     """The target's I/O state for one attempt.
 
     `teardown`: the task that stops a broken generation. While it is set, the source may reconnect.
+    `load_job`: the task that has the worker load the device state, and then sets `is_loaded`.
     """
 
     order: Reserve
@@ -92,6 +93,8 @@ class IncomingMigration:
     resume_point: ResumePoint | None = None
     fresh: PageMap | None = None
     postcopy: PostcopyTarget | None = None
+    load_job: asyncio.Task[None] | None = None
+    is_loaded: bool = False
 
     async def tear_down(self, broken: AcceptedStreams) -> None:
         """Stop a broken generation and record what it delivered."""

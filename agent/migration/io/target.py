@@ -1,6 +1,7 @@
 """The target's I/O driver: reserves the VM, accepts the source, receives pages and opens disks."""
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -48,8 +49,8 @@ from agent.migration.stream.io.tls_asyncio import TLS_PREFIX, NotTrusted, read_e
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.files import VmStorage
-from agent.vm.io.instance import VmInstance
 from agent.vm.io.registry import VmManager
+from agent.vm.io.worker_handle import WorkerDied
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
 from protocol.messages import Abandoned, MigrationMessage, PostcopyHello, StreamHello
@@ -355,12 +356,31 @@ class Target:
         self._feed(MemoryDigested(order.attempt, digest, boottime() - began_s))
 
     def open_storage(self, order: OpenStorage) -> None:
-        """Open the VM's disks. Completes with `StorageReady` or `StorageFailed`."""
-        self._spawn(self._open_storage(order, self._attempts[order.attempt].vm))
+        """Open the VM's disks and load its device state, if it has any.
 
-    async def _open_storage(self, order: OpenStorage, vm: VmInstance) -> None:
+        Completes with `StorageReady` or `StorageFailed`, or `VmFailed` if the state does not load.
+        """
+        incoming = self._attempts[order.attempt]
+        if incoming.vm.spec.has_device_state:
+            incoming.load_job = self._spawn(self._load_device_state(incoming))
+        self._spawn(self._open_storage(order, incoming))
+
+    async def _load_device_state(self, incoming: IncomingMigration) -> None:
+        if incoming.postcopy is not None:
+            await incoming.postcopy.wait_for_late_pages()
+        if incoming.vm.worker is not None and not incoming.vm.is_ending:
+            with contextlib.suppress(WorkerDied):
+                await incoming.vm.worker.load_device_state()
+                incoming.is_loaded = True
+
+    async def _open_storage(self, order: OpenStorage, incoming: IncomingMigration) -> None:
+        vm = incoming.vm
         try:
             await self._vms.open_disk(order.vm, vm, order.epoch)
+            if incoming.load_job is not None:
+                await asyncio.wait({incoming.load_job})
+                if not incoming.is_loaded:
+                    return  # the attempt has ended, or VmFailed follows
         except (ClusterError, OSError) as error:
             self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
         else:
@@ -379,6 +399,8 @@ class Target:
 
     async def _close(self, incoming: IncomingMigration) -> None:
         incoming.current.close_control()
+        if incoming.load_job is not None:
+            incoming.load_job.cancel()
         if incoming.postcopy is not None:
             await incoming.postcopy.close()
             incoming.postcopy = None

@@ -26,6 +26,9 @@ class PageScheduler:
         self.push_pages = push_pages
         """The maximum size of a background batch. A faulted page may have to wait behind one."""
 
+        self.serves_early_faults = False
+        """Send faulted pages even before the bitmap, for a target that loads a device state."""
+
         self._pages = vm_pages
         self._missing = np.zeros(vm_pages, np.bool_)
         self._demanded: list[int] = []
@@ -34,7 +37,7 @@ class PageScheduler:
     @property
     def has_faults(self) -> bool:
         """Whether the guest is blocked on a page."""
-        return bool(self.remaining and self._demanded)
+        return bool((self.remaining or self.serves_early_faults) and self._demanded)
 
     @property
     def missing(self) -> PageMap | None:
@@ -50,7 +53,7 @@ class PageScheduler:
         """Add part of the target's bitmap. Raises `BadBatch` for pages outside the VM."""
         wire.apply_bitmap(self._missing, first, bitmap)
         if is_last:
-            self.remaining = int(self._missing.sum())
+            self.remaining, self.serves_early_faults = int(self._missing.sum()), False
 
     def add_faults(self, pages: Iterable[int]) -> None:
         """Queue pages that the guest faulted on. Raises `BadBatch` for pages outside the VM."""
@@ -62,7 +65,7 @@ class PageScheduler:
         The result is empty if the requested pages have already been sent.
         """
         if not self.remaining:
-            return NO_PAGES
+            return self._next_demanded() if self.has_faults else NO_PAGES
         numbers = self._next_faulted() if self._demanded else self._next_background()
         if len(numbers):
             self._cursor = int(numbers[-1]) + 1
@@ -70,9 +73,13 @@ class PageScheduler:
         self.remaining -= len(numbers)
         return numbers
 
-    def _next_faulted(self) -> Pages:
+    def _next_demanded(self) -> Pages:
         requested = distinct(np.array(self._demanded[: wire.PAGES_MAX], np.int64))
         del self._demanded[: wire.PAGES_MAX]
+        return requested
+
+    def _next_faulted(self) -> Pages:
+        requested = self._next_demanded()
         wanted: Pages = requested[
             self._missing[requested]
         ]  # pages sent earlier are already in flight

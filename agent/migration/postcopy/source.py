@@ -71,7 +71,7 @@ def step_preparing(
                 ), ()
             if pages and not state.second_bitmap:  # the guest kept writing during the discard
                 return replace(state, second_bitmap=True), (RescanDirty(order.attempt),)
-            if context.has_files or order.verify is not Verify.OFF:
+            if not context.can_prepare_early(order.verify):
                 return replace(state, ready=True), ()
             open_storage = SendToPeer(order.attempt, OpenStorage(order.attempt, order.epoch))
             return replace(state, opening=True), (open_storage,)

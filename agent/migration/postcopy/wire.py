@@ -18,6 +18,7 @@ import numpy.typing as npt
 import xxhash
 
 from agent.guests.disk_queue import FIRST_PRIVATE_PAGE
+from agent.memory.page_cells import clip
 from agent.memory.page_runs import PageMap, Pages, Runs, fill_gaps, minus, no_runs, union
 from protocol.errors import BadBatch
 from protocol.messages import MissingPages, OutstandingPages
@@ -139,19 +140,20 @@ def pages_to_discard(dirty: Runs, spec: VmSpec) -> Runs:
     """Return the dirty pages that the target discards.
 
     This excludes the pages that a worker reads before the guest runs: the registers and the disk
-    queue.
+    queue, or the device state.
     """
-    return _from_page(fill_gaps(dirty, GAP_PAGES), _essential_page_count(spec))
+    return clip(fill_gaps(dirty, GAP_PAGES), *_discardable(spec))
 
 
 def essential_pages(dirty: Runs, spec: VmSpec) -> Runs:
     """Return the dirty pages that the target needs before the guest can resume."""
-    return _before_page(dirty, _essential_page_count(spec))
+    first, end = _discardable(spec)
+    return clip(dirty, 0, first) if first else clip(dirty, end, spec.pages)
 
 
 def new_pages_to_discard(listed: Runs, late: Runs, spec: VmSpec) -> Runs:
     """Return the discardable pages of `late` that are not yet `listed` for discarding."""
-    late = _from_page(late, _essential_page_count(spec))
+    late = clip(late, *_discardable(spec))
     if len(listed) == 0:
         return late
     nearest = np.searchsorted(listed.starts, late.starts, side="right") - 1
@@ -179,20 +181,11 @@ def split_late_pages(unsent: Runs, listed: Runs, spec: VmSpec, pages_max: int) -
     return LatePages(union(essential, more), no_runs())
 
 
-def _essential_page_count(spec: VmSpec) -> int:
-    return min(spec.pages, FIRST_PRIVATE_PAGE if disk_bytes(spec) else 1)
-
-
-def _before_page(runs: Runs, page: int) -> Runs:
-    inside = runs.starts < page
-    starts = runs.starts[inside]
-    return Runs(starts, np.minimum(runs.ends[inside], page) - starts)
-
-
-def _from_page(runs: Runs, page: int) -> Runs:
-    inside = runs.ends > page
-    starts = np.maximum(runs.starts[inside], page)
-    return Runs(starts, runs.ends[inside] - starts)
+def _discardable(spec: VmSpec) -> tuple[int, int]:
+    """Return the first page that may be missing when the guest resumes, and the end of them."""
+    if spec.has_device_state:
+        return 0, spec.ram_pages
+    return min(spec.pages, FIRST_PRIVATE_PAGE if disk_bytes(spec) else 1), spec.pages
 
 
 # ---- Bitmaps

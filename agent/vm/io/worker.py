@@ -33,7 +33,6 @@ from protocol.workload import block_bytes
 EXIT_DONE = 0
 EXIT_FAILED = 1
 EXIT_AGENT_GONE = 3
-EXIT_POWERED_OFF = 4
 
 _SLEEP_MIN_S = 0.001
 _SLEEP_MAX_S = 0.01

@@ -72,6 +72,9 @@ class VmWorker:
         self._sequence = 0
         self._is_emulated = False  # idle guest with filled memory
         self._exit_reason: str | None = None
+        self._guest_failure = ""
+        """A Linux worker's own account of its exit, which is complete without the exit status."""
+
         self._is_kill_requested = False
 
     @classmethod
@@ -272,7 +275,7 @@ class VmWorker:
     async def _wait_until(self, done: Callable[[], bool]) -> None:
         while not self._is_emulated:
             if self._exit_reason is not None:
-                raise WorkerDied(f"The VM's worker {self.pid} {self._exit_reason}.")
+                raise WorkerDied(self._describe_exit())
             if done():
                 return
             await self._wait_for_change()
@@ -288,10 +291,16 @@ class VmWorker:
     def _on_exit(self, description: str, status: int | None) -> None:
         self._is_emulated = self._idle and status == EXIT_DONE
         reason = "" if self._is_emulated else self._control.reason
+        self._guest_failure = reason if self.config.spec.guest is not None else ""
         self._exit_reason = f"{description}: {reason.rstrip('.')}" if reason else description
         self._changed.set()
         if not self._is_emulated and not self._is_kill_requested:
-            self._on_died(f"The VM's worker {self.pid} {self._exit_reason}.")
+            self._on_died(self._describe_exit())
+
+    def _describe_exit(self) -> str:
+        if self._guest_failure:
+            return f"{self._guest_failure.rstrip('.')}."
+        return f"The VM's worker {self.pid} {self._exit_reason}."
 
     def _close(self) -> None:
         if self._command_fd < 0:

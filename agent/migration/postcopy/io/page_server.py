@@ -84,6 +84,7 @@ class PageServer:
         late = scan.run()
         with self._lock:
             self._late = late
+            self._scheduler.serves_early_faults = scan.spec.has_device_state
             if self._sock is not None:
                 with contextlib.suppress(OSError):  # the serving thread notices and reconnects
                     self._write_late_pages(self._sock, late)
@@ -192,9 +193,9 @@ class PageServer:
         self._sent += late.to_send.pages
 
     def _poll_timeout_ms(self) -> float:
-        if not self._scheduler.remaining:
-            return _IDLE_POLL_MS
-        return 0 if self._scheduler.has_faults else self._rate_wait_s() * 1000
+        if self._scheduler.has_faults:
+            return 0
+        return self._rate_wait_s() * 1000 if self._scheduler.remaining else _IDLE_POLL_MS
 
     def _rate_wait_s(self) -> float:
         return self._bucket.wait_s(time.monotonic())

@@ -38,6 +38,9 @@ from protocol.names import PAGE_BYTES, AttemptId
 from protocol.units import plural
 
 NO_FAULT_HANDLING = "this machine's kernel cannot block a guest on a missing page."
+NO_KERNEL_FAULTS = (
+    "post-copy of a Linux guest needs CAP_SYS_PTRACE or vm.unprivileged_userfaultfd=1 there."
+)
 
 
 class PostcopyTarget:
@@ -77,6 +80,7 @@ class PostcopyTarget:
 
         self._awaits_late = self._has_late = self._is_complete = False
         self._has_begun = self._is_closing = self._is_handling_faults = False
+        self._late_arrived = asyncio.Event()
         self._began_s = 0.0
         self._jobs: set[asyncio.Task[None]] = set()
         self._zeros = np.zeros((wire.PAGES_MAX, PAGE_BYTES // 8), np.uint64)
@@ -104,7 +108,9 @@ class PostcopyTarget:
         if self._faults is None and worker is not None and worker.has_guest and not self._error:
             self._faults = worker.faults()
             if self._faults is None:
-                self._error, self._is_intact = NO_FAULT_HANDLING, True
+                is_linux = self._vm.spec.guest is not None
+                self._error = NO_KERNEL_FAULTS if is_linux else NO_FAULT_HANDLING
+                self._is_intact = True
         return not self._error
 
     async def _discard(self, listed: Runs) -> None:
@@ -156,6 +162,11 @@ class PostcopyTarget:
         if self._has_begun:
             self._loop.call_soon(self._feed, PostcopyConnected(self._attempt))
         self._run_in_thread(self._receive, sock)
+
+    async def wait_for_late_pages(self) -> None:
+        """Wait until the late pages are in memory. Returns at once after a fallback to pre-copy."""
+        if not self._is_intact:
+            await self._late_arrived.wait()
 
     def missing(self) -> PageMap:
         """Return a snapshot of the missing pages."""
@@ -344,6 +355,7 @@ class PostcopyTarget:
             event, LatePagesArrived
         ):  # after feeding the event, which the paused guest is waiting for
             self._request_if_ready()
+            self._late_arrived.set()
 
     # ---- Shutdown
 

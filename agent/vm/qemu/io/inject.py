@@ -53,7 +53,7 @@ def spawn_tracked(argv: Sequence[str], fds: Sequence[int], output_fd: int) -> Tr
             stdout=output_fd,
             stderr=output_fd,
             pass_fds=fds,
-            preexec_fn=lambda: _prepare_child(parent_pid),  # noqa: PLW1509 - there are no threads
+            preexec_fn=lambda: _prepare_child(parent_pid),
         )
     except subprocess.SubprocessError as error:
         raise OSError(errno.EPERM, "ptrace is not permitted") from error

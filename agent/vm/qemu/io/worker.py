@@ -20,8 +20,8 @@ from agent.vm.holds import may_run
 from agent.vm.io.control_block import Command, WorkerState
 from agent.vm.io.worker import (
     EXIT_AGENT_GONE,
+    EXIT_DONE,
     EXIT_FAILED,
-    EXIT_POWERED_OFF,
     AgentGone,
     SharedResources,
     WorkerConfig,
@@ -36,7 +36,7 @@ from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError, Refused
 from protocol.io.kernel import memfd_create
 from protocol.io.realtime import THIS_THREAD, unboost
-from protocol.names import PAGE_BYTES, Hold
+from protocol.names import PAGE_BYTES, POWERED_OFF, Hold
 
 LEASE_MARGIN_S = 0.1
 """The guest is stopped this long before the lease expires, since QEMU takes time to obey."""
@@ -102,7 +102,7 @@ class QemuWorker:
             return EXIT_AGENT_GONE
         except MonitorClosed:
             if self._is_powered_off:
-                return self._report_exit(EXIT_POWERED_OFF, "The guest powered off.")
+                return self._report_exit(EXIT_DONE, POWERED_OFF)
             ending = self._qemu.describe_exit()
             if self._transfer_status and not self._has_state:
                 ending = f"The device state did not load. {ending}"
@@ -323,9 +323,7 @@ class QemuWorker:
         if shared.command_fd in ready:
             os.eventfd_read(shared.command_fd)
         received = self._monitor.receive() if self._monitor.fd in ready else []
-        self._is_powered_off |= any(
-            name == "SHUTDOWN" and data["guest"] for name, data in received
-        )
+        self._is_powered_off |= any(name == "SHUTDOWN" and data["guest"] for name, data in received)
         for device in self._devices:
             device.service(ready)
         for name, data in received:  # after the devices, so that the console is up to date

@@ -1,0 +1,53 @@
+"""What a node needs to run a VM at all: its virtual switch and, for a Linux guest, QEMU."""
+
+from coordinator.networks import switches
+from coordinator.requests import Declined
+from coordinator.txn.state import CoreState
+from protocol.names import NodeName, VmName, VmSpec
+
+_NO_SUPPORT = "its agent has no support for them: upgrade it"
+
+
+def linux_problem(state: CoreState, node: NodeName, spec: VmSpec) -> str:
+    """Return why a connected node cannot run the VM's guest, or an empty string."""
+    agent = None if spec.guest is None else state.agents.by_node(node)
+    if agent is None:
+        return ""
+    return _NO_SUPPORT if agent.hello.linux_problem is None else agent.hello.linux_problem
+
+
+def nodes_without_linux(state: CoreState, spec: VmSpec) -> set[NodeName]:
+    return {node for node in state.cache.nodes if linux_problem(state, node, spec)}
+
+
+def unsuitable_nodes(state: CoreState, spec: VmSpec) -> set[NodeName]:
+    return switches.nodes_without_switch(state, spec) | nodes_without_linux(state, spec)
+
+
+def check(state: CoreState, node: NodeName, vm: VmName, spec: VmSpec) -> Declined | None:
+    """Decline if `node` cannot run the VM."""
+    if problem := linux_problem(state, node, spec):
+        message = f"Node {node} cannot run Linux guests such as {vm}: {problem}."
+        return Declined(409, "no-linux", message)
+    return switches.check(state, node, vm, spec)
+
+
+def missing_linux_reason(state: CoreState, spec: VmSpec, exclude: NodeName | None = None) -> str:
+    """Return a reason if there are connected nodes besides `exclude` and none can run the guest."""
+    if spec.guest is None:
+        return ""
+    nodes = sorted({agent.node for agent in state.agents} & state.cache.nodes.keys() - {exclude})
+    problems = [linux_problem(state, node, spec) for node in nodes]
+    if not problems or not all(problems):
+        return ""
+    other = "other " if exclude else ""
+    return f"no {other}connected node can run Linux guests. On {nodes[0]}, {problems[0]}"
+
+
+def check_anywhere(
+    state: CoreState, vm: VmName, spec: VmSpec, exclude: NodeName | None = None
+) -> Declined | None:
+    """Decline if no node except `exclude` can run the VM."""
+    if reason := missing_linux_reason(state, spec, exclude):
+        return Declined(409, "no-linux", f"VM {vm} cannot be placed: {reason}.")
+    return switches.check_anywhere(state, vm, spec, exclude)
