@@ -1,257 +1,325 @@
-"""The status snapshot: the cluster's state as plain data, built on demand."""
+"""The status snapshot: the cluster's state as plain data, each part built on first use."""
 
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
-from functools import cache, partial
-from ipaddress import IPv4Address
-from typing import Any
+import copy
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import Any, Self
 
-from coordinator.groups.groups import (
-    group_state,
-    reason,
-    resources,
-    vm_state,
-)
-from coordinator.groups.saving import saves_on_stop
 from coordinator.leadership.leading import Phase, unavailable_message
 from coordinator.membership.shutdown import run_state
 from coordinator.membership.views import acked_by
-from coordinator.migration import admission, machine, queue
-from coordinator.migration.orchestrator import ActiveAttempt
-from coordinator.migration.records import attempt_record
 from coordinator.networks.networks import migration_networks_data, networks_data
 from coordinator.properties import list_properties
-from coordinator.requests import Declined
 from coordinator.resources import core_groups
+from coordinator.status import attempts, nodes, storage, summary, vm_table
+from coordinator.status.attempts import Active
 from coordinator.status.groups import GroupStatus
-from coordinator.status.nodes import available_data, installations_data, nodes_data, switches_data
 from coordinator.status.quorum import quorum_data, quorum_summary
-from coordinator.status.storage import (
-    disks_data,
-    storage_move,
-    transfer,
-    vhds_data,
-    vm_files,
-    volumes_data,
-)
-from coordinator.storage.vm import requirements
+from coordinator.status.vm_table import VmTable
+from coordinator.status.vms import stored_fields, vm_data
 from coordinator.store import ids
-from coordinator.store.group_rows import GroupRow
-from coordinator.store.rows import AttemptRow, VmRow
-from coordinator.store.serialization import processor_data
+from coordinator.store.rows import VmRow
 from coordinator.store.validation_row import CANCELED, RUNNING
 from coordinator.txn.state import CoreState
-from protocol.names import AttemptId, GroupState, Hold, ResourceState, VmName
-from protocol.naming import resolve
-
-MIGRATION_STATES: Mapping[type[machine.State], str] = {
-    machine.Reserving: "Reserving",
-    machine.Transferring: "Travelling",
-    machine.Deciding: "Deciding",
-    machine.Settled: "Settled",
-    machine.Reconciling: "Reconciling",
-    machine.Closed: "Closed",
-}
-"""The API's `state` of a migration in progress. Clients depend on these strings."""
-
+from protocol.names import AttemptId, NodeName, VmName
 
 VALIDATION_ABANDONED = "The coordinator that ran this validation lost leadership: run it again."
 
-
 Data = dict[str, Any]
 
-GROUP_STATES = {
-    state: group_state([part.state for part in resources(VmName("any"), state)])
-    for state in ResourceState
-}
-"""The state of a group, by the state of its VM."""
-
-DEFAULT_GROUP = GroupRow(VmName("any"))
+EVALUATED_PARTS = (
+    *("status", "overview", "nodes", "networks", "vms", "saved", "attempts", "open_attempts"),
+    *("available", "view", "waiting", "quorum", "properties", "later_properties", "migration"),
+    *("disks", "volumes", "validations", "installations", "identity"),
+)
 
 
 @dataclass(frozen=True, slots=True)
+class Following:
+    """What a follower knows about the leader."""
+
+    leader: str | None
+    leader_api: str | None
+    has_quorum: bool
+    message: str
+
+
 class StatusSnapshot:
-    """The cluster at one moment. The keys in the data are those of the public API."""
+    """The cluster at one moment. The keys in the data are those of the public API.
 
-    status: Data
-    nodes: tuple[Data, ...]
-    networks: tuple[Data, ...]
-    build_vms: Callable[[], tuple[Data, ...]]
-    attempts: tuple[Data, ...]
-    available: tuple[Data, ...]
-    """Connected nodes that belong to no cluster, and so can form or join one."""
-
-    view: Data | None
-    leads: bool
-    waiting: str
-    """Why this coordinator is not leading; empty if it is."""
-
-    quorum: Data
-    """The voters, the totals and the failure tolerance."""
-
-    properties: tuple[Data, ...]
-    migration: Data
-    """The live migration networks in order of preference."""
-
-    group_details: Callable[[str | None], tuple[Data, ...]]
-    """Builds the details of one group, or of all groups for None.
-
-    Lazy, because most readers do not need them. The result matches the snapshot only if it is
-    called before the core handles another event.
+    Taking a snapshot costs nothing, and each part costs in proportion to what it returns. The parts
+    read the core's state, so use them before the core handles another event: never across an
+    `await`. Data that was returned does not change afterwards, and must not be modified.
     """
 
-    disks: tuple[Data, ...] = ()
-    """Clustered disks, and disks that all members see and that could be added."""
+    def __init__(
+        self,
+        state: CoreState,
+        phase: Phase,
+        active: Active,
+        table: VmTable,
+        *,
+        following: Following | None = None,
+        is_in_switchover: bool = False,
+    ) -> None:
+        self.state, self.active = state, active
+        self.leads = phase is Phase.LEADING
+        self.is_in_switchover = is_in_switchover
+        self._phase, self._table, self._following = phase, table, following
 
-    volumes: tuple[Data, ...] = ()
-    validations: tuple[Data, ...] = ()
-    """Validations by number; the last one may still be running."""
+    def evaluate(self) -> Self:
+        """Build `EVALUATED_PARTS` now, so that they can be read after later events."""
+        for part in EVALUATED_PARTS:
+            getattr(self, part)
+        return self
 
-    installations: tuple[Data, ...] = ()
-    """The installation settings of each connected node."""
+    def with_parts(self, **parts: Any) -> Self:
+        """Return a copy in which these parts are replaced."""
+        other = copy.copy(self)
+        vars(other).update(parts)
+        return other
 
-    later_properties: tuple[Data, ...] = ()
-    """The properties that only later personalities have."""
-
-    identity: Data = field(default_factory=dict)
-    """The cluster's GUID and address."""
-
-    core_groups: Callable[[], tuple[Data, ...]] = tuple
-    volume_resources: Callable[[], tuple[Data, ...]] = tuple
-    """Lazy, like `group_details`."""
-
-    vhds: Callable[[], list[Data]] = list
-    """Lists all virtual disks. Lazy, like `group_details`."""
-
-    switches: Callable[[], list[Data]] = list
-    """Lists the virtual switches of the connected nodes. Lazy too."""
-
-    saved: tuple[str, ...] = ()
-    """The VMs that have a saved state."""
-
-    vm_names: tuple[str, ...] = ()
-    vm: Callable[[str], Data | None] = lambda _name: None
-    """Builds the entry of `vms` with this exact name, and no other. Lazy, like `group_details`."""
+    # ---- The cluster
 
     @property
+    def cluster_name(self) -> str | None:
+        cluster = self.state.cache.cluster
+        return None if cluster is None else cluster.name
+
+    @cached_property
+    def waiting(self) -> str:
+        """Why this coordinator is not leading; empty if it is."""
+        if self._following is not None:
+            return self._following.message
+        return "" if self.leads else unavailable_message(self._phase, self.state)
+
+    @cached_property
+    def overview(self) -> Data:
+        """The fields of the status that list no nodes, networks, volumes or VMs."""
+        state, cluster, following = self.state, self.state.cache.cluster, self._following
+        found: Data = {
+            "cluster": self.cluster_name,
+            "cluster_id": None if cluster is None else cluster.id,
+            "state": run_state(state).value,
+            "leader": state.config.leader if self.leads else None,
+            "term": state.term,
+            "quorum": quorum_summary(self.quorum),
+            "leader_api": None,
+            "followers": [],
+            "out_of_space": list(state.out_of_space.values()),
+        }
+        if following is not None:
+            found["leader"], found["leader_api"] = following.leader, following.leader_api
+            found["followers"] = [state.config.leader]
+            found["quorum"]["has_quorum"] = following.has_quorum
+        return found
+
+    @cached_property
+    def status(self) -> Data:
+        """The status, with a line for every VM."""
+        table = self.table
+        return {
+            **self.overview,
+            "nodes": [
+                {**node, "vms": list(table.names(vm_table.on_node(node["name"])))}
+                for node in self._node_states
+            ],
+            "networks": self._network_states,
+            "groups": table.summaries(vm_table.CLUSTERED),
+            "unclustered": table.summaries(vm_table.UNCLUSTERED),
+            "volumes": storage.volume_summaries(self.state),
+            "waits": [
+                {"group": name, "reason": table.entries[name].reason}
+                for name in table.names(vm_table.WAITING)
+            ],
+        }
+
+    @cached_property
+    def summary(self) -> Data:
+        """The status with counts in place of the lists of VMs, and with what is wrong."""
+        return {
+            **self.overview,
+            "nodes": [
+                {**node, "vms": summary.vm_counts(self.table, node["name"])}
+                for node in self._node_states
+            ],
+            "networks": self._network_states,
+            "volumes": storage.volume_summaries(self.state),
+            "vms": summary.vm_counts(self.table),
+            **summary.problems(self.table),
+        }
+
+    @cached_property
+    def quorum(self) -> Data:
+        """The voters, the totals and the failure tolerance."""
+        return quorum_data(self.state, self.leads)
+
+    @cached_property
+    def view(self) -> Data | None:
+        return _view(self.state)
+
+    @cached_property
+    def identity(self) -> Data:
+        """The cluster's GUID and address."""
+        cluster = self.state.cache.cluster
+        address = "" if cluster is None else core_groups.address_of(self.state, cluster)[0]
+        return {"guid": ids.guid(self.state.cache, "cluster"), "address": address}
+
+    @cached_property
+    def properties(self) -> tuple[Data, ...]:
+        return list_properties(self.state.cache)
+
+    @cached_property
+    def later_properties(self) -> tuple[Data, ...]:
+        """The properties that only later personalities have."""
+        return list_properties(self.state.cache, later=True)
+
+    @cached_property
+    def validations(self) -> tuple[Data, ...]:
+        """Validations by number; the last one may still be running."""
+        return validations_data(self.state, self.leads)
+
+    # ---- Nodes and networks
+
+    @cached_property
+    def node_names(self) -> list[NodeName]:
+        return sorted(self.state.cache.nodes)
+
+    @cached_property
+    def node_facts(self) -> tuple[Data, ...]:
+        """The nodes without their lists of VMs and routes."""
+        return tuple(self._node_facts(name) for name in self.node_names)
+
+    @cached_property
+    def nodes(self) -> tuple[Data, ...]:
+        return tuple(nodes.with_lists(self.state, facts) for facts in self.node_facts)
+
+    def node(self, name: str) -> Data | None:
+        if name not in self.state.cache.nodes:
+            return None
+        return nodes.with_lists(self.state, self._node_facts(NodeName(name)))
+
+    def _node_facts(self, name: NodeName) -> Data:
+        facts = nodes.node_facts(self.state, name)
+        return facts | {"connected": False, "silent_s": None} if self._following else facts
+
+    @cached_property
+    def _node_states(self) -> list[Data]:
+        return nodes.node_states(self.state)
+
+    @cached_property
+    def available(self) -> tuple[Data, ...]:
+        """Connected nodes that belong to no cluster, and so can form or join one."""
+        return nodes.available_data(self.state)
+
+    @cached_property
+    def installations(self) -> tuple[Data, ...]:
+        """The installation settings of each connected node."""
+        return nodes.installations_data(self.state)
+
+    @cached_property
+    def networks(self) -> tuple[Data, ...]:
+        return _networks(self.state)
+
+    @cached_property
+    def _network_states(self) -> list[Data]:
+        keys = ("name", "state", "role", "metric", "subnet")
+        return [{key: network[key] for key in keys} for network in networks_data(self.state)]
+
+    @cached_property
+    def migration(self) -> Data:
+        """The live migration networks in order of preference."""
+        return migration_networks_data(self.state)
+
+    def switches(self) -> list[Data]:
+        """List the virtual switches of the connected nodes."""
+        return nodes.switches_data(self.state)
+
+    # ---- VMs
+
+    def catch_up(self, limit: int) -> bool:
+        """Update `table` for at most `limit` changed VMs. Return whether none is left."""
+        if self._table.update(self.state, limit):
+            self.table = self._table
+            return True
+        return False
+
+    @cached_property
+    def table(self) -> VmTable:
+        self._table.update(self.state)
+        return self._table
+
+    def vm(self, name: str) -> Data | None:
+        """Return the VM with this exact name. It does not need `table`."""
+        row = self.state.cache.vms.get(VmName(name))
+        return None if row is None else vm_data(self.state, row, stored_fields(self.state, row))
+
+    def listed_vm(self, row: VmRow) -> Data:
+        """Return the same as `vm`, from the table's cache of rendered rows."""
+        stored = self.table.rendered(row, partial(stored_fields, self.state))
+        return vm_data(self.state, row, stored)
+
+    @cached_property
     def vms(self) -> tuple[Data, ...]:
-        return self.build_vms()
+        return tuple(self.listed_vm(entry.row) for entry in self.table.after(vm_table.ALL, ""))
+
+    @cached_property
+    def saved(self) -> tuple[str, ...]:
+        """The VMs that have a saved state."""
+        return tuple(self.table.names(vm_table.SAVED))
+
+    # ---- Groups and resources
+
+    @cached_property
+    def group_status(self) -> GroupStatus:
+        return GroupStatus(self.state, self.active, self.leads)
+
+    def core_groups(self) -> tuple[Data, ...]:
+        return self.group_status.core()
 
     @property
     def groups(self) -> tuple[Data, ...]:
-        return self.group_details(None)
+        entries = self.table.after(vm_table.CLUSTERED, "")
+        return tuple(self.group_status.of_vm(entry.row) for entry in entries)
 
     def group(self, name: str) -> Data | None:
-        found = self.core_groups() if name in core_groups.NAMES else self.group_details(name)
-        return next((group for group in found if group["name"] == name), None)
-
-    @property
-    def resources(self) -> tuple[Data, ...]:
-        return tuple(part for group in self.groups for part in group["resources"])
+        return self.group_status.group(name)
 
     def resource(self, name: str) -> Data | None:
-        """Find a resource by name. The name of a VM's resource ends with that of its group."""
-        words, vms = name.split(" "), [vm["name"] for vm in self.vms]
-        groups = [resolve(" ".join(words[start:]), vms) for start in range(1, len(words))]
-        parts = {
-            part["name"]: part
-            for one in groups
-            for group in self.group_details(one)
-            for part in group["resources"]
-        }
-        if resolve(name, parts) not in parts:
-            parts = {part["name"]: part for part in self.all_resources}
-        return parts.get(resolve(name, parts))
+        return self.group_status.resource(name)
 
-    @property
-    def all_resources(self) -> tuple[Data, ...]:
-        """The resources of the core groups and VMs, and the shared volumes."""
-        core = (part for group in self.core_groups() for part in group["resources"])
-        return (*core, *self.resources, *self.volume_resources())
+    # ---- Migrations
 
+    @cached_property
+    def attempts(self) -> tuple[Data, ...]:
+        return attempts.attempts_data(self.state, self.active)
 
-def build_snapshot(
-    state: CoreState,
-    phase: Phase,
-    active: Mapping[AttemptId, ActiveAttempt],
-    *,
-    lazy_vms: bool = False,
-) -> StatusSnapshot:
-    """Build the snapshot.
+    @cached_property
+    def open_attempts(self) -> tuple[Data, ...]:
+        return attempts.open_attempts_data(self.state, self.active)
 
-    With `lazy_vms`, its `vms` are built on first use, which must precede the core's next event.
-    They take most of the time in a large cluster, and the event stream does not need them.
-    """
-    leads = phase is Phase.LEADING
-    rows = [row for _, row in sorted(state.cache.vms.items())]
-    nodes, groups = nodes_data(state), [_group_summary(state, row) for row in rows if row.clustered]
-    networks, votes = _networks(state), quorum_data(state, leads)
-    details = GroupStatus(state, active, leads)
-    volumes = volumes_data(state)
-    cluster = state.cache.cluster
-    status = {
-        "cluster": None if cluster is None else cluster.name,
-        "cluster_id": None if cluster is None else cluster.id,
-        "state": run_state(state).value,
-        "leader": state.config.leader if leads else None,
-        "term": state.term,
-        "quorum": quorum_summary(votes),
-        "nodes": [{key: n[key] for key in ("name", "state", "votes", "vms")} for n in nodes],
-        "networks": [
-            {key: n[key] for key in ("name", "state", "role", "metric", "subnet")} for n in networks
-        ],
-        "groups": [{key: g[key] for key in ("name", "state", "owner", "epoch")} for g in groups],
-        "unclustered": [
-            {key: summary[key] for key in ("name", "state", "owner", "epoch")}
-            for summary in (_group_summary(state, row) for row in rows if not row.clustered)
-        ],
-        "volumes": [{key: v[key] for key in ("name", "state", "owner", "path")} for v in volumes],
-        "leader_api": None,
-        "followers": [],
-        "out_of_space": list(state.out_of_space.values()),
-        "waits": [
-            {"group": g["name"], "reason": g["reason"]}
-            for g in groups
-            if g["reason"] and g["state"] != GroupState.FAILED.value
-        ],
-    }
-    build_vms = cache(lambda: tuple(_vm(state, row) for row in rows))
-    if not lazy_vms:
-        build_vms()
-    return StatusSnapshot(
-        status,
-        nodes,
-        networks,
-        build_vms,
-        _attempts(state, active),
-        available_data(state),
-        _view(state),
-        leads,
-        "" if leads else unavailable_message(phase, state),
-        votes,
-        list_properties(state.cache),
-        migration_networks_data(state),
-        details.of_vms,
-        disks_data(state),
-        volumes,
-        validations_data(state, leads),
-        installations_data(state),
-        later_properties=list_properties(state.cache, later=True),
-        identity=_identity(state),
-        core_groups=details.core,
-        volume_resources=details.shared_volumes,
-        vhds=partial(vhds_data, state),
-        switches=partial(switches_data, state),
-        vm_names=tuple(row.name for row in rows),
-        vm=partial(_vm_named, state),
-        saved=tuple(row.name for row in rows if row.spec.saved is not None),
-    )
+    def attempt(self, number: int) -> Data | None:
+        return attempts.attempt_data(self.state, self.active, AttemptId(number))
+
+    # ---- Storage
+
+    @cached_property
+    def disks(self) -> tuple[Data, ...]:
+        """Clustered disks, and disks that all members see and that could be added."""
+        return storage.disks_data(self.state)
+
+    @cached_property
+    def volumes(self) -> tuple[Data, ...]:
+        return storage.volumes_data(self.state)
+
+    def vhds(self) -> list[Data]:
+        """List all virtual disks."""
+        return storage.vhds_data(self.state)
 
 
-def _identity(state: CoreState) -> Data:
-    cluster = state.cache.cluster
-    address = "" if cluster is None else core_groups.address_of(state, cluster)[0]
-    return {"guid": ids.guid(state.cache, "cluster"), "address": address}
+def build_snapshot(state: CoreState, phase: Phase, active: Active) -> StatusSnapshot:
+    """Build an evaluated snapshot from scratch."""
+    return StatusSnapshot(state, phase, active, VmTable()).evaluate()
 
 
 def _networks(state: CoreState) -> tuple[Data, ...]:
@@ -262,116 +330,6 @@ def _networks(state: CoreState) -> tuple[Data, ...]:
             key = f"{network['name']}/{interface['node']}"
             interface["guid"] = ids.guid(state.cache, "interface", key)
     return networks
-
-
-def _group_summary(state: CoreState, row: VmRow) -> Data:
-    """Return a group's fields for the cluster status, and why it is waiting."""
-    return {
-        "name": row.name,
-        "state": GROUP_STATES[vm_state(state, row)].value,
-        "owner": row.owner,
-        "epoch": row.epoch,
-        "reason": reason(row, state.cache.groups.get(row.name, DEFAULT_GROUP)),
-    }
-
-
-def _vm_named(state: CoreState, name: str) -> Data | None:
-    row = state.cache.vms.get(VmName(name))
-    return None if row is None else _vm(state, row)
-
-
-def _vm(state: CoreState, row: VmRow) -> Data:
-    owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
-    report = None if owner is None else owner.vms.get(row.name)
-    shown = vm_state(state, row)
-    fresh = report is not None and report.epoch == row.epoch and shown is not ResourceState.UNKNOWN
-    holds = report.holds if report is not None and fresh else Hold.NONE
-    work = row.spec.workload
-    return {
-        "name": row.name,
-        "state": shown.value,
-        "node": row.owner,
-        "epoch": row.epoch,
-        "memory_bytes": row.spec.memory_bytes,
-        "workload": {
-            "name": work.name,
-            "rate_bytes_per_s": work.rate_bytes_per_s,
-            "set_bytes": work.set_bytes,
-        },
-        "steps": 0 if report is None else report.steps,
-        "dirty_bytes_per_s": 0.0 if report is None else report.dirty_bytes_per_s,
-        **vm_files(state, row),
-        "clustered": row.clustered,
-        "highly_available": row.clustered and not requirements.is_local(state, row.spec),
-        "power_state": _power_state(state, row, shown, holds),
-        "created_at": row.created_at,
-        "uptime_s": max(0.0, state.wall - row.started_at)
-        if row.live and row.started_at is not None
-        else None,
-        "notes": row.notes,
-        "processor_count": row.processor_count,
-        "home": row.spec.home,
-        "compatible": row.spec.compatible,
-        "processor": processor_data(row.spec.processor) if row.live else None,
-        "switch": row.spec.switch,
-        "address": row.spec.address,
-        "proxied": bool(row.spec.address) and IPv4Address(row.spec.address).is_loopback,
-        "shared_storage": bool(row.spec.home),
-        "fill": row.spec.fill.value,
-        "seed": row.spec.seed,
-        "running": bool(report is not None and fresh and report.running),
-        "holds": [hold.name for hold in holds],
-        "wish": "on" if row.on else "off",
-        "attempt": row.attempt,
-        "reason": row.failed or row.waiting,
-        "saved": row.spec.saved is not None,
-        "guid": ids.vm_guid(state.cache, row),
-        "storage_move": storage_move(state, row),
-        "transfer": transfer(state, row),
-    }
-
-
-def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold) -> str:
-    """Return the VM's state in Hyper-V's terms. The pause of a live migration is not shown."""
-    match shown:
-        case ResourceState.UNKNOWN:
-            return "Unknown"
-        case ResourceState.OFFLINE_PENDING:
-            return "Saving" if saves_on_stop(row, state.cache.group(row.name)) else "Stopping"
-        case ResourceState.OFFLINE | ResourceState.FAILED:
-            return "Off" if row.spec.saved is None else "Saved"
-        case _ if holds & (Hold.FAULT | Hold.LEASE):
-            return "PausedCritical" if Hold.FAULT in holds else "Paused"
-        case _:
-            return "Running" if shown is ResourceState.ONLINE else "Starting"
-
-
-def _attempts(state: CoreState, active: Mapping[AttemptId, ActiveAttempt]) -> tuple[Data, ...]:
-    """Return all attempts by number, including queued ones."""
-    rows = state.cache.attempts.items()
-    found = {number: _attempt(state, row, active.get(number)) for number, row in rows}
-    for number, queued in state.cache.queued.items():
-        checked = admission.migration_target(state, queued.vm, queued.target)
-        reason_text = checked.message if isinstance(checked, Declined) else queue.BEHIND_OTHERS
-        row = queue.as_attempt(state, queued, reason_text)
-        found[number] = {**attempt_record(row), "state": "Queued"}
-    return tuple(data for _, data in sorted(found.items()))
-
-
-def _attempt(state: CoreState, row: AttemptRow, active: ActiveAttempt | None) -> Data:
-    """Return an attempt's record, with its progress if it is active."""
-    if active is None:
-        return {**attempt_record(row), "state": "Closed" if row.closed else "Open"}
-    record = attempt_record(active.measurements.merge_into(row))
-    return {
-        **record,
-        "state": MIGRATION_STATES[type(active.state)],
-        "step": active.step.value,
-        "round": max((r["round"] for r in record["rounds"]), default=None),
-        "pages_sent": active.pages_sent,
-        "pages_total": active.pages_total,
-        "since_s": max(0.0, state.now - active.began_at),
-    }
 
 
 def _view(state: CoreState) -> Data | None:

@@ -1,0 +1,78 @@
+"""Status data of live migrations."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from coordinator.migration import admission, machine, queue
+from coordinator.migration.orchestrator import ActiveAttempt
+from coordinator.migration.records import attempt_record
+from coordinator.requests import Declined
+from coordinator.store.queue_rows import QueuedRow
+from coordinator.store.rows import AttemptRow
+from coordinator.txn.state import CoreState
+from protocol.names import AttemptId, VmName
+
+Data = dict[str, Any]
+Active = Mapping[AttemptId, ActiveAttempt]
+
+MIGRATION_STATES: Mapping[type[machine.State], str] = {
+    machine.Reserving: "Reserving",
+    machine.Transferring: "Travelling",
+    machine.Deciding: "Deciding",
+    machine.Settled: "Settled",
+    machine.Reconciling: "Reconciling",
+    machine.Closed: "Closed",
+}
+"""The API's `state` of a migration in progress. Clients depend on these strings."""
+
+
+
+def attempts_data(state: CoreState, active: Active) -> tuple[Data, ...]:
+    """Return all attempts in the cache by number, including queued ones."""
+    return _by_number(state, active, {*state.cache.attempts, *state.cache.queued})
+
+
+def open_attempts_data(state: CoreState, active: Active) -> tuple[Data, ...]:
+    """Return the attempts that are queued, undecided or still being cleaned up, by number."""
+    return _by_number(state, active, {*state.cache.unclosed, *state.cache.queued, *active})
+
+
+def attempt_data(state: CoreState, active: Active, number: AttemptId) -> Data | None:
+    if (queued := state.cache.queued.get(number)) is not None:
+        return _queued(state, queued)
+    row = state.cache.attempts.get(number)
+    return None if row is None else _attempt(state, row, active.get(number))
+
+
+def latest_attempt(state: CoreState, vm: VmName) -> AttemptRow | None:
+    rows = (row for row in state.cache.attempts.values() if row.vm == vm)
+    return max(rows, key=lambda row: row.id, default=None)
+
+
+def _by_number(state: CoreState, active: Active, numbers: set[AttemptId]) -> tuple[Data, ...]:
+    found = (attempt_data(state, active, number) for number in sorted(numbers))
+    return tuple(data for data in found if data is not None)
+
+
+def _queued(state: CoreState, queued: QueuedRow) -> Data:
+    checked = admission.migration_target(state, queued.vm, queued.target)
+    reason = checked.message if isinstance(checked, Declined) else queue.BEHIND_OTHERS
+    return {**attempt_record(queue.as_attempt(state, queued, reason)), "state": "Queued"}
+
+
+def _attempt(state: CoreState, row: AttemptRow, active: ActiveAttempt | None) -> Data:
+    """Return an attempt's record, with its progress if it is active."""
+    if active is None:
+        return {**attempt_record(row), "state": "Closed" if row.closed else "Open"}
+    record = attempt_record(active.measurements.merge_into(row))
+    return {
+        **record,
+        "state": MIGRATION_STATES[type(active.state)],
+        "step": active.step.value,
+        "round": max((r["round"] for r in record["rounds"]), default=None),
+        "pages_sent": active.pages_sent,
+        "pages_total": active.pages_total,
+        "since_s": max(0.0, state.now - active.began_at),
+    }
+
+

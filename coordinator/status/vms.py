@@ -1,0 +1,110 @@
+"""Status data of VMs."""
+
+from collections.abc import Mapping
+from ipaddress import IPv4Address
+from typing import Any, NamedTuple
+
+from coordinator.groups.groups import vm_state
+from coordinator.groups.saving import saves_on_stop
+from coordinator.status.storage import storage_move, transfer, vm_files
+from coordinator.storage.vm import requirements
+from coordinator.store import ids
+from coordinator.store.rows import VmRow
+from coordinator.store.serialization import processor_data
+from coordinator.txn.state import CoreState
+from protocol.names import Hold, ResourceState
+
+Data = dict[str, Any]
+
+
+class VmActivity(NamedTuple):
+    """What a VM is doing, from its row and its owner's latest report."""
+
+    state: ResourceState
+    steps: int = 0
+    dirty_bytes_per_s: float = 0.0
+    running: bool = False
+    holds: Hold = Hold.NONE
+
+
+def vm_activity(state: CoreState, row: VmRow) -> VmActivity:
+    owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
+    report = None if owner is None else owner.vms.get(row.name)
+    shown = vm_state(state, row)
+    if report is None:
+        return VmActivity(shown)
+    if report.epoch != row.epoch or shown is ResourceState.UNKNOWN:
+        return VmActivity(shown, report.steps, report.dirty_bytes_per_s)
+    return VmActivity(shown, report.steps, report.dirty_bytes_per_s, report.running, report.holds)
+
+
+def vm_data(state: CoreState, row: VmRow, stored: Mapping[str, Any]) -> Data:
+    """Return all fields of a VM. `stored` is the result of `stored_fields`."""
+    now = vm_activity(state, row)
+    return {
+        "name": row.name,
+        "state": now.state.value,
+        **stored,
+        "steps": now.steps,
+        "dirty_bytes_per_s": now.dirty_bytes_per_s,
+        "power_state": _power_state(state, row, now.state, now.holds),
+        "uptime_s": max(0.0, state.wall - row.started_at)
+        if row.live and row.started_at is not None
+        else None,
+        "running": now.running,
+        "holds": [hold.name for hold in now.holds],
+        "storage_move": storage_move(state, row),
+        "transfer": transfer(state, row),
+    }
+
+
+def stored_fields(state: CoreState, row: VmRow) -> Data:
+    """Return the fields that depend only on the rows of the VM, the cluster and the disks."""
+    work = row.spec.workload
+    return {
+        "node": row.owner,
+        "epoch": row.epoch,
+        "memory_bytes": row.spec.memory_bytes,
+        "workload": {
+            "name": work.name,
+            "rate_bytes_per_s": work.rate_bytes_per_s,
+            "set_bytes": work.set_bytes,
+        },
+        **vm_files(state, row),
+        "clustered": row.clustered,
+        "highly_available": row.clustered and not requirements.is_local(state, row.spec),
+        "created_at": row.created_at,
+        "notes": row.notes,
+        "processor_count": row.processor_count,
+        "home": row.spec.home,
+        "compatible": row.spec.compatible,
+        "processor": processor_data(row.spec.processor) if row.live else None,
+        "switch": row.spec.switch,
+        "address": row.spec.address,
+        "proxied": bool(row.spec.address) and IPv4Address(row.spec.address).is_loopback,
+        "shared_storage": bool(row.spec.home),
+        "fill": row.spec.fill.value,
+        "seed": row.spec.seed,
+        "wish": "on" if row.on else "off",
+        "attempt": row.attempt,
+        "reason": row.failed or row.waiting,
+        "saved": row.spec.saved is not None,
+        "guid": ids.vm_guid(state.cache, row),
+    }
+
+
+def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold) -> str:
+    """Return the VM's state in Hyper-V's terms. The pause of a live migration is not shown."""
+    match shown:
+        case ResourceState.UNKNOWN:
+            return "Unknown"
+        case ResourceState.OFFLINE_PENDING:
+            return "Saving" if saves_on_stop(row, state.cache.group(row.name)) else "Stopping"
+        case ResourceState.OFFLINE | ResourceState.FAILED:
+            return "Off" if row.spec.saved is None else "Saved"
+        case _ if holds & (Hold.FAULT | Hold.LEASE):
+            return "PausedCritical" if Hold.FAULT in holds else "Paused"
+        case _:
+            return "Running" if shown is ResourceState.ONLINE else "Starting"
+
+
