@@ -47,7 +47,8 @@ from coordinator.properties import Configure
 from coordinator.quorum import force
 from coordinator.registration import Registration
 from coordinator.requests import Declined, ForceQuorum, ReadMemoryMap, Request, SetNetwork, Unknown
-from coordinator.status.snapshot import StatusSnapshot, build_snapshot
+from coordinator.status.snapshot import StatusSnapshot
+from coordinator.status.vm_table import VmTable
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.interface import Result
 from coordinator.txn.context import CoreContext, LogEvents
@@ -102,6 +103,7 @@ class CoordinatorCore:
         self._periodic_tasks = (*vm_tasks, *move_tasks, self._networks.tick, self._storage.tick)
         self._ping_at = float("inf")
         self._ping_seq = 0
+        self._vm_table = VmTable()
         self._resignation_entry: entries.LogEntry | None = None
         self._term_confirmed_at = now
         """When the store last confirmed that this coordinator's term is current."""
@@ -156,14 +158,16 @@ class CoordinatorCore:
             return min(leadership.retry_at, leadership.ask_at, self._quorum.check_at, retry_at)
         return min(self._ping_at, self._context.writer.wake_at())
 
-    def snapshot(self, *, lazy_vms: bool = False) -> StatusSnapshot:
-        """Return a status snapshot that later events do not modify; but see `build_snapshot`."""
-        return build_snapshot(
+    def snapshot(self, *, lazy: bool = False) -> StatusSnapshot:
+        """Return a status snapshot. A lazy one is free, but valid only until the next event."""
+        snapshot = StatusSnapshot(
             self._context.state,
             self._leadership.phase,
             self._orchestrator.attempts,
-            lazy_vms=lazy_vms,
+            self._vm_table,
+            is_in_switchover=self.is_in_switchover,
         )
+        return snapshot if lazy else snapshot.evaluate()
 
     @property
     def leads(self) -> bool:

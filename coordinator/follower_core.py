@@ -5,20 +5,20 @@ the members of the committed view are up and that their VMs match the rows, unle
 that quorum was lost.
 """
 
-from dataclasses import replace
-
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
 from coordinator.leadership.candidacy import Candidate
 from coordinator.leadership.leading import Phase
 from coordinator.requests import Declined
-from coordinator.status.snapshot import StatusSnapshot, build_snapshot
+from coordinator.status.snapshot import Following, StatusSnapshot
+from coordinator.status.vm_table import VmTable
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.interface import TERM_KEY, Row, parse_term
+from coordinator.store.rows import CLUSTER, VIEW
 from coordinator.txn.space import STORE, store_full_refusal
 from coordinator.txn.state import CoreState
 from protocol.messages import Hello, RouteReport
-from protocol.names import Term, View
+from protocol.names import Term, View, VmName
 
 MIRRORED_PREFIXES = (TERM_KEY, *PREFIXES)
 
@@ -34,11 +34,15 @@ class FollowerCore:
         self._leader_of_term = ""
         self._holder: Candidate | None = None
         self._out_of_space: dict[str, str] = {}
+        self._state: CoreState | None = None
+        """The rows with assumed agents, kept until the membership changes."""
+
+        self._vm_table = VmTable()
         self.is_loaded = False
 
     def reset(self, rows: tuple[Row, ...]) -> None:
         """Replace the mirror with a complete set of rows."""
-        self._cache, self._revisions = StoreCache(), {}
+        self._cache, self._revisions, self._state = StoreCache(), {}, None
         self.is_loaded = True
         for row in rows:
             self.apply_row(row)
@@ -53,6 +57,7 @@ class FollowerCore:
             self._leader_of_term = "" if row.value is None else str(row.value["leader"])
         elif row.key.startswith(PREFIXES):
             self._cache.apply_row(row)
+            self._update_assumptions(row.key)
 
     def set_election_holder(self, holder: Candidate | None) -> None:
         self._holder = holder
@@ -100,35 +105,46 @@ class FollowerCore:
         return "There is no leader yet." if leader is None else f"The leader is {leader.name}."
 
     def snapshot(self, now: float) -> StatusSnapshot:
+        """Return a status snapshot, which is valid until the next row is applied."""
+        if self._state is None:
+            self._state = self._assumed_state(now)
+        state, leader = self._state, self.leader
+        state.now, state.term = now, self._term
+        for agent in state.agents:
+            agent.heard_at = now
+        following = Following(
+            None if leader is None else leader.name,
+            None if leader is None else leader.api,
+            leader is not None and state.resigned_at is None,
+            self.redirect_message(),
+        )
+        snapshot = StatusSnapshot(state, Phase.DEPOSED, {}, self._vm_table, following=following)
+        return snapshot.with_parts(available=())
+
+    def _assumed_state(self, now: float) -> CoreState:
         state = CoreState(
             self._config, now, self._cache, term=self._term, out_of_space=self._out_of_space
         )
-        committed = state.committed_view
-        is_lost = self._cache.cluster is not None and self._cache.cluster.quorum_lost
-        if is_lost:
+        if self._cache.cluster is not None and self._cache.cluster.quorum_lost:
             state.resigned_at = float("-inf")
-        elif committed is not None:
-            _synthesize_agents(state, committed)
-        leader = self.leader
-        snapshot = build_snapshot(state, Phase.DEPOSED, {})
-        status = {
-            **snapshot.status,
-            "leader": None if leader is None else leader.name,
-            "leader_api": None if leader is None else leader.api or None,
-            "followers": [self._config.leader],
-        }
-        status["leader_api"] = None if leader is None else leader.api
-        status["quorum"] = {**status["quorum"], "has_quorum": leader is not None and not is_lost}
-        nodes = tuple({**node, "connected": False, "silent_s": None} for node in snapshot.nodes)
-        return replace(
-            snapshot, status=status, nodes=nodes, available=(), waiting=self.redirect_message()
-        )
+        elif state.committed_view is not None:
+            _synthesize_agents(state, state.committed_view)
+        return state
+
+    def _update_assumptions(self, key: str) -> None:
+        kind, _, name = key.partition("/")
+        if kind in (CLUSTER, VIEW, "node"):
+            self._state = None
+        elif kind == "vm" and self._state is not None:
+            vm = self._cache.vms.get(VmName(name))
+            owner = None if vm is None else self._state.agents.by_node(vm.owner)
+            if vm is not None and owner is not None:
+                owner.on_vm_started(vm.name, vm.epoch)
 
 
 def _synthesize_agents(state: CoreState, view: View) -> None:
     """Synthesize a connected, healthy agent for each member of `view` from the rows."""
     for number, member in enumerate(view.members):
-        vms = state.cache.vms.values()
         row = state.cache.nodes.get(member.node)
         hello = Hello(
             member.node,
@@ -146,7 +162,8 @@ def _synthesize_agents(state: CoreState, view: View) -> None:
         assert agent is not None, "the agent was just registered"
         agent.welcomed = agent.has_reported = True
         agent.acked = view.number
-        agent.online = {vm.name: vm.epoch for vm in vms if vm.owner == member.node}
+        owned = state.cache.ownership.owned_by(member.node).groups
+        agent.online = {vm: state.cache.vms[vm].epoch for vm in owned}
         others = [other for other in view.members if other.node != member.node]
         agent.reachable_peers = frozenset(other.node for other in others)
         agent.routes = tuple(

@@ -149,10 +149,10 @@ class Driver:
     def snapshot(self) -> StatusSnapshot:
         """Return the core's status snapshot, cached until the next event.
 
-        Read its `vms` before awaiting anything.
+        Read it before awaiting anything.
         """
         if self._snapshot is None:
-            self._snapshot = self.core.snapshot(lazy_vms=True)
+            self._snapshot = self.core.snapshot(lazy=True)
         return self._snapshot
 
     async def run(self) -> None:

@@ -26,7 +26,6 @@ MIGRATION_STATES: Mapping[type[machine.State], str] = {
 """The API's `state` of a migration in progress. Clients depend on these strings."""
 
 
-
 def attempts_data(state: CoreState, active: Active) -> tuple[Data, ...]:
     """Return all attempts in the cache by number, including queued ones."""
     return _by_number(state, active, {*state.cache.attempts, *state.cache.queued})
@@ -74,5 +73,3 @@ def _attempt(state: CoreState, row: AttemptRow, active: ActiveAttempt | None) ->
         "pages_total": active.pages_total,
         "since_s": max(0.0, state.now - active.began_at),
     }
-
-

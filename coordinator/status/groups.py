@@ -1,7 +1,8 @@
 """Status data of groups and resources as Windows presents them, including the core groups."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from ipaddress import IPv4Network
 from typing import Any
 
@@ -12,9 +13,11 @@ from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
 from coordinator.resources import core_groups
 from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
+from coordinator.status.attempts import latest_attempt
 from coordinator.status.quorum import quorum_data
 from coordinator.status.storage import disk_resource_state
 from coordinator.storage.disks import queries
+from coordinator.storage.vm import group_disks
 from coordinator.store import ids
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
@@ -22,6 +25,7 @@ from coordinator.store.rows import AttemptRow, ClusterRow, VmRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
 from protocol.names import AttemptId, NodeName, Outcome, ResourceState, Step, VmName, WitnessKind
+from protocol.naming import resolve, spellings
 
 Data = dict[str, Any]
 
@@ -42,7 +46,12 @@ WITNESS_STATES = {"Unreachable": ResourceState.FAILED, "Unknown": ResourceState.
 """The resource state of a witness that is not Online, by its state in the quorum's status."""
 
 
-@dataclass(frozen=True, slots=True)
+def vm_spellings(state: CoreState, name: str) -> Sequence[str]:
+    """Return the VMs that `name` may stand for: the one so named, or those in another case."""
+    return [name] if name in state.cache.vms else spellings(name, state.cache.vms)
+
+
+@dataclass(frozen=True)
 class GroupStatus:
     """Builds the details on demand, because most readers of a snapshot do not need them."""
 
@@ -50,19 +59,46 @@ class GroupStatus:
     active: Mapping[AttemptId, ActiveAttempt]
     leads: bool
 
-    def of_vms(self, only: str | None) -> tuple[Data, ...]:
-        """Return the group of one VM, or of all VMs for None."""
-        cache = self.state.cache
-        names = sorted(cache.vms) if only is None else [VmName(only)]
-        rows = [row for name in names if (row := cache.vms.get(name)) and row.clustered]
-        latest = {row.vm: row for _, row in sorted(cache.attempts.items())} if rows else {}
-        queued = {row.vm: row.id for row in cache.queued.values()}
-        return tuple(self._of_vm(row, latest.get(row.name), queued.get(row.name)) for row in rows)
+    @cached_property
+    def _queued(self) -> dict[VmName, AttemptId]:
+        return {row.vm: row.id for row in self.state.cache.queued.values()}
 
-    def _of_vm(self, row: VmRow, latest: AttemptRow | None, queued: AttemptId | None) -> Data:
+    def group(self, name: str) -> Data | None:
+        """Return the core group or the VM's group with this exact name."""
+        cache = self.state.cache
+        if name in core_groups.NAMES:
+            return None if cache.cluster is None else self._core_group(cache.cluster, name)
+        row = cache.vms.get(VmName(name))
+        return self.of_vm(row) if row is not None and row.clustered else None
+
+    def resource(self, name: str) -> Data | None:
+        """Find a resource by name. The name of a VM's resource ends with that of its group."""
+        words = name.split(" ")
+        endings = (" ".join(words[start:]) for start in range(1, len(words)))
+        vms = [vm for ending in endings for vm in vm_spellings(self.state, ending)]
+        disk = queries.by_name(self.state, name)
+        if disk is not None and (user := group_disks.vm_of(self.state, disk)) is not None:
+            vms.append(user.name)
+        parts = self.resources_of(vms)
+        if resolve(name, parts) not in parts:
+            parts = self.shared_resources()
+        return parts.get(resolve(name, parts))
+
+    def resources_of(self, names: Iterable[str]) -> dict[str, Data]:
+        """Return the resources of these groups by name."""
+        found = filter(None, map(self.group, names))
+        return {part["name"]: part for group in found for part in group["resources"]}
+
+    def shared_resources(self) -> dict[str, Data]:
+        """Return the resources that belong to no VM by name."""
+        volumes = {part["name"]: part for part in self.shared_volumes()}
+        return self.resources_of(core_groups.NAMES) | volumes
+
+    def of_vm(self, row: VmRow) -> Data:
+        """Return the group of a clustered VM."""
         cache, data = self.state.cache, groups.group_data(self.state, row)
         group, vm_guid = cache.group(row.name), ids.vm_guid(cache, row)
-        attempt = row.attempt or queued
+        attempt = row.attempt or self._queued.get(row.name)
         for resource in data["resources"]:
             if resource["type"] == DISK:
                 disk = queries.by_name(self.state, resource["name"])
@@ -74,7 +110,7 @@ class GroupStatus:
                 parameters |= {
                     "VmState": _vm_state_number(row, group, ResourceState(resource["state"])),
                     "OfflineAction": int(group.machine.number("OfflineAction")),
-                    **self._migration_parameters(row, latest),
+                    **self._migration_parameters(row),
                 }
             elif _is_configuration_kept_online(self.state, row, group, resource):
                 resource["state"] = ResourceState.ONLINE.value
@@ -89,7 +125,8 @@ class GroupStatus:
             "migration": attempt and {"attempt": attempt, "queued": row.attempt is None},
         }
 
-    def _migration_parameters(self, row: VmRow, latest: AttemptRow | None) -> dict[str, int]:
+    def _migration_parameters(self, row: VmRow) -> dict[str, int]:
+        latest = latest_attempt(self.state, row.name)
         number, progress, reason = NO_MIGRATION, 0, 0
         current = None if row.attempt is None else self.state.cache.attempts.get(row.attempt)
         if current is not None and current.outcome in (None, Outcome.COMPLETED):

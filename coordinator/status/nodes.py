@@ -1,10 +1,9 @@
 """Status data of nodes."""
 
-from collections.abc import Mapping
 from typing import Any
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups.placement import node_memory_bytes, owned_bytes
+from coordinator.groups.placement import free_bytes, node_memory_bytes
 from coordinator.membership import shutdown
 from coordinator.store import ids
 from coordinator.store.rows import NodeRow
@@ -17,10 +16,18 @@ from protocol.naming import name_key
 Data = dict[str, Any]
 
 
-def nodes_data(state: CoreState) -> tuple[Data, ...]:
-    row, used_bytes = state.cache.view, owned_bytes(state)
-    votes = {} if row is None else dict(row.view.votes.votes)
-    return tuple(_node(state, node, votes, used_bytes) for node in sorted(state.cache.nodes))
+def node_states(state: CoreState) -> list[Data]:
+    """Return each node's line in the cluster status, without its VMs."""
+    votes = _votes(state)
+    return [
+        {"name": node, "state": shown_state(state, node).value, "votes": votes.get(node, 0)}
+        for node in sorted(state.cache.nodes)
+    ]
+
+
+def _votes(state: CoreState) -> dict[NodeName, int]:
+    row = state.cache.view
+    return {} if row is None else dict(row.view.votes.votes)
 
 
 def shown_state(state: CoreState, node: NodeName) -> NodeState:
@@ -44,20 +51,25 @@ def shown_state(state: CoreState, node: NodeName) -> NodeState:
     return state.node_state(node)
 
 
-def _node(
-    state: CoreState,
-    name: NodeName,
-    votes: Mapping[NodeName, int],
-    used_bytes: Mapping[NodeName, int],
-) -> Data:
+def with_lists(state: CoreState, facts: Data) -> Data:
+    """Add a node's VMs and routes to the result of `node_facts`."""
+    agent = state.agents.by_node(facts["name"])
+    routes = () if agent is None else agent.routes
+    return {
+        **facts,
+        "vms": sorted(state.cache.ownership.owned_by(facts["name"]).groups),
+        "routes": [{"node": r.node, "network": r.network, "up": r.up} for r in routes],
+    }
+
+
+def node_facts(state: CoreState, name: NodeName) -> Data:
     row, agent = state.cache.nodes[name], state.agents.by_node(name)
     memory_bytes = node_memory_bytes(state, name)
     endpoint = None if agent is None else agent.hello.endpoint
     return {
         "name": name,
         "state": shown_state(state, name).value,
-        "votes": votes.get(name, 0),
-        "vms": sorted(vm.name for vm in state.cache.vms.values() if vm.owner == name),
+        "votes": _votes(state).get(name, 0),
         "id": row.id,
         "guid": ids.guid(state.cache, "node", f"{name}/{row.joined_at!r}"),
         "weight": row.weight,
@@ -72,16 +84,13 @@ def _node(
         "connected": agent is not None and agent.welcomed,
         "incarnation": None if agent is None else agent.incarnation,
         "memory_bytes": memory_bytes,
-        "memory_free_bytes": memory_bytes - used_bytes.get(name, 0),
+        "memory_free_bytes": free_bytes(state, name),
         "memory_kept_bytes": 0 if agent is None else sum(agent.cached_images.values()),
         "lease_s": None if agent is None else agent.lease_s,
         "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
         "tracker": None if agent is None else agent.hello.tracker,
         "processor": None if agent is None else processor_data(agent.hello.processor),
         "addresses": {} if endpoint is None else dict(endpoint.addresses),
-        "routes": []
-        if agent is None
-        else [{"node": r.node, "network": r.network, "up": r.up} for r in agent.routes],
     }
 
 

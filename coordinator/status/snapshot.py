@@ -1,6 +1,7 @@
 """The status snapshot: the cluster's state as plain data, each part built on first use."""
 
 import copy
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any, Self
@@ -26,6 +27,8 @@ from protocol.names import AttemptId, NodeName, VmName
 VALIDATION_ABANDONED = "The coordinator that ran this validation lost leadership: run it again."
 
 Data = dict[str, Any]
+
+HINT_UPDATE_VMS = 256
 
 EVALUATED_PARTS = (
     *("status", "overview", "nodes", "networks", "vms", "saved", "attempts", "open_attempts"),
@@ -239,10 +242,14 @@ class StatusSnapshot:
 
     def catch_up(self, limit: int) -> bool:
         """Update `table` for at most `limit` changed VMs. Return whether none is left."""
-        if self._table.update(self.state, limit):
+        if "table" not in vars(self) and self._table.update(self.state, limit):
             self.table = self._table
-            return True
-        return False
+        return "table" in vars(self)
+
+    def known_names(self, index: vm_table.Index) -> Sequence[str]:
+        """Return the names in an index of `table` after a bounded update. They may be outdated."""
+        self.catch_up(HINT_UPDATE_VMS)
+        return self._table.names(index)
 
     @cached_property
     def table(self) -> VmTable:

@@ -124,6 +124,21 @@ def volumes_data(state: CoreState) -> tuple[Data, ...]:
     return tuple(_volume(state, row) for row in queries.sorted_disks(state) if queries.is_csv(row))
 
 
+def volume_summaries(state: CoreState) -> list[Data]:
+    """Return each volume's line in the cluster status."""
+    rows = filter(queries.is_csv, queries.sorted_disks(state))
+    return [_volume_summary(state, row) for row in rows]
+
+
+def _volume_summary(state: CoreState, row: DiskRow) -> Data:
+    return {
+        "name": row.volume,
+        "state": volume_state(state, row),
+        "owner": row.owner if row.is_served else None,
+        "path": f"{volumes_root(state.cache.cluster)}/{row.volume}",
+    }
+
+
 def volume_state(state: CoreState, row: DiskRow) -> str:
     """Return the volume's state: direct, redirected, maintenance or offline."""
     mode = queries.mode_of(state, row)
@@ -147,10 +162,7 @@ def _volume(state: CoreState, row: DiskRow) -> Data:
             }
         )
     return {
-        "name": row.volume,
-        "state": volume_state(state, row),
-        "owner": row.owner if row.is_served else None,
-        "path": f"{volumes_root(state.cache.cluster)}/{row.volume}",
+        **_volume_summary(state, row),
         "disk": row.name,
         "disk_id": row.id,
         "epoch": row.epoch,

@@ -157,7 +157,10 @@ class VmTable:
     def _evaluate(self, state: CoreState, name: VmName) -> None:
         old, row, new = self.entries.get(name), state.cache.vms.get(name), None
         if row is not None:
-            shown, why = vm_state(state, row), reason(row, state.cache.groups.get(name, DEFAULT_GROUP))
+            shown, why = (
+                vm_state(state, row),
+                reason(row, state.cache.groups.get(name, DEFAULT_GROUP)),
+            )
             if old is not None and old.row is row and (old.state, old.reason) == (shown, why):
                 return
             summary = {

@@ -106,5 +106,3 @@ def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold
             return "PausedCritical" if Hold.FAULT in holds else "Paused"
         case _:
             return "Running" if shown is ResourceState.ONLINE else "Starting"
-
-

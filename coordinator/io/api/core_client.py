@@ -4,11 +4,16 @@ import asyncio
 from collections.abc import Iterable
 from http import HTTPStatus
 
+from coordinator.groups.stops import KINDS
+from coordinator.io.api.pacing import Pacer
 from coordinator.io.api.route import Reply, error, to_reply
 from coordinator.io.driver import Backend
 from coordinator.membership.shutdown import STOPPED_MESSAGE, RunState
 from coordinator.requests import Request, Unknown
+from coordinator.resources import core_groups
+from coordinator.status.lookup import vms_near
 from coordinator.status.snapshot import Data, StatusSnapshot
+from coordinator.status.vm_table import CLUSTERED
 from protocol.suggestions import unknown_name_message
 
 REQUEST_TIMEOUT_S = 60.0
@@ -26,6 +31,7 @@ class CoreClient:
     def __init__(self, backend: Backend, timeout_s: float = REQUEST_TIMEOUT_S) -> None:
         self._backend = backend
         self._timeout_s = timeout_s
+        self.pacer = Pacer(backend.snapshot)
 
     @property
     def is_loaded(self) -> bool:
@@ -45,7 +51,7 @@ class CoreClient:
     def check_running(self) -> Reply | None:
         """Return the error that Windows gives a client of a cluster that is not running."""
         snapshot, unavailable = self.snapshot, HTTPStatus.SERVICE_UNAVAILABLE
-        status = snapshot.status
+        status = snapshot.overview
         if status["cluster"] is None:
             return self.not_found("no-cluster", "There is no cluster yet: form one first.")
         if status["state"] != RunState.RUNNING.value:
@@ -58,15 +64,40 @@ class CoreClient:
         message = f"There is no migration attempt {number!r}: check the attempt number."
         return self.not_found("unknown-attempt", message)
 
+    def unknown_vm(self, name: str) -> Reply:
+        return self._unknown("VM", name, vms_near(self.snapshot, name))
+
+    def unknown_node(self, name: str) -> Reply:
+        return self._unknown("node", name, self.snapshot.node_names)
+
+    def unknown_group(self, name: str) -> Reply:
+        if name in self.snapshot.state.cache.vms:
+            hint = "that VM is not clustered; make it highly available with `hvlab vm make-ha`"
+            return self._unknown("group", name, (), hint)
+        core = () if self.snapshot.cluster_name is None else core_groups.NAMES
+        return self._unknown("group", name, (*core, *vms_near(self.snapshot, name, CLUSTERED)))
+
+    def unknown_resource(self, name: str) -> Reply:
+        snapshot, ending = self.snapshot, name
+        for kind in sorted(KINDS.values(), key=len, reverse=True):
+            ending = ending.removeprefix(f"{kind} ")
+        vms = vms_near(snapshot, ending, CLUSTERED)
+        known = [f"{kind} {vm}" for vm in vms for kind in KINDS.values()]
+        known += [disk.name for disk in snapshot.state.cache.disks.values()]
+        return self._unknown("resource", name, (*snapshot.group_status.shared_resources(), *known))
+
     def unknown_name(
         self, kind: str, name: str, rows: Iterable[Data], hint: str = "check the name"
     ) -> Reply:
         """Return the error for a name that is not in `rows`, suggesting a similar one if there is
         any.
         """
-        message = unknown_name_message(
-            kind, name, (row["name"] for row in rows if row["name"]), hint
-        )
+        return self._unknown(kind, name, (row["name"] for row in rows if row["name"]), hint)
+
+    def _unknown(
+        self, kind: str, name: str, known: Iterable[str], hint: str = "check the name"
+    ) -> Reply:
+        message = unknown_name_message(kind, name, known, hint)
         return self.not_found(f"unknown-{kind.split()[-1].lower()}", message)
 
     def not_found(self, code: str, message: str) -> Reply:

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import json
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,6 +19,7 @@ from aiohttp_sse import EventSourceResponse
 
 from coordinator.io.api import log_query
 from coordinator.io.api.log_query import ALL, LogFilter
+from coordinator.io.api.pacing import Pacer
 from coordinator.io.api.schemas import from_status
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Store
@@ -33,9 +34,9 @@ UPDATE_INTERVAL_S = 0.1
 
 IDLE_FACTOR = 9
 IDLE_MAX_S = 1.0
-"""A snapshot of a large cluster is slow to build.
+"""The status of a large cluster takes a while to build and encode.
 
-After each one the stream idles for `IDLE_FACTOR` times as long as it took, up to this limit.
+After each update the stream idles for `IDLE_FACTOR` times as long as it took, up to this limit.
 """
 
 KEEPALIVE_S = 10.0
@@ -43,6 +44,8 @@ SEND_TIMEOUT_S = 30.0
 """A subscriber that reads nothing for this long is disconnected. It can resume from its last id."""
 
 STATE = "state"
+STATE_FORMS = {"full": from_status.status, "summary": from_status.summary}
+"""The forms in which a subscriber can get the status. With any other it gets none."""
 
 
 def to_json(data: Any) -> str:
@@ -58,6 +61,7 @@ class _Subscriber:
     """
 
     cursor: int
+    state_form: str
     updates: dict[str | AttemptId, str] = field(default_factory=dict)
     wake: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -68,13 +72,16 @@ class EventStream:
     def __init__(self, store: Store, snapshot: Callable[[], StatusSnapshot]) -> None:
         self._store = store
         self.snapshot = snapshot
+        self.pacer = Pacer(snapshot)
         self._log = structlog.get_logger(part="feed")
         self._subscribers: set[_Subscriber] = set()
         self._recent: deque[dict[str, Any]] = deque(maxlen=CACHED_EVENTS)
         self._log_grew = asyncio.Event()
         self._state_changed = asyncio.Event()
         self._attempts: set[AttemptId] = set()
-        self._state = ""
+        self._states: dict[str, dict[str, Any]] = {}
+        """The status that was published last, by form."""
+
         self._closed = False
 
     # Observer callbacks. They must not block.
@@ -125,13 +132,15 @@ class EventStream:
             return await log_query.read_newest(self._store, limit, log_filter)
         return await log_query.read_after(self._store, after, limit, log_filter)
 
-    async def serve(self, request: web.Request, after: int | None) -> web.StreamResponse:
+    async def serve(
+        self, request: web.Request, after: int | None, state_form: str = "full"
+    ) -> web.StreamResponse:
         """Stream events after index `after`, or from now on, until either side closes."""
         last = request.headers.get(EventSourceResponse.DEFAULT_LAST_EVENT_HEADER, "")
         if last.isascii() and last.isdigit() and len(last) <= 12:
             after = int(last)
         stream = EventSourceResponse(send_timeout=SEND_TIMEOUT_S, ping_interval=KEEPALIVE_S)
-        with self._subscribe() as subscriber:
+        with self._subscribe(state_form) as subscriber:
             # Subscribe first, so that a concurrent write wakes this subscriber.
             subscriber.cursor = await self.newest_index() if after is None else after
             await stream.prepare(request)
@@ -159,12 +168,12 @@ class EventStream:
         return newest if after > newest else None
 
     @contextlib.contextmanager
-    def _subscribe(self) -> Iterator[_Subscriber]:
-        subscriber = _Subscriber(0)
+    def _subscribe(self, state_form: str) -> Iterator[_Subscriber]:
+        subscriber = _Subscriber(0, state_form)
         if not self._subscribers:
             self._recent.clear()  # not updated while there were no subscribers
             self._log_grew.set()
-        self._state = ""  # forces the next update to send the status to everyone
+        self._states.pop(state_form, None)  # forces the next update to send the status
         self._state_changed.set()
         subscriber.wake.set()
         self._subscribers.add(subscriber)
@@ -227,21 +236,27 @@ class EventStream:
             await self._state_changed.wait()
             self._state_changed.clear()
             began_s = loop.time()
-            updates = self._collect_updates()
-            for subscriber in self._subscribers:
-                subscriber.updates.update(updates)
-                subscriber.wake.set()
+            self._publish_progress()
+            for form in STATE_FORMS.keys() & {one.state_form for one in self._subscribers}:
+                with contextlib.suppress(StoreError):  # reading the store is a change: we retry
+                    await self._publish_state(form)
             idle_s = min(IDLE_FACTOR * (loop.time() - began_s), IDLE_MAX_S)
             await asyncio.sleep(max(UPDATE_INTERVAL_S, idle_s))
 
-    def _collect_updates(self) -> dict[str | AttemptId, str]:
-        snapshot = self.snapshot()
+    def _publish_progress(self) -> None:
         progressed, self._attempts = self._attempts, set()
-        updates: dict[str | AttemptId, str] = {}
-        for data in snapshot.attempts:
-            if data["attempt"] in progressed:
-                updates[AttemptId(data["attempt"])] = to_json(from_status.attempt(data))
-        state = to_json(from_status.status(snapshot))
-        if state != self._state:
-            self._state = updates[STATE] = state
-        return updates
+        for number in sorted(progressed):
+            if (data := self.snapshot().attempt(number)) is not None:
+                self._offer(self._subscribers, number, to_json(from_status.attempt(data)))
+
+    async def _publish_state(self, form: str) -> None:
+        state = STATE_FORMS[form](await self.pacer.caught_up())
+        if state != self._states.get(form):  # quick: unchanged lists are the same objects
+            self._states[form] = state
+            text = "".join((await self.pacer.encode(state)).pieces)
+            self._offer((one for one in self._subscribers if one.state_form == form), STATE, text)
+
+    def _offer(self, subscribers: Iterable[_Subscriber], key: str | AttemptId, data: str) -> None:
+        for subscriber in subscribers:
+            subscriber.updates[key] = data
+            subscriber.wake.set()

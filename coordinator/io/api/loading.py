@@ -27,7 +27,7 @@ def after_loading(route: Route, core: CoreClient, timeout_s: float = LOAD_TIMEOU
         deadline = clock() + timeout_s
         while not core.is_loaded:
             if clock() >= deadline:
-                return _unavailable(core.snapshot.status["out_of_space"])
+                return _unavailable(core.snapshot.overview["out_of_space"])
             await asyncio.sleep(POLL_INTERVAL_S)
         return await route.handle(call)
 

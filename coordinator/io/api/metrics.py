@@ -8,12 +8,17 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
+from operator import attrgetter
+from typing import NamedTuple
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.metrics_core import Metric
 
 from coordinator.io.api.log_query import LEVELS
 from coordinator.status.snapshot import Data, StatusSnapshot
+from coordinator.status.summary import vm_counts
+from coordinator.status.vms import vm_activity
+from coordinator.store.rows import VmRow
 from protocol.names import PAGE_BYTES, NodeState, Outcome
 
 DURATION_BUCKETS_S = (0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0)
@@ -23,23 +28,34 @@ BLACKOUT_BUCKETS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 1
 Samples = Iterable[tuple[Sequence[str], float]]
 
 
+class VmSample(NamedTuple):
+    name: str
+    node: str
+    steps: int
+    dirty_bytes_per_s: float
+    running: bool
+
+
 def collect_metrics(snapshot: StatusSnapshot, events: Mapping[str, int]) -> Iterator[Metric]:
-    """Yield all metrics. `events` has the event counts by level.
+    """Yield all metrics but those with a sample for each VM. `events` has the counts by level.
 
     A follower reports only leadership and the term, so that a sum over all coordinators counts
     nothing twice.
     """
     leads_help = "1 if this coordinator is the leader, else 0."
     yield _gauge("hvlab_coordinator_leads", leads_help, snapshot.leads)
-    yield _gauge("hvlab_term", "Term of the current leader.", snapshot.status["term"])
-    if snapshot.status["followers"]:
+    yield _gauge("hvlab_term", "Term of the current leader.", snapshot.overview["term"])
+    if snapshot.overview["followers"]:
         return
     yield from _quorum_metrics(snapshot)
-    yield from _node_metrics(snapshot.nodes)
-    yield from _vm_metrics(snapshot.vms)
+    yield from _node_metrics(snapshot.node_facts)
+    yield _route_metric(snapshot)
+    yield _vm_counts(snapshot)
     yield from _volume_metrics(snapshot.volumes)
     yield from _migration_metrics(snapshot.attempts)
-    yield from _active_migration_metrics([one for one in snapshot.attempts if "since_s" in one])
+    yield from _active_migration_metrics(
+        [one for one in snapshot.open_attempts if "since_s" in one]
+    )
     yield _counter(
         "hvlab_events",
         "Events logged since the first scrape of this coordinator.",
@@ -85,9 +101,14 @@ def _node_metrics(nodes: Sequence[Data]) -> Iterator[Metric]:
         ),
     ):
         yield _gauges(name, help_text, ("node",), (([node["name"]], node[key]) for node in rows))
-    routes = Counter((route["network"], route["up"]) for node in nodes for route in node["routes"])
+
+
+def _route_metric(snapshot: StatusSnapshot) -> Metric:
+    routes = Counter[tuple[str, bool]]()
+    for agent in filter(None, map(snapshot.state.agents.by_node, snapshot.node_names)):
+        routes.update(map(attrgetter("network", "up"), agent.routes))
     networks = sorted({network for network, _ in routes})
-    yield _gauges(
+    return _gauges(
         "hvlab_heartbeat_routes",
         "Number of node-to-node heartbeat routes by network and state.",
         ("network", "state"),
@@ -99,30 +120,50 @@ def _node_metrics(nodes: Sequence[Data]) -> Iterator[Metric]:
     )
 
 
-def _vm_metrics(vms: Sequence[Data]) -> Iterator[Metric]:
-    counted = Counter((vm["node"] or "", vm["state"]) for vm in vms)
-    yield _gauges(
-        "hvlab_vms", "Number of VMs by node and state.", ("node", "state"), counted.items()
+def _vm_counts(snapshot: StatusSnapshot) -> Metric:
+    samples = (
+        ((node, state), count)
+        for node in sorted(snapshot.state.cache.ownership.nodes())
+        for state, count in vm_counts(snapshot.table, node).items()
     )
-    yield _gauges(
+    return _gauges("hvlab_vms", "Number of VMs by node and state.", ("node", "state"), samples)
+
+
+def vm_sample(snapshot: StatusSnapshot, row: VmRow) -> VmSample:
+    now = vm_activity(snapshot.state, row)
+    return VmSample(row.name, row.owner, now.steps, now.dirty_bytes_per_s, now.running)
+
+
+def _vm_dirty_rates(vms: Sequence[VmSample]) -> Metric:
+    return _gauges(
         "hvlab_vm_dirty_bytes_per_second",
         "Rate at which the guest dirties memory.",
         ("vm",),
-        (([vm["name"]], vm["dirty_bytes_per_s"]) for vm in vms),
+        (([vm.name], vm.dirty_bytes_per_s) for vm in vms),
     )
-    yield _gauges(
+
+
+def _vms_running(vms: Sequence[VmSample]) -> Metric:
+    return _gauges(
         "hvlab_vm_running",
         "1 if the guest is running on this node, 0 if it is paused or off.",
         ("vm", "node"),
-        (([vm["name"], vm["node"] or ""], vm["running"]) for vm in vms),
+        (([vm.name, vm.node], vm.running) for vm in vms),
     )
+
+
+def _vm_steps(vms: Sequence[VmSample]) -> Metric:
     # Steps are unreported for a moment after a migration; 0 would look like a counter reset.
-    yield _counter(
+    return _counter(
         "hvlab_vm_steps",
         "Workload steps completed by the guest; for a service, requests answered.",
         ("vm",),
-        (([vm["name"]], vm["steps"]) for vm in vms if vm["steps"]),
+        (([vm.name], vm.steps) for vm in vms if vm.steps),
     )
+
+
+VM_METRICS = (_vm_dirty_rates, _vms_running, _vm_steps)
+"""The metrics with a sample for each VM, which can be built for a few VMs at a time."""
 
 
 def _volume_metrics(volumes: Sequence[Data]) -> Iterator[Metric]:

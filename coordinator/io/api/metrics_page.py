@@ -2,18 +2,32 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 
-from aiohttp import web
-from prometheus_client.aiohttp import make_aiohttp_handler
+from aiohttp import hdrs, web
+from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
 from coordinator.io.api.event_stream import EventStream
-from coordinator.io.api.metrics import collect_metrics
+from coordinator.io.api.metrics import VM_METRICS, VmSample, collect_metrics, vm_sample
+from coordinator.io.api.pacing import batches
+from coordinator.status.vm_table import ALL
+
+STEP_VMS = 128
+END = b"# EOF\n"
+"""The last line of the OpenMetrics format."""
 
 
-class MetricsPage(Collector):
+class _Metrics(Collector):
+    def __init__(self, *metrics: Metric) -> None:
+        self._metrics = metrics
+
+    def collect(self) -> Iterable[Metric]:
+        return self._metrics
+
+
+class MetricsPage:
     """Computes the metrics on each scrape, after counting the events logged since the last one."""
 
     def __init__(self, stream: EventStream) -> None:
@@ -23,16 +37,41 @@ class MetricsPage(Collector):
         """The index of the last counted event, or None before the first scrape."""
 
         self._lock = asyncio.Lock()
-        # On a lab network, compression would cost more event loop time than it is worth.
-        self._handler = make_aiohttp_handler(self, disable_compression=True)
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
+        """Answer without compression, which would cost the event loop more than it saves."""
         async with self._lock:
             await self._count_events()
-        return await self._handler(request)
+        encoder, content_type = choose_encoder(",".join(request.headers.getall(hdrs.ACCEPT, ())))
+        pieces = await self._encode(lambda metric: encoder(_Metrics(metric)).removesuffix(END))
+        body = b"".join((*pieces, encoder(_Metrics())))
+        return web.Response(body=body, headers={hdrs.CONTENT_TYPE: content_type})
 
-    def collect(self) -> Iterable[Metric]:
-        return collect_metrics(self._stream.snapshot(), self._events)
+    async def _encode(self, encode: Callable[[Metric], bytes]) -> list[bytes]:
+        """Encode all metrics, a few samples at a time."""
+        pacer, pieces = self._stream.pacer, []
+        snapshot = await pacer.caught_up()
+        is_follower = bool(snapshot.overview["followers"])
+        for metric in list(collect_metrics(snapshot, self._events)):
+            pieces.append(encode(metric))
+            await pacer.pause()
+        if is_follower:
+            return pieces
+        vms = await self._sample_vms()
+        for build in VM_METRICS:
+            header = encode(build(()))
+            pieces.append(header)
+            for some in batches(vms, STEP_VMS):
+                pieces.append(encode(build(some)).removeprefix(header))
+                await pacer.pause()
+        return pieces
+
+    async def _sample_vms(self) -> Sequence[VmSample]:
+        return [
+            vm_sample(snapshot, entry.row)
+            async for snapshot, entries in self._stream.pacer.vms(ALL, "", STEP_VMS)
+            for entry in entries
+        ]
 
     async def _count_events(self) -> None:
         if self._counted is None:

@@ -3,7 +3,6 @@
 This runs before every handler, so handlers and plans compare names exactly.
 """
 
-import functools
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -41,11 +40,9 @@ def with_stored_names(route: Route, core: CoreClient) -> Route:
     async def handle(call: Call) -> Reply:
         if call.requires_quorum and (refusal := core.check_running()) is not None:
             return refusal
-        # Building a snapshot takes time in a large cluster, and many calls contain no name.
-        snapshot = functools.cache(lambda: core.snapshot)
 
         def lookup(kind: str, name: str) -> str:
-            return stored_name(snapshot(), kind, name)
+            return stored_name(core.snapshot, kind, name)
 
         params = {
             key: lookup(KINDS[key], name) if key in KINDS else name

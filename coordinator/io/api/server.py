@@ -8,8 +8,7 @@ not come from another origin, and must have a JSON body or none.
 import asyncio
 import functools
 import ipaddress
-import json
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from http import HTTPStatus
 from typing import Any
 
@@ -22,12 +21,16 @@ from coordinator.io.api.docs_page import docs_page
 from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, EventStream
 from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.openapi import document
+from coordinator.io.api.pacing import EncodedJson, to_json
 from coordinator.io.api.route import BASE, REQUIRE_QUORUM, Call, Reply, Route, error
 from coordinator.io.api.schemas import requests
 from coordinator.io.api.validation_errors import describe_error
 from protocol.errors import StoreError, StoreIndefinite
 
 BODY_BYTES_MAX = 64 * 1024
+WHOLE_BODY_BYTES_MAX = 256 * 1024
+"""A longer response is written in pieces, so that other work runs in between."""
+
 RESOURCE_CHARS_MAX = len("Virtual Machine Configuration ") + requests.NAME_CHARS_MAX
 
 HEADERS = {
@@ -118,7 +121,7 @@ async def _serve_events(request: web.Request, stream: EventStream) -> web.Stream
     if stream.is_full:
         message = f"The limit of {SUBSCRIBERS_MAX} event subscribers is reached: close one of them."
         raise RequestRejected(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
-    return await stream.serve(request, query.after)
+    return await stream.serve(request, query.after, query.state)
 
 
 def _find_cluster(
@@ -290,5 +293,16 @@ def _http_error_reply(request: web.Request, exc: web.HTTPException) -> Reply:
 
 
 def _json_response(reply: Reply) -> web.Response:
-    text = json.dumps(reply.data, separators=(",", ":"))
-    return web.Response(text=text, status=reply.status, content_type="application/json")
+    pieces = reply.data.pieces if isinstance(reply.data, EncodedJson) else [to_json(reply.data)]
+    size = sum(map(len, pieces))  # in bytes too: the JSON is ASCII
+    if size <= WHOLE_BODY_BYTES_MAX or len(pieces) == 1:
+        text = "".join(pieces)
+        return web.Response(text=text, status=reply.status, content_type="application/json")
+
+    async def body() -> AsyncIterator[bytes]:
+        for piece in pieces:
+            yield piece.encode()
+            await asyncio.sleep(0)
+
+    headers = {hdrs.CONTENT_LENGTH: str(size), hdrs.CONTENT_TYPE: "application/json; charset=utf-8"}
+    return web.Response(body=body(), status=reply.status, headers=headers)

@@ -9,7 +9,6 @@ until another claims them.
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import replace
 
 from coordinator.io.api.event_stream import EventStream
 from coordinator.io.api.route import Call, Reply, Route, to_reply
@@ -119,7 +118,7 @@ class ClusterHost(SlotHost):
     def of(self, cluster: str) -> tuple[Mapping[str, Route], EventStream] | None:
         """Return the routes and event stream of the named cluster, matched case-insensitively."""
         for slot in self._slots:
-            name = slot.backend.snapshot().status["cluster"]
+            name = slot.backend.snapshot().cluster_name
             if name is not None and same_name(name, cluster):
                 return slot.routes, slot.feed
         return None
@@ -134,8 +133,7 @@ class ClusterHost(SlotHost):
             return own
         free = {node["name"]: node for one in self.snapshots() for node in one.available}
         installations = {row["node"]: row for one in self.snapshots() for row in one.installations}
-        return replace(
-            own,
+        return own.with_parts(
             available=tuple(free[name] for name in sorted(free)),
             installations=tuple(installations[name] for name in sorted(installations)),
         )
@@ -230,4 +228,4 @@ class ClusterHost(SlotHost):
 
 def _is_vacant(slot: ClusterSlot) -> bool:
     """Return whether the slot has no cluster. One that is still loading declines requests."""
-    return slot.backend.snapshot().status["cluster"] is None
+    return slot.backend.snapshot().cluster_name is None

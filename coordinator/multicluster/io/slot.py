@@ -79,7 +79,7 @@ class ClusterSlot(Backend):
 
     def has_members(self, nodes: Collection[NodeName]) -> bool:
         """Return whether `nodes` is not empty and all of them belong to this slot's cluster."""
-        members = {node["name"] for node in self.backend.snapshot().nodes}
+        members = set(self.backend.snapshot().node_names)
         return bool(nodes) and members.issuperset(nodes)
 
     async def match_hello(self, hello: Hello) -> SlotMatch:

@@ -1,7 +1,6 @@
 """Status shows migrations and saved VMs, and errors are relative to the forecast."""
 
 import io
-from dataclasses import replace
 
 from rich.console import Console
 
@@ -23,7 +22,9 @@ def test_status_lists_unfinished_migrations_and_saved_vms():
     ]
     status = {**snapshot.status, "groups": groups}
 
-    data = from_status.status(replace(snapshot, status=status, attempts=attempts, saved=("sql",)))
+    data = from_status.status(
+        snapshot.with_parts(status=status, open_attempts=attempts, saved=("sql",))
+    )
 
     assert [one.attempt for one in responses.Status.model_validate(data).migrations] == [2]
     out = io.StringIO()

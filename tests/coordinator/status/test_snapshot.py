@@ -8,7 +8,9 @@ from coordinator.migration import machine
 from coordinator.migration.attempts import Measurements
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
-from coordinator.status.snapshot import MIGRATION_STATES, StatusSnapshot, build_snapshot
+from coordinator.status.attempts import MIGRATION_STATES
+from coordinator.status.snapshot import StatusSnapshot, build_snapshot
+from coordinator.status.vm_table import VmTable
 from protocol.messages import RoundRecord
 from protocol.names import AttemptId, Decision, NetworkName, NodeName, Outcome, Step, VmName
 from tests.coordinator.ground import MIB
@@ -104,7 +106,7 @@ def test_a_picture_is_plain_data_that_later_changes_leave_alone() -> None:
 
 def test_lazy_vms_equal_the_eager_ones_and_are_built_once() -> None:
     stage = lived_in()
-    lazy = build_snapshot(stage.state, Phase.LEADING, {}, lazy_vms=True)
+    lazy = StatusSnapshot(stage.state, Phase.LEADING, {}, VmTable())
 
     assert lazy.vms == picture(stage).vms
     assert lazy.vms is lazy.vms

@@ -35,7 +35,9 @@ def guids(world):
     seen = world.core.snapshot()
     interfaces = [one for network in seen.networks for one in network["interfaces"]]
     kinds = (seen.nodes, seen.networks, interfaces, seen.vms, seen.groups, seen.core_groups())
-    rows = [seen.identity, *seen.all_resources, *(row for kind in kinds for row in kind)]
+    resources = seen.group_status.resources_of(group["name"] for group in seen.groups)
+    resources |= seen.group_status.shared_resources()
+    rows = [seen.identity, *resources.values(), *(row for kind in kinds for row in kind)]
     return sorted(str(uuid.UUID(row["guid"])) for row in rows)
 
 

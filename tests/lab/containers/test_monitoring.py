@@ -2,7 +2,6 @@
 
 import json
 import re
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -39,7 +38,7 @@ def labels_told() -> dict[str, set[str]]:
     migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
     seen = build_snapshot(stage.state, Phase.LEADING, {stage.attempt().id: migration})
     volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1}
-    told = collect_metrics(replace(seen, volumes=(volume,)), {})
+    told = collect_metrics(seen.with_parts(volumes=(volume,)), {})
     return {sample.name: set(sample.labels) for family in told for sample in family.samples}
 
 

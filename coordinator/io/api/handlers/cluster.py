@@ -5,8 +5,10 @@ from dataclasses import replace
 from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.listing import list_nodes
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, requests, responses
+from coordinator.io.api.schemas.lists import NodesQuery
 from coordinator.io.api.schemas.responses import Cluster, ClusterNamed
 from coordinator.membership.shutdown import RunState
 from coordinator.requests import (
@@ -47,7 +49,14 @@ class ClusterHandlers:
         return self._core.snapshot
 
     async def status(self, call: Call) -> Reply:
-        return Reply(OK, from_status.status(self._core.snapshot))
+        return await self._status_reply(OK)
+
+    async def _status_reply(self, status: int) -> Reply:
+        pacer = self._core.pacer
+        return Reply(status, await pacer.encode(from_status.status(await pacer.caught_up())))
+
+    async def summary(self, call: Call) -> Reply:
+        return Reply(OK, from_status.summary(await self._core.pacer.caught_up()))
 
     async def cluster(self, call: Call) -> Reply:
         found = from_status.cluster(self._core.snapshot)
@@ -90,11 +99,7 @@ class ClusterHandlers:
         return await self._with_status(joined)
 
     async def _with_status(self, reply: Reply) -> Reply:
-        return (
-            Reply(reply.status, from_status.status(self._core.snapshot))
-            if is_success(reply)
-            else reply
-        )
+        return await self._status_reply(reply.status) if is_success(reply) else reply
 
     # ---- Properties
 
@@ -131,15 +136,15 @@ class ClusterHandlers:
     # ---- Nodes
 
     async def nodes(self, call: Call) -> Reply:
-        return Reply(OK, self._core.snapshot.nodes)
+        return await list_nodes(self._core, call.query)
 
     async def node(self, call: Call) -> Reply:
         return self._node_reply(call.path_params["node"])
 
     def _node_reply(self, name: str) -> Reply:
-        found = from_status.find(self._core.snapshot.nodes, "name", name)
+        found = self._core.snapshot.node(name)
         if found is None:
-            return self._core.unknown_name("node", name, self._core.snapshot.nodes)
+            return self._core.unknown_node(name)
         return Reply(OK, found)
 
     async def set_rate_limit(self, call: Call) -> Reply:
@@ -163,11 +168,11 @@ class ClusterHandlers:
 
     async def start(self, call: Call) -> Reply:
         ignores_state, warnings = call.body.ignore_persistent_state, []
-        if ignores_state and self.snapshot.status["state"] == RunState.RUNNING.value:
+        if ignores_state and self.snapshot.overview["state"] == RunState.RUNNING.value:
             warnings.append("IgnorePersistentState has no effect: the cluster is already running.")
         request = StartNode(_node(call.path_params), ignores_state)
         reply = await self._change_node(call.path_params, request)
-        if self.snapshot.status["state"] != RunState.RUNNING.value:
+        if self.snapshot.overview["state"] != RunState.RUNNING.value:
             warnings.append("The cluster starts once the started nodes have a quorum: start more.")
         if warnings and is_success(reply):
             return Reply(reply.status, {**reply.data, "warnings": warnings})
@@ -246,6 +251,14 @@ def _lifecycle_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
     return (
         Route(
             "GET", "/status", "status", "Get the cluster status", responses.Status, handlers.status
+        ),
+        Route(
+            "GET",
+            "/status/summary",
+            "statusSummary",
+            "Get the cluster status with counts of VMs, and the VMs that need attention",
+            responses.StatusSummary,
+            handlers.summary,
         ),
         Route(
             "GET",
@@ -355,7 +368,15 @@ def _quorum_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
 
 def _node_routes(handlers: ClusterHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/nodes", "nodes", "List nodes", list[responses.Node], handlers.nodes),
+        Route(
+            "GET",
+            "/nodes",
+            "nodes",
+            "List nodes",
+            list[responses.Node],
+            handlers.nodes,
+            query=NodesQuery,
+        ),
         Route(
             "POST",
             "/nodes",

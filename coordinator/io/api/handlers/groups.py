@@ -5,8 +5,10 @@ from typing import Any
 
 from coordinator.groups.stops import KINDS
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.listing import list_groups, list_resources
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import requests, responses
+from coordinator.io.api.schemas.lists import GroupsQuery, ResourcesQuery
 from coordinator.requests import (
     FailResource,
     MoveGroup,
@@ -30,11 +32,7 @@ class GroupHandlers:
         self._core = core
 
     async def groups(self, call: Call) -> Reply:
-        return Reply(OK, self._groups(call.query.all))
-
-    def _groups(self, with_core: bool) -> tuple[dict[str, Any], ...]:
-        snapshot = self._core.snapshot
-        return (*(snapshot.core_groups() if with_core else ()), *snapshot.groups)
+        return await list_groups(self._core, call.query)
 
     async def group(self, call: Call) -> Reply:
         return self._group_reply(call.path_params["group"], OK)
@@ -42,10 +40,7 @@ class GroupHandlers:
     def _group_reply(self, name: str, status: int) -> Reply:
         found = self._core.snapshot.group(name)
         if found is None:
-            if any(vm["name"] == name for vm in self._core.snapshot.vms):
-                hint = "that VM is not clustered; make it highly available with `hvlab vm make-ha`"
-                return self._core.unknown_name("group", name, (), hint)
-            return self._core.unknown_name("group", name, self._groups(with_core=True))
+            return self._core.unknown_group(name)
         return Reply(status, found)
 
     async def set_group(self, call: Call) -> Reply:
@@ -82,8 +77,7 @@ class GroupHandlers:
         return self._group_reply(call.path_params["group"], status) if is_success(reply) else reply
 
     async def resources(self, call: Call) -> Reply:
-        groups = self._groups(call.query.all)
-        return Reply(OK, [part for group in groups for part in group["resources"]])
+        return await list_resources(self._core, call.query)
 
     async def resource(self, call: Call) -> Reply:
         return self._resource_reply(call.path_params["resource"], OK)
@@ -91,7 +85,7 @@ class GroupHandlers:
     def _resource_reply(self, name: str, status: int) -> Reply:
         found = self._core.snapshot.resource(name)
         if found is None:
-            return self._core.unknown_name("resource", name, self._core.snapshot.all_resources)
+            return self._core.unknown_resource(name)
         return Reply(status, found)
 
     async def set_resource(self, call: Call) -> Reply:
@@ -143,7 +137,8 @@ def group_routes(handlers: GroupHandlers) -> tuple[Route, ...]:
             "List the groups of VMs; `all` adds the core groups",
             list[responses.Group],
             handlers.groups,
-            query=requests.AllQuery,
+            query=GroupsQuery,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "GET",
@@ -202,7 +197,8 @@ def group_routes(handlers: GroupHandlers) -> tuple[Route, ...]:
             "List the resources of VMs; `all` adds those of the core groups",
             list[responses.Resource],
             handlers.resources,
-            query=requests.AllQuery,
+            query=ResourcesQuery,
+            error_statuses=(NOT_FOUND,),
         ),
         Route(
             "POST",

@@ -56,7 +56,7 @@ class TransferHandlers:
 
     async def _change_vm(self, call: Call, request: Request, status: int) -> Reply:
         reply = await self._core.ask(request, status)
-        found = from_status.find(self._core.snapshot.vms, "name", call.path_params["vm"])
+        found = self._core.snapshot.vm(call.path_params["vm"])
         return (
             Reply(status, from_status.vm(found))
             if is_success(reply) and found is not None

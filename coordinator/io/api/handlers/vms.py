@@ -5,8 +5,10 @@ from dataclasses import replace
 from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
+from coordinator.io.api.listing import list_vms
 from coordinator.io.api.route import Call, Reply, Route, error
 from coordinator.io.api.schemas import from_status, requests, responses
+from coordinator.io.api.schemas.lists import VmsQuery
 from coordinator.io.api.schemas.requests import CreateBody
 from coordinator.io.api.schemas.vms import (
     AddVmDiskBody,
@@ -59,7 +61,7 @@ class VmHandlers:
         self._core = core
 
     async def vms(self, call: Call) -> Reply:
-        return Reply(HTTPStatus.OK, [from_status.vm(vm) for vm in self._core.snapshot.vms])
+        return await list_vms(self._core, call.query)
 
     async def vm(self, call: Call) -> Reply:
         return self._vm_reply(call.path_params["vm"], HTTPStatus.OK)
@@ -67,7 +69,7 @@ class VmHandlers:
     def _vm_reply(self, name: str, status: int) -> Reply:
         found = self._core.snapshot.vm(name)
         if found is None:
-            return self._core.unknown_name("VM", name, self._core.snapshot.vms)
+            return self._core.unknown_vm(name)
         return Reply(status, from_status.vm(found))
 
     async def create(self, call: Call) -> Reply:
@@ -212,7 +214,16 @@ def vm_routes(handlers: VmHandlers) -> tuple[Route, ...]:
 
 def _lifecycle_routes(handlers: VmHandlers) -> tuple[Route, ...]:
     return (
-        Route("GET", "/vms", "vms", "List VMs", list[responses.Vm], handlers.vms),
+        Route(
+            "GET",
+            "/vms",
+            "vms",
+            "List VMs",
+            list[responses.Vm],
+            handlers.vms,
+            query=VmsQuery,
+            error_statuses=(NOT_FOUND,),
+        ),
         Route(
             "POST",
             "/vms",

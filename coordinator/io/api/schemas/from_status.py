@@ -14,20 +14,29 @@ LIVE_FIELDS = ("step", "round", "pages_sent", "pages_total")
 
 
 def status(snapshot: StatusSnapshot) -> Data:
-    available = [node["name"] for node in snapshot.available]
-    more = {"available": available, "waiting": snapshot.waiting, "view": snapshot.view}
-    migrations = [
-        {key: data[key] for key in ("attempt", "vm", "source", "target", "state")}
-        for data in snapshot.attempts
-        if data["outcome"] is None or "since_s" in data
-    ]
-    saved = list(snapshot.saved)
-    return {**snapshot.status, **more, "migrations": migrations, "saved": saved}
+    return {**snapshot.status, **_activity(snapshot), "saved": list(snapshot.saved)}
+
+
+def summary(snapshot: StatusSnapshot) -> Data:
+    return {**snapshot.summary, **_activity(snapshot)}
+
+
+def _activity(snapshot: StatusSnapshot) -> Data:
+    return {
+        "available": [node["name"] for node in snapshot.available],
+        "waiting": snapshot.waiting,
+        "view": snapshot.view,
+        "migrations": [
+            {key: data[key] for key in ("attempt", "vm", "source", "target", "state")}
+            for data in snapshot.open_attempts
+            if data["outcome"] is None or "since_s" in data
+        ],
+    }
 
 
 def cluster(snapshot: StatusSnapshot) -> Data | None:
     """Return the cluster with each node's validation result, or None if no cluster is formed."""
-    status = snapshot.status
+    status = snapshot.overview
     if status["cluster"] is None:
         return None
     keys = ("name", "state", "validation")
@@ -38,7 +47,7 @@ def cluster(snapshot: StatusSnapshot) -> Data | None:
         "state": status["state"],
         "personality": snapshot.quorum["personality"],
         "has_quorum": status["quorum"]["has_quorum"],
-        "nodes": [{key: node[key] for key in keys} for node in snapshot.nodes],
+        "nodes": [{key: node[key] for key in keys} for node in snapshot.node_facts],
     }
 
 

@@ -381,6 +381,11 @@ class FeedQuery(Query):
     after: Index | None = Field(
         None, description="the index of the last event received (default: send only new events)"
     )
+    state: Literal["full", "summary", "none"] = Field(
+        "full",
+        description="what `state` events hold: full (as /status), summary (as /status/summary) or "
+        "none (they are not sent)",
+    )
 
 
 class AttemptsQuery(Query):

@@ -358,7 +358,7 @@ class MigrationInStatus(Answered):
     state: str
 
 
-class Status(Answered):
+class StatusBase(Answered):
     cluster: str | None
     cluster_id: str | None
     state: str = Field(description="Running, Stopping or Stopped")
@@ -366,19 +366,49 @@ class Status(Answered):
     waiting: str = Field(description="why this coordinator is not leading; empty if it is")
     term: int
     quorum: Quorum
-    nodes: list[NodeInStatus]
     networks: list[NetworkInStatus]
-    groups: list[GroupInStatus]
-    unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
     volumes: list[VolumeInStatus]
-    waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     leader_api: str | None = Field(description="the leader's API URL, if another coordinator leads")
     followers: list[str] = Field(description="known standby coordinators")
     out_of_space: list[str] = Field(description="cause and remedy, if the store or a disk is full")
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None
     migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
+
+
+class Status(StatusBase):
+    nodes: list[NodeInStatus]
+    groups: list[GroupInStatus]
+    unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
+    waits: list[Waiting] = Field(description="groups that should be running but cannot be placed")
     saved: list[str] = Field(description="VMs that resume from a saved state when they start")
+
+
+VM_COUNTS = "the number of VMs by state; states without VMs are left out"
+
+
+class NodeInSummary(Answered):
+    name: str
+    state: NodeState
+    votes: int
+    vms: dict[str, int] = Field(description=VM_COUNTS)
+
+
+class VmProblem(Answered):
+    name: str
+    state: ResourceState
+    node: str
+    reason: str
+
+
+class StatusSummary(StatusBase):
+    nodes: list[NodeInSummary]
+    vms: dict[str, int] = Field(description=VM_COUNTS)
+    problems: list[VmProblem] = Field(
+        description="the first 20 VMs that are failed, unknown, unable to start or pending, in "
+        "that order"
+    )
+    problem_count: int = Field(description="the number of such VMs")
 
 
 class StorageMove(Answered):

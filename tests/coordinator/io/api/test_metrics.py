@@ -1,6 +1,5 @@
 """What Prometheus is told is what the picture shows, under names that stay."""
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -108,7 +107,7 @@ def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
 
 def test_one_that_follows_leaves_all_that_could_be_counted_twice_to_the_leader() -> None:
     seen = picture(Stage(), Phase.DEPOSED)
-    seen = replace(seen, status={**seen.status, "followers": ["c2"]})
+    seen = seen.with_parts(overview={**seen.overview, "followers": ["c2"]})
 
     assert sorted(told(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
 
