@@ -1,0 +1,69 @@
+"""Query parameters that filter and page the lists of VMs, groups, resources and nodes."""
+
+import enum
+import fnmatch
+from functools import partial
+from typing import Annotated, Any
+
+from pydantic import BeforeValidator, Field
+
+from coordinator.io.api.schemas.requests import AllQuery, Name, Query
+from protocol.names import GroupState, NodeState, ResourceState
+from protocol.naming import name_key
+
+
+def _state_field(states: type[enum.Enum]) -> Any:
+    names = ", ".join(state.value for state in states)
+    return Field(None, description=f"one of {names}, in any case")
+
+
+def _parse_state(states: type[enum.Enum], text: str) -> str:
+    for state in states:
+        if state.value.lower() == text.lower():
+            return str(state.value)
+    raise ValueError(f"unknown state {text[:40]!r}")
+
+
+ResourceStateName = Annotated[str, BeforeValidator(partial(_parse_state, ResourceState))]
+GroupStateName = Annotated[str, BeforeValidator(partial(_parse_state, GroupState))]
+NodeStateName = Annotated[str, BeforeValidator(partial(_parse_state, NodeState))]
+
+
+class ListQuery(Query):
+    name: Name | None = Field(
+        None, description="a name in any case, in which * stands for any text and ? for a character"
+    )
+    after: Name | None = Field(None, description="the last name of the previous page")
+    limit: Annotated[int, Field(ge=1, lt=10**9)] | None = Field(
+        None, description="a page size of at least 1 (default: no limit)"
+    )
+
+    def matches_name(self, name: str) -> bool:
+        if self.name is None:
+            return True
+        return fnmatch.fnmatchcase(name_key(name), name_key(self.name).replace("[", "[[]"))
+
+
+class NodesQuery(ListQuery):
+    state: NodeStateName | None = _state_field(NodeState)
+
+
+class OwnedQuery(ListQuery):
+    node: Name | None = Field(None, description="the name of the owner node")
+
+
+class VmsQuery(OwnedQuery):
+    state: ResourceStateName | None = _state_field(ResourceState)
+
+
+class GroupsQuery(OwnedQuery, AllQuery):
+    state: GroupStateName | None = _state_field(GroupState)
+
+
+class ResourcesQuery(OwnedQuery, AllQuery):
+    after: Name | None = Field(None, description="the last group of the previous page")
+    limit: Annotated[int, Field(ge=1, lt=10**9)] | None = Field(
+        None, description="a page size of at least 1, counted in groups (default: no limit)"
+    )
+    group: Name | None = Field(None, description="the name of a group")
+    state: ResourceStateName | None = _state_field(ResourceState)
