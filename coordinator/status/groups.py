@@ -25,7 +25,7 @@ from coordinator.store.rows import AttemptRow, ClusterRow, VmRow
 from coordinator.txn.state import CoreState
 from protocol.disks import DiskRole
 from protocol.names import AttemptId, NodeName, Outcome, ResourceState, Step, VmName, WitnessKind
-from protocol.naming import resolve, spellings
+from protocol.naming import name_key, resolve
 
 Data = dict[str, Any]
 
@@ -47,8 +47,8 @@ WITNESS_STATES = {"Unreachable": ResourceState.FAILED, "Unknown": ResourceState.
 
 
 def vm_spellings(state: CoreState, name: str) -> Sequence[str]:
-    """Return the VMs that `name` may stand for: the one so named, or those in another case."""
-    return [name] if name in state.cache.vms else spellings(name, state.cache.vms)
+    """Return the VMs that `name` may stand for: those so named in any case."""
+    return [vm.name for vm in state.cache.vm_index.by_name[name_key(name)]]
 
 
 @dataclass(frozen=True)

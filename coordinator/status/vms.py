@@ -42,9 +42,8 @@ def vm_data(state: CoreState, row: VmRow, stored: Mapping[str, Any]) -> Data:
     """Return all fields of a VM. `stored` is the result of `stored_fields`."""
     now = vm_activity(state, row)
     return {
-        "name": row.name,
-        "state": now.state.value,
         **stored,
+        "state": now.state.value,
         "steps": now.steps,
         "dirty_bytes_per_s": now.dirty_bytes_per_s,
         "power_state": _power_state(state, row, now.state, now.holds),
@@ -59,9 +58,15 @@ def vm_data(state: CoreState, row: VmRow, stored: Mapping[str, Any]) -> Data:
 
 
 def stored_fields(state: CoreState, row: VmRow) -> Data:
-    """Return the fields that depend only on the rows of the VM, the cluster and the disks."""
+    """Return the fields that depend only on the rows of the VM, the cluster and the disks.
+
+    None holds the place of a field that `vm_data` fills in, because the first fields have a fixed
+    order.
+    """
     work = row.spec.workload
     return {
+        "name": row.name,
+        "state": None,
         "node": row.owner,
         "epoch": row.epoch,
         "memory_bytes": row.spec.memory_bytes,
@@ -70,6 +75,8 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
             "rate_bytes_per_s": work.rate_bytes_per_s,
             "set_bytes": work.set_bytes,
         },
+        "steps": None,
+        "dirty_bytes_per_s": None,
         **vm_files(state, row),
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),

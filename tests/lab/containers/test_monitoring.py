@@ -10,7 +10,7 @@ from grafana_foundation_sdk.cog.encoder import JSONEncoder
 from grafana_foundation_sdk.cog.plugins import register_default_plugins
 from grafana_foundation_sdk.models.dashboard import Dashboard
 
-from coordinator.io.api.metrics import collect_metrics
+from coordinator.io.api.metrics import VM_METRICS, VmSample, collect_metrics
 from coordinator.leadership.leading import Phase
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
@@ -38,7 +38,8 @@ def labels_told() -> dict[str, set[str]]:
     migration = ActiveAttempt(Transferring(), 98.0, pages_sent=1000)
     seen = build_snapshot(stage.state, Phase.LEADING, {stage.attempt().id: migration})
     volume = {"name": "Volume1", "owner": "a", "size_bytes": 2, "free_bytes": 1}
-    told = collect_metrics(seen.with_parts(volumes=(volume,)), {})
+    per_vm = [build([VmSample("sql01", "a", 1, 0.0, True)]) for build in VM_METRICS]
+    told = [*collect_metrics(seen.with_parts(volumes=(volume,)), {}), *per_vm]
     return {sample.name: set(sample.labels) for family in told for sample in family.samples}
 
 

@@ -358,7 +358,9 @@ class MigrationInStatus(Answered):
     state: str
 
 
-class StatusBase(Answered):
+class _StatusFields(Answered):
+    """What the status and its summary have in common."""
+
     cluster: str | None
     cluster_id: str | None
     state: str = Field(description="Running, Stopping or Stopped")
@@ -376,7 +378,7 @@ class StatusBase(Answered):
     migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
 
 
-class Status(StatusBase):
+class Status(_StatusFields):
     nodes: list[NodeInStatus]
     groups: list[GroupInStatus]
     unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
@@ -401,7 +403,7 @@ class VmProblem(Answered):
     reason: str
 
 
-class StatusSummary(StatusBase):
+class StatusSummary(_StatusFields):
     nodes: list[NodeInSummary]
     vms: dict[str, int] = Field(description=VM_COUNTS)
     problems: list[VmProblem] = Field(

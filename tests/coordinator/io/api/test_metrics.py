@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from prometheus_client.metrics_core import Metric
 
-from coordinator.io.api.metrics import collect_metrics
+from coordinator.io.api.metrics import VM_METRICS, collect_metrics, vm_sample
 from coordinator.leadership.leading import Phase
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
@@ -25,7 +25,10 @@ def picture(stage: Stage, phase: Phase = Phase.LEADING) -> StatusSnapshot:
 
 
 def told(picture: StatusSnapshot, **events: int) -> dict[str, Metric]:
-    return {family.name: family for family in collect_metrics(picture, events)}
+    vms = [vm_sample(picture, row) for row in picture.state.cache.vms.values()]
+    families = [*collect_metrics(picture, events)]
+    families += [] if picture.overview["followers"] else [build(vms) for build in VM_METRICS]
+    return {family.name: family for family in families}
 
 
 def value(family: Metric, suffix: str = "", **labels: str) -> float:
