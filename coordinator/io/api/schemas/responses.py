@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from pydantic import Field
+from pydantic import BaseModel, Field
 
 from coordinator.io.api.schemas.attempts import Attempt
 from coordinator.io.api.schemas.base import Answered
@@ -358,8 +358,10 @@ class MigrationInStatus(Answered):
     state: str
 
 
-class _StatusFields(Answered):
+class _StatusFields(BaseModel):
     """What the status and its summary have in common."""
+
+    model_config = Answered.model_config
 
     cluster: str | None
     cluster_id: str | None
@@ -378,7 +380,7 @@ class _StatusFields(Answered):
     migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
 
 
-class Status(_StatusFields):
+class Status(_StatusFields, Answered):
     nodes: list[NodeInStatus]
     groups: list[GroupInStatus]
     unclustered: list[GroupInStatus] = Field(description="VMs that are not cluster groups")
@@ -403,7 +405,7 @@ class VmProblem(Answered):
     reason: str
 
 
-class StatusSummary(_StatusFields):
+class StatusSummary(_StatusFields, Answered):
     nodes: list[NodeInSummary]
     vms: dict[str, int] = Field(description=VM_COUNTS)
     problems: list[VmProblem] = Field(
