@@ -7,6 +7,7 @@ PYTHON ?=
 INSTALLED := .venv/.installed
 RUNTIME := .venv/.installed-runtime
 PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
+LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
 .PHONY: help bytecode setup demo test test-fast check docs sim chaos chaos-storage explore fuzz bench \
@@ -16,7 +17,7 @@ help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-14s%s\n", $$1, $$2}' Makefile
 
-setup: $(INSTALLED) bytecode ## create .venv and get PowerShell; as root, install system-packages.txt
+setup: $(INSTALLED) bytecode ## create .venv, get PowerShell and build the Linux guest image; as root, install system-packages.txt
 	@names=$$(sed 's/#.*//' system-packages.txt | xargs); missing=; \
 	if [ -z "$$names" ]; then echo "setup: no system packages are needed"; exit 0; fi; \
 	for name in $$names; do \
@@ -29,24 +30,12 @@ setup: $(INSTALLED) bytecode ## create .venv and get PowerShell; as root, instal
 		export PATH="$$PATH:/usr/sbin:/sbin"; apt-get -qq update && DEBIAN_FRONTEND=noninteractive \
 			apt-get -qq install -y --no-install-recommends $$missing; \
 	else echo "setup: some tests need these system packages; please install them:$$missing"; fi
-	@if [ "$$(id -u)" = 0 ] && [ "$$(dpkg --print-architecture 2>/dev/null)" = amd64 ]; then \
-		$(MAKE) -s $(LINUX) || echo "setup: could not fetch a kernel for the QEMU guest; one test needs it"; \
-	fi
+	@$(LINUX_IMAGE) || echo "setup: the tests of Linux guests will be skipped"
 	@.venv/bin/python -m cli.pwsh.io.install >/dev/null || echo "setup: the PowerShell tests will be skipped"
 
 # Where PYTHONDONTWRITEBYTECODE is set, every process of every lab would compile its modules again.
 bytecode: $(INSTALLED)
 	@$(COMPILE) $(dir $(wildcard */__init__.py)) || true  # `make check` reports syntax errors
-
-# The QEMU guest's kernel. It is unpacked, not installed, so the host's boot setup is unchanged.
-LINUX := /usr/local/lib/hvlab/vmlinuz
-$(LINUX):
-	@echo "$@: unpacking a kernel for the QEMU guest"
-	@folder=$$(mktemp -d) && trap 'rm -r "$$folder"' EXIT && cd "$$folder" && \
-		name=$$(apt-cache depends linux-image-cloud-amd64 | sed -n 's/.*Depends: //p') && \
-		apt-get -qq -o APT::Sandbox::User=root download "$$name" && \
-		dpkg-deb --fsys-tarfile ./*.deb | tar -x --wildcards './boot/vmlinuz-*' && \
-		install -D -m 644 boot/vmlinuz-* $@
 
 demo: $(RUNTIME) ## live-migrate a running VM between two node processes
 	@.venv/bin/hvlab demo
@@ -99,7 +88,7 @@ bench: $(INSTALLED) ## benchmark migration, failover, storage and idle load; wri
 	@.venv/bin/hvlab bench --html build/bench.html --json-file build/bench.json
 
 # Before version 8, QEMU loses pages under TCG, so prefer Debian's backports if apt has them.
-bench-setup: ## install QEMU and the tools that build its guests, for comparison benchmarks
+bench-setup: $(INSTALLED) ## install QEMU and the tools that build its guests, for comparison benchmarks
 	@export PATH="$$PATH:/usr/sbin:/sbin"; names="qemu-system-x86 gcc cpio iproute2"; \
 	suite=$$(apt-cache policy 2>/dev/null | grep -o 'n=[a-z]*-backports' | head -n 1 | cut -c 3-); \
 	if [ "$$(id -u)" != 0 ] || ! [ -e /etc/debian_version ]; then \
@@ -109,7 +98,7 @@ bench-setup: ## install QEMU and the tools that build its guests, for comparison
 		$${suite:+-t $$suite} $$names; \
 	echo "bench-setup: $$(qemu-system-x86_64 --version | head -n 1)"; \
 	[ -n "$$suite" ] || echo "bench-setup: for QEMU 10 on Debian 12, add the backports suite to apt's sources"
-	@$(MAKE) -s $(LINUX)
+	@$(LINUX_IMAGE)
 
 # Optional services and lab variants: `make PROFILES="etcd monitoring" compose-up`; see compose/README.md.
 PROFILES ?=

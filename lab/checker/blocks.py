@@ -9,6 +9,8 @@ Golab, Li and Shah, Analyzing Consistency Properties for Fun and Profit, PODC 20
 An unacknowledged write may or may not have taken effect, and counts only if its value was read. It
 must then have taken effect before the next copy of the VM completed its first access, because the
 old copy is fenced from that point on.
+
+A Linux guest's values are not unique. Its blocks are checked as long as no value returns.
 """
 
 import math
@@ -69,6 +71,8 @@ def check_linearizability(record: Record) -> Iterator[Counterexample]:
         zones = [*find_zones(seen, replaced_s, is_complete=vm not in missed)]
         if has_rewritten_value(zones):
             continue
+        if seen[0].repeats and (vm in missed or any(z.entered_s < z.since_s for z in zones)):
+            continue  # an unobserved write, or the initial content, may have had the same value
         checked += 1
         where = f"block {block} of {vm}"
         for one in zones:

@@ -212,6 +212,9 @@ class Access(Line):
     missed: int = 0
     """The number of this copy's accesses that went unobserved since the previous line."""
 
+    repeats: bool = False
+    """The guest may write a value that the block has had before, as a real file system does."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event(Line):

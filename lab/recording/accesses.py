@@ -54,6 +54,7 @@ class AccessRecorder:
                 began_s=self._to_wall_s(logged.began_ns),
                 ended_s=None if logged.ended_ns is None else self._to_wall_s(logged.ended_ns),
                 missed=missed,
+                repeats=self._ring is not None and self._ring.log.values_repeat,
             )
             self._write(access)
             missed = 0

@@ -167,3 +167,17 @@ def test_a_block_that_gets_an_old_value_again_is_not_judged() -> None:
 
     with pytest.raises(NotCheckable):
         is_wrong(*history)
+
+
+def test_linux_guest_may_write_the_initial_content_again() -> None:
+    history = [read("zeros", 0, 1), wrote("a", 2, 3), wrote("zeros", 4, 5), read("zeros", 6, 7)]
+    other_block = replace(wrote("b", 0, 1), block=8)
+
+    assert is_wrong(*history, other_block)
+    assert not is_wrong(*(replace(line, repeats=True) for line in (*history, other_block)))
+
+
+def test_lost_write_of_a_linux_guest_is_found() -> None:
+    history = [read("zeros", 0, 1), wrote("a", 2, 3), wrote("b", 4, 5), read("a", 6, 7, "b")]
+
+    assert is_wrong(*(replace(line, repeats=True) for line in history))

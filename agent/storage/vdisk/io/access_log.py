@@ -6,7 +6,8 @@ the guest.
 ```text
 byte   0  total number of entries written; the newest 8192 are retained
        8  the guest's block size in bytes
-      16  the entries, 40 bytes each, native byte order
+      16  1 if the guest may write a value that a block has had before, as Linux does
+      24  the entries, 40 bytes each, native byte order
           word 0  block      block number on the disk
                1  operation  the request type
                2  value      XXH64 of the data written or read
@@ -24,8 +25,8 @@ import xxhash
 from agent.guests.disk_queue import DiskOp
 
 LOG_ENTRIES = 8192
-_COUNT, _BLOCK_BYTES = range(2)
-_HEAD_BYTES = 16
+_COUNT, _BLOCK_BYTES, _VALUES_REPEAT = range(3)
+_HEAD_BYTES = 24
 _ENTRY = struct.Struct("=5Q")
 LOG_BYTES = _HEAD_BYTES + LOG_ENTRIES * _ENTRY.size
 
@@ -52,6 +53,10 @@ class AccessLog:
     def count(self) -> int:
         """The total number of entries ever written."""
         return self._head[_COUNT]
+
+    @property
+    def values_repeat(self) -> bool:
+        return bool(self._head[_VALUES_REPEAT])
 
     def split_request(
         self,
@@ -85,8 +90,9 @@ class AccessLog:
 
     # ---- worker side
 
-    def set_block_size(self, block_bytes: int) -> None:
+    def set_block_size(self, block_bytes: int, *, values_repeat: bool = False) -> None:
         self._head[_BLOCK_BYTES] = block_bytes
+        self._head[_VALUES_REPEAT] = values_repeat
 
     def write(self, accesses: Iterable[Access]) -> None:
         """Append completed accesses."""
