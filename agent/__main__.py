@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from protocol.auth.io.secret_file import add_secret_option, read_secret
 from protocol.errors import ClusterError
 from protocol.installation import DEFAULT_INSTALLATION, Edition, parse_management
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 def parse_args() -> argparse.Namespace:
     parser = _build_parser()
+    add_secret_option(parser)
     _add_installation_options(parser)
     _add_lab_options(parser)
     _add_storage_options(parser)
@@ -41,6 +43,7 @@ def parse_args() -> argparse.Namespace:
         hosts = (host for host, _ in args.coordinators)
         for address in (*args.known_at.values(), *args.addresses.values(), *hosts):
             ipaddress.ip_address(address)
+        args.secret = None if args.secret_file is None else read_secret(args.secret_file)
     except ValueError as error:
         parser.error(str(error))
     return args

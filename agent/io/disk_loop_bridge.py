@@ -15,6 +15,7 @@ from agent.storage.io.driver import StorageDriver
 from agent.storage.iscsi.io.lun import Luns
 from agent.validation.io.disk_tests import DiskTester
 from agent.witness.io.lun import WitnessDisks
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.disks import DiskId
 from protocol.names import Incarnation, NetworkName, VolumeName
 
@@ -33,6 +34,7 @@ class DiskLoopBridge:
         clock: Callable[[], float],
         make_witnesses: Callable[[DiskLoop], WitnessDisks] | None = None,
         make_disk_tests: Callable[[DiskLoop], DiskTester] | None = None,
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         self.thread = DiskLoop()
         self.witnesses = None if make_witnesses is None else make_witnesses(self.thread)
@@ -48,7 +50,8 @@ class DiskLoopBridge:
         self._addresses = addresses
         self._make_luns = make_luns
         self._clock = clock
-        self._server = VolumeServer(self._get_ownership)
+        self._auth = auth
+        self._server = VolumeServer(self._get_ownership, auth)
         self._luns: Luns | None = None
         self._starting: asyncio.Task[None] | None = None
         self._node_disks: StorageDriver | None = None
@@ -109,7 +112,7 @@ class DiskLoopBridge:
     def _begin(self, incarnation: Incarnation, post: Callable[[DiskEvent], None]) -> None:
         luns = self._luns = self._make_luns()
         self._node_disks = StorageDriver(
-            incarnation, luns, self._addresses, self._folders, post, self._has_lease
+            incarnation, luns, self._addresses, self._folders, post, self._has_lease, self._auth
         )
         self._node_disks.start()
         self._starting = asyncio.get_running_loop().create_task(luns.start())

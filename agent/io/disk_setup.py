@@ -10,13 +10,14 @@ from agent.storage.iscsi.io.connection import Portal
 from agent.storage.iscsi.io.targets import Account, IscsiLuns
 from agent.validation.io.disk_tests import DiskTester
 from agent.witness.io.lun import WitnessDisks
+from protocol.auth.io.authenticator import Authenticator
 from protocol.errors import Refused
 from protocol.iscsi.chap import Credentials
 from protocol.names import NetworkName
 
 
 def create_disk_bridge(
-    args: argparse.Namespace, state: Path, addresses: dict[NetworkName, str]
+    args: argparse.Namespace, state: Path, addresses: dict[NetworkName, str], auth: Authenticator
 ) -> DiskLoopBridge:
     """Create the disk loop bridge. Raises `Refused` if the CHAP file is unreadable or invalid."""
     credentials = None if args.chap_file is None else _read_chap_file(args.chap_file)
@@ -29,6 +30,7 @@ def create_disk_bridge(
         boottime,
         lambda thread: WitnessDisks(thread, portals, account),
         lambda thread: DiskTester(thread, portals, account),
+        auth,
     )
 
 

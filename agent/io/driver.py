@@ -45,6 +45,7 @@ from agent.vm.save_events import RemoveState, WriteState
 from agent.witness.io.folder import WitnessRunner
 from agent.witness.io.folder_db_copy import CopyRunner
 from agent.witness.io.locator import WitnessLocator
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import NotReady
 from protocol.io.realtime import ProcessBoost
 from protocol.names import AttemptId, Incarnation, NetworkName, VmName
@@ -78,6 +79,7 @@ class Driver:
         memory_bytes: int = 0,
         credentials: Credentials | None = None,
         tunnels: Sequence[TunnelConfig] = (),
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         self._state = state
         self._log = Logger(part="agent")
@@ -102,12 +104,12 @@ class Driver:
             kept=self._image_cache,
             tunnels=tunnels,
         )
-        self._source = source(self._vms, addresses, self._feed, self._spawn, credentials)
-        self._target = Target(self._vms, self._storage, self._feed, self._spawn, credentials)
+        self._source = source(self._vms, addresses, self._feed, self._spawn, credentials, auth)
+        self._target = Target(self._vms, self._storage, self._feed, self._spawn, credentials, auth)
         self._transfers = TransferRunner(self._storage, self._feed, self._spawn)
         self._sampler = Sampler(self._vms, self._feed, self._spawn)
-        self._heartbeats = HeartbeatSockets(self._on_heartbeats, beat_log)
-        self._link = ControlLink(coordinators, self._feed)
+        self._heartbeats = HeartbeatSockets(self._on_heartbeats, beat_log, auth)
+        self._link = ControlLink(coordinators, self._feed, auth)
         loop = asyncio.get_running_loop()
         locator = WitnessLocator(None if disks is None else disks.witnesses)
         self._witness = WitnessRunner(
@@ -126,12 +128,17 @@ class Driver:
         self._realtime_boost = ProcessBoost()
         self._is_stopping = False
 
-    async def listen(self, heartbeat_port: int, migration_port: int) -> tuple[int, int]:
+    async def listen(
+        self,
+        heartbeat_port: int,
+        migration_port: int,
+        advertised: dict[NetworkName, str] | None = None,
+    ) -> tuple[int, int]:
         """Bind both ports on all networks and return their numbers.
 
-        Raises `Refused` if one is in use.
+        `advertised` has the addresses that peers use. Raises `Refused` if a port is in use.
         """
-        await self._heartbeats.listen(self._addresses, heartbeat_port)
+        await self._heartbeats.listen(self._addresses, heartbeat_port, advertised)
         self._target.listen(self._addresses, migration_port)
         return self._heartbeats.port, self._target.port
 

@@ -25,6 +25,7 @@ from agent.network.io.proxy_adapter import TunnelConfig
 from agent.policies import PolicyRegistry
 from agent.policies.io.loader import load_policies
 from agent.vm.io.fork_server import ForkServer
+from protocol.auth.io.authenticator import NO_SECRET_WARNING, Authenticator, FailureLog
 from protocol.installation import Edition, Installation
 from protocol.names import Endpoint, NetworkName, NodeName
 from protocol.processors import PROCESSORS
@@ -85,11 +86,13 @@ async def _run_node(
     advertised = tuple((NetworkName(name), at) for name, at in args.known_at.items())
     coordinators = [(_local_address_for(addresses, at), at, port) for at, port in args.coordinators]
     beat_log = None if args.beat_log is None else args.beat_log / f"{args.node}.log"
+    log = Logger(part="auth")
+    auth = Authenticator(args.secret, args.node, FailureLog(log.warning))
     disks = None
     if args.portals:  # lazy import: a node without a SAN starts faster
         from agent.io.disk_setup import create_disk_bridge
 
-        disks = create_disk_bridge(args, state.path, addresses)
+        disks = create_disk_bridge(args, state.path, addresses, auth)
     driver = Driver(
         state,
         fork_server,
@@ -103,8 +106,11 @@ async def _run_node(
         memory_bytes=args.memory_bytes,
         credentials=credentials,
         tunnels=_build_tunnels(args.vms, addresses),
+        auth=auth,
     )
-    beats, migrations = await driver.listen(args.heartbeat_port, args.migration_port)
+    beats, migrations = await driver.listen(
+        args.heartbeat_port, args.migration_port, dict(advertised)
+    )
     csv_port = 0 if disks is None else await disks.open(args.csv_port)
     endpoint = Endpoint(advertised, beats, migrations, csv_port)
     config = _build_config(args, endpoint, tracker, policies, credentials.certificate)
@@ -117,6 +123,8 @@ async def _run_node(
         "csv_port": csv_port,
         "tracker": tracker,
     }
+    if auth.secret is None:
+        log.warning("no-cluster-secret", reason=NO_SECRET_WARNING)
     _notify_ready(args.ready_fd, info)
     try:
         await driver.run(config, stop)

@@ -54,6 +54,11 @@ class LeaderDiscovery:
         return MULTI_CONNECT_TIMEOUT_S if self._several else CONNECT_TIMEOUT_S
 
     @property
+    def handshake_timeout_s(self) -> float:
+        """A frozen coordinator still accepts connections, so it is skipped as without a Welcome."""
+        return self._welcome_timeout_s if self._several else WELCOME_TIMEOUT_MAX_S
+
+    @property
     def idle_timeout_s(self) -> float:
         """How long the current coordinator may stay silent."""
         return self._idle_timeout_s

@@ -1,4 +1,4 @@
-"""The files in a lab's folder that hold its API tokens. All its coordinators share them."""
+"""The files in a lab's folder that hold its API tokens and its cluster secret."""
 
 import contextlib
 import os
@@ -7,12 +7,27 @@ import tempfile
 from pathlib import Path
 
 from lab.errors import LabError
+from protocol.auth.io.secret_file import create_secret_file
 
 TOKEN_BYTES = 32
 
 
 def token_path(folder: Path, *, read_only: bool) -> Path:
     return folder / ("api-token-read-only" if read_only else "api-token")
+
+
+def secret_path(folder: Path) -> Path:
+    return folder / "cluster-secret"
+
+
+def ensure_cluster_secret(folder: Path) -> Path:
+    """Create the lab's cluster secret if it has none, and return the file."""
+    path = secret_path(folder)
+    try:
+        create_secret_file(path)
+    except OSError as exc:
+        raise LabError(f"cannot create the secret file {path}: {exc.strerror}") from exc
+    return path
 
 
 def token_options(folder: Path) -> tuple[str, ...]:

@@ -8,6 +8,9 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Self
 
+from protocol.auth.handshake import Service
+from protocol.auth.io.authenticator import Authenticator, Channel
+from protocol.auth.session import Session
 from protocol.codec import encode_frame
 from protocol.errors import FrameTruncated, PeerUnreachable, ProtocolError, Refused
 from protocol.framing import FrameReader
@@ -32,7 +35,13 @@ TCP_USER_TIMEOUT_S = 10.0
 """How long sent data or keepalive probes may go unacknowledged (TCP_USER_TIMEOUT)."""
 
 LINKS_MAX = 1024
-"""Connections beyond this number are dropped, so that a flood cannot exhaust file descriptors."""
+"""Connections beyond this number are dropped, so that a flood cannot exhaust file descriptors.
+
+With a cluster secret, only authenticated ones count.
+"""
+
+FIRST_MESSAGE_WAIT_S = 1.0
+"""How long a server without a secret waits to see whether a client starts a handshake."""
 
 
 @contextlib.contextmanager
@@ -72,11 +81,58 @@ class Link:
         self._reader = reader
         self._writer = writer
         self._frames = FrameReader()
+        self._session: Session | None = None
         self._received: deque[Message] = deque()
         self._send_lock = asyncio.Lock()
         self._closing = False
         self._since_yield = 0
         writer.transport.set_write_buffer_limits(high=SEND_QUEUE_BYTES_MAX)
+
+    async def authenticate(self, auth: Authenticator, timeout_s: float) -> None:
+        """Run the control link's handshake as the connecting side, before any message.
+
+        Does nothing without a secret. Raises `PeerUnreachable` and closes the link on failure.
+        """
+        try:
+            with translate_link_errors(self.peer):
+                async with asyncio.timeout(timeout_s):
+                    self._use(await auth.initiate(Service.CONTROL, self._channel(), self.peer))
+        except BaseException as exc:
+            self._abort()
+            if isinstance(exc, ProtocolError):
+                raise PeerUnreachable(f"the handshake with {self.peer} failed: {exc}") from exc
+            raise
+
+    async def admit(self, auth: Authenticator) -> bool:
+        """Run the handshake as the listening side. Return False if the peer was refused.
+
+        Raises `NotAuthenticated` if the handshake fails.
+        """
+        if auth.secret is not None:
+            self._use(await auth.accept(Service.CONTROL, self._channel()))
+            return True
+        first = None
+        with contextlib.suppress(TimeoutError, ProtocolError):  # the next read raises it again
+            async with asyncio.timeout(FIRST_MESSAGE_WAIT_S):
+                first = await self.peek()
+        refusal = None if first is None else auth.check_first(first, self.remote[0])
+        if refusal is not None:
+            await self.send(refusal)
+        return refusal is None
+
+    def _channel(self) -> Channel:
+        async def write(data: bytes) -> None:
+            if self._writer.is_closing():
+                raise ConnectionResetError("the connection is closed")
+            self._writer.write(data)
+
+        return Channel(self.remote[0], self._reader.readexactly, write)
+
+    def _use(self, session: Session | None) -> None:
+        self._session, self._frames = session, FrameReader(session=session)
+
+    def _write(self, frame: bytes) -> None:
+        self._writer.write(frame if self._session is None else self._session.seal(frame))
 
     def try_send(self, message: Message) -> bool:
         """Write `message` without blocking. If this returns False, use `send` to wait or raise.
@@ -91,7 +147,7 @@ class Link:
             frame = encode_frame(message)
         except ProtocolError:
             return False
-        self._writer.write(frame)
+        self._write(frame)
         return True
 
     async def send(self, message: Message) -> None:
@@ -102,7 +158,7 @@ class Link:
                 async with asyncio.timeout(self.send_timeout_s), self._send_lock:
                     if self._writer.is_closing():
                         raise ConnectionResetError("the connection is closed")
-                    self._writer.write(frame)
+                    self._write(frame)
                     await self._writer.drain()
                     await self._maybe_yield()
         except PeerUnreachable:
@@ -220,9 +276,19 @@ async def open_link(
 
 
 class LinkServer:
-    """Accepts links and runs `on_link` for each in a task that is cancelled on `close`."""
+    """Accepts links and runs `on_link` for each in a task that is cancelled on `close`.
 
-    def __init__(self, on_link: Callable[[Link], Awaitable[None]], links_max: int) -> None:
+    With `auth`, only links that it admits reach `on_link`.
+    """
+
+    def __init__(
+        self,
+        on_link: Callable[[Link], Awaitable[None]],
+        links_max: int,
+        auth: Authenticator | None = None,
+    ) -> None:
+        self._auth = auth
+        self._unauthenticated = 0
         self._on_link = on_link
         self._links_max = links_max
         self._server: asyncio.Server | None = None
@@ -250,7 +316,7 @@ class LinkServer:
         await self.close()
 
     def _on_accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if len(self._tasks) >= self._links_max:
+        if len(self._tasks) - self._unauthenticated >= self._links_max:
             writer.transport.abort()
             return
         try:
@@ -265,9 +331,18 @@ class LinkServer:
         try:
             # A disconnect or protocol error ends only this link.
             with contextlib.suppress(PeerUnreachable, ProtocolError):
-                await self._on_link(link)
+                if self._auth is None or await self._admit(link, self._auth):
+                    await self._on_link(link)
         finally:
             await link.close()
+
+    async def _admit(self, link: Link, auth: Authenticator) -> bool:
+        exempt = auth.secret is not None  # the authenticator has its own limit
+        self._unauthenticated += exempt
+        try:
+            return await link.admit(auth)
+        finally:
+            self._unauthenticated -= exempt
 
     def _on_task_done(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
@@ -283,6 +358,7 @@ async def serve_links(
     on_link: Callable[[Link], Awaitable[None]],
     *,
     links_max: int = LINKS_MAX,
+    auth: Authenticator | None = None,
 ) -> LinkServer:
     """Listen on one specific address. Port 0 picks a free port; see `LinkServer.port`."""
     loop = asyncio.get_running_loop()
@@ -297,7 +373,7 @@ async def serve_links(
     sock = _tcp_socket(family)
     try:
         sock.bind(address)
-        server = LinkServer(on_link, links_max)
+        server = LinkServer(on_link, links_max, auth)
         await server.listen(sock)
     except OSError as exc:
         sock.close()

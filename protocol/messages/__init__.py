@@ -10,6 +10,7 @@ Tags, field order and enum values are part of the wire format. A class that is r
 through `wire_tag`.
 """
 
+from protocol.messages.auth import AuthChallenge, AuthHello, AuthProof, AuthRefused
 from protocol.messages.forecasts import (
     Figure,
     Forecast,
@@ -249,6 +250,7 @@ MigrationMessage = (
 )
 PostcopyMessage = PostcopyHello | OutstandingPages | PageRequest | PagesComplete
 TunnelMessage = TunnelOpen | TunnelRenew | TunnelResumed | TunnelData | Datagram
+AuthMessage = AuthHello | AuthChallenge | AuthProof | AuthRefused
 Message = (
     HeartbeatMessage
     | Echo
@@ -259,6 +261,7 @@ Message = (
     | PostcopyMessage
     | VolumeMessage
     | TunnelMessage
+    | AuthMessage
 )
 
 __all__ = [
@@ -270,6 +273,11 @@ __all__ = [
     "Attached",
     "AttemptAbandoned",
     "AttemptReport",
+    "AuthChallenge",
+    "AuthHello",
+    "AuthMessage",
+    "AuthProof",
+    "AuthRefused",
     "BlackoutPart",
     "CachedImage",
     "CancelTransfer",

@@ -12,6 +12,7 @@ from typing import get_args
 from agent.events import Event, LinkDown, LinkUp, MessageReceived
 from agent.io.log import Logger
 from agent.membership.leader_discovery import LeaderDiscovery
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.errors import PeerUnreachable, ProtocolError
 from protocol.io.link import Link, open_link
 from protocol.io.outbox import Outbox
@@ -25,11 +26,18 @@ class ControlLink:
     """Keeps a connection to the leader, and relays messages between it and the agent core."""
 
     def __init__(
-        self, addresses: Sequence[tuple[str, str, int]], feed: Callable[[Event], None]
+        self,
+        addresses: Sequence[tuple[str, str, int]],
+        feed: Callable[[Event], None],
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         """Each of `addresses` is (local address, coordinator address, coordinator port)."""
         self._addresses = addresses
         self._feed = feed
+        self._auth = auth
+        self._is_refused = False
+        """The last coordinator wanted a secret. That is logged with a rate limit, unlike links."""
+
         self._log = Logger(part="control-link")
         self._outbox: Outbox[FromAgent] | None = None
         self._disconnect_requested = asyncio.Event()
@@ -48,14 +56,18 @@ class ControlLink:
                     timeout_s=discovery.connect_timeout_s,
                     peer="coordinator",
                 )
+                await link.authenticate(self._auth, discovery.handshake_timeout_s)
             except PeerUnreachable as error:
                 self._log.debug("unreachable", address=f"{host}:{port}", reason=str(error))
                 delay_s = discovery.on_attempt_failed()
             else:
                 reason = await self._run_connection(link)
-                self._log.info("link-down", address=f"{host}:{port}", reason=reason)
+                if self._is_refused:
+                    delay_s = discovery.on_attempt_failed()
+                else:
+                    self._log.info("link-down", address=f"{host}:{port}", reason=reason)
+                    delay_s = discovery.on_disconnected()
                 self._feed(LinkDown(reason))
-                delay_s = discovery.on_disconnected()
             await asyncio.sleep(delay_s)
 
     def send(self, message: FromAgent) -> None:
@@ -82,7 +94,9 @@ class ControlLink:
         self._disconnect_requested.clear()
         self._discovery.on_connected(asyncio.get_running_loop().time())
         try:
-            self._log.info("link-up", address=link.peer)
+            if not self._is_refused:
+                self._log.info("link-up", address=link.peer)
+            self._is_refused = False
             self._feed(LinkUp())
             receiver = asyncio.create_task(self._receive_loop(link))
             sender = asyncio.create_task(self._send_loop(outbox))
@@ -104,10 +118,12 @@ class ControlLink:
         try:
             async for message in link:
                 if not isinstance(message, get_args(ToAgent)):
+                    self._auth.check_reply(message, link.peer, link.remote[0])
                     return f"unexpected {type(message).__name__} from the coordinator"
                 self._discovery.on_received(message, asyncio.get_running_loop().time())
                 self._feed(MessageReceived(message))
         except (PeerUnreachable, ProtocolError) as error:
+            self._is_refused = isinstance(error, NotAuthenticated)
             return str(error)
         return "the coordinator closed the link"
 

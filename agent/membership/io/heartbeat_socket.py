@@ -7,12 +7,17 @@ import asyncio
 import functools
 import ipaddress
 import itertools
+import os
 import socket
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from agent.events import HeartbeatReceived
+from protocol.auth.datagrams import Address, DatagramGuard, is_sealed
+from protocol.auth.failures import Problem
+from protocol.auth.handshake import Rejected
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.codec import decode, encode
 from protocol.errors import ProtocolError, Refused
 from protocol.io import clock as machine_clock
@@ -36,11 +41,15 @@ ECHO_HOLD_S = 2.0
 class HeartbeatSockets:
     """Sends and receives heartbeats. All networks use the port that was bound first.
 
-    With `log`, each received heartbeat is logged as a line with time, network and sender.
+    With `log`, each received heartbeat is logged as a line with time, network and sender. With a
+    secret in `auth`, only authentic datagrams are decoded, each at most once.
     """
 
     def __init__(
-        self, on_heartbeats: Callable[[list[HeartbeatReceived]], None], log: Path | None = None
+        self,
+        on_heartbeats: Callable[[list[HeartbeatReceived]], None],
+        log: Path | None = None,
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         self.port = 0
         self.read_delay_s = 0.0
@@ -49,13 +58,25 @@ class HeartbeatSockets:
         self._on_heartbeats = on_heartbeats
         self._log = None if log is None else log.open("a", _LOG_BUFFER_BYTES)
         self._sockets: dict[NetworkName, socket.socket] = {}
+        self._auth = auth
+        self._guards: dict[NetworkName, DatagramGuard] = {}
         self._poll: asyncio.TimerHandle | None = None
         self._is_watching = False
         self._undelayed_until_s = 0.0
         self._echoes: dict[int, asyncio.Future[None]] = {}
         self._numbers = itertools.count(1)
 
-    async def listen(self, addresses: Mapping[NetworkName, str], port: int) -> None:
+    @property
+    def is_authenticated(self) -> bool:
+        return self._auth.secret is not None
+
+    async def listen(
+        self,
+        addresses: Mapping[NetworkName, str],
+        port: int,
+        advertised: Mapping[NetworkName, str] | None = None,
+    ) -> None:
+        """Bind `addresses`. `advertised` has those that peers use, if a relay is in between."""
         self._loop = asyncio.get_running_loop()
         self.port = port
         for network, address in addresses.items():
@@ -72,18 +93,28 @@ class HeartbeatSockets:
                 ) from error
             self.port = sock.getsockname()[1]
             self._sockets[network] = sock
+            if self._auth.secret is not None:
+                hosts = (address, (advertised or addresses)[network])
+                self._guards[network] = DatagramGuard(
+                    self._auth.secret,
+                    [(host, self.port) for host in hosts if _is_ipv4(host)],
+                    os.urandom,
+                    sock.sendto,
+                )
         self._watch(True)
 
     def send(self, network: NetworkName, address: str, port: int, message: Message) -> None:
         """Send one datagram, best effort."""
-        sock = self._sockets.get(network)
-        # The peer supplied this address. If it is invalid, only that peer is affected.
-        if sock is None or not _is_ipv4(address):
+        sock, guard, to = self._sockets.get(network), self._guards.get(network), (address, port)
+        if sock is None:
             return
         try:
-            sock.sendto(encode(message), (address, port))
-        except (OSError, OverflowError):
-            pass
+            if guard is not None:
+                sock.sendto(guard.seal(encode(message), to), to)
+            elif _is_ipv4(address):
+                sock.sendto(encode(message), to)
+        except (OSError, OverflowError, ValueError):
+            pass  # the peer supplied the address; if it is invalid, only that peer is affected
 
     async def echo(
         self, network: NetworkName, address: str, port: int, timeout_s: float
@@ -154,12 +185,19 @@ class HeartbeatSockets:
     ) -> bool:
         """Add the socket's heartbeats to `batch`. Return False if more may be waiting."""
         receive = self._sockets[network].recvfrom
+        guard = self._guards.get(network)
+        unseal = _pass_unsealed if guard is None else guard.open
         for _ in range(BATCH_MAX):
             try:
                 data, sender = receive(DATAGRAM_BYTES_MAX)
-                message = decode(data)
+                if (body := unseal(data, sender)) is None:
+                    continue
+                message = decode(body)
             except BlockingIOError:
                 return True
+            except Rejected as rejected:
+                self._auth.reject(rejected.problem, "", sender[0])
+                continue
             except (OSError, ProtocolError):
                 continue  # count it as lost: missed heartbeats reveal an unreachable peer
             if type(message) is Heartbeat or type(message) is HeartbeatAnswer:
@@ -176,6 +214,13 @@ class HeartbeatSockets:
                 if answer is not None and not answer.done():
                     answer.set_result(None)
         return False
+
+
+def _pass_unsealed(datagram: bytes, _: Address) -> bytes:
+    """What a node without a secret does instead of `DatagramGuard.open`."""
+    if is_sealed(datagram):
+        raise Rejected(Problem.OWN_SECRET_MISSING)
+    return datagram
 
 
 @functools.lru_cache(maxsize=4096)

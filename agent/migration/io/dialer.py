@@ -15,6 +15,7 @@ from agent.actions import Connect
 from agent.migration.io import handshake
 from agent.migration.io.kept_pages import KEPT_PAGES
 from agent.migration.reconnect_events import Reconnect
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.messages import StreamHello
 from protocol.names import NetworkName
@@ -67,6 +68,7 @@ async def reopen_streams(
     reconnect: Reconnect,
     generation: int,
     tls: ssl.SSLContext | None = None,
+    auth: Authenticator = NO_SECRET,
 ) -> Streams:
     """Retry until all streams are connected, starting at `generation`.
 
@@ -76,7 +78,9 @@ async def reopen_streams(
     order = replace(order, networks=tuple(networks))
     while True:
         try:
-            return await open_streams(order, local, Generation(generation, reconnect.round), tls)
+            return await open_streams(
+                order, local, Generation(generation, reconnect.round), tls, auth
+            )
         except handshake.ConnectionRejected:
             raise
         except ClusterError:
@@ -89,6 +93,7 @@ async def open_streams(
     local: Mapping[NetworkName, str],
     generation: Generation = FIRST_GENERATION,
     tls: ssl.SSLContext | None = None,
+    auth: Authenticator = NO_SECRET,
 ) -> Streams:
     """Connect on the first network that responds and, with striping, on the later ones too.
 
@@ -108,7 +113,7 @@ async def open_streams(
                     if generation.number
                     else generation
                 )
-                dialer = _StreamDialer(order, local, opened, network_generation, tls)
+                dialer = _StreamDialer(order, local, opened, network_generation, tls, auth)
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     await dialer.open(network, range(2))
                 skipped = await dialer.open_rest([network, *more])
@@ -143,6 +148,7 @@ class _StreamDialer:
         opened: contextlib.ExitStack,
         generation: Generation,
         tls: ssl.SSLContext | None,
+        auth: Authenticator,
     ) -> None:
         self._order = order
         self._local_addresses = local
@@ -150,6 +156,7 @@ class _StreamDialer:
         self._opened = opened
         self._generation = generation
         self._tls = tls
+        self._auth = auth
         self._socks: dict[int, socket.socket] = {}
         self._positions: dict[int, StreamPosition] = {}
         self.has_cached_pages = False
@@ -195,7 +202,9 @@ class _StreamDialer:
         remote = (self._remote_addresses[network], order.target.endpoint.migration_port)
         hello = _build_hello(order, stream, self._generation)
         local, node = self._local_addresses[network], order.target.node
-        sock, answer = await handshake.connect(local, node, remote, hello, tls=self._tls)
+        sock, answer = await handshake.connect(
+            local, node, remote, hello, tls=self._tls, auth=self._auth
+        )
         self._opened.enter_context(sock)
         if stream == 0:
             handshake.enable_keepalive(sock)

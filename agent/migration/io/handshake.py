@@ -1,7 +1,8 @@
 """The handshake on a migration connection: single frames on a raw socket.
 
 The connection then becomes the control stream (stream 0) or a page stream, so the handshake must
-not read a byte beyond its frame.
+not read a byte beyond its frame. With a cluster secret, both sides first prove it, and the greeting
+and its reply carry tags. What follows them is protected only by TLS, if that was requested.
 """
 
 import asyncio
@@ -9,7 +10,8 @@ import contextlib
 import socket
 import ssl
 from collections.abc import Callable
-from typing import TypeVar
+from functools import partial
+from typing import TypeVar, get_args
 
 from agent.migration.stream.io.tls_asyncio import (
     open_asyncio_streams,
@@ -17,10 +19,14 @@ from agent.migration.stream.io.tls_asyncio import (
     send_all,
     start_tls,
 )
+from protocol.auth.handshake import Service
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator, Channel
+from protocol.auth.secret import TAG_BYTES
+from protocol.auth.session import Session
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, decode, encode_frame
 from protocol.errors import BadFrame, FrameTooBig, PeerUnreachable
 from protocol.io.link import TCP_USER_TIMEOUT_S, Link, translate_link_errors
-from protocol.messages import Abandoned, Message, StreamAccepted
+from protocol.messages import Abandoned, AuthRefused, Message, StreamAccepted
 
 HELLO_BYTES_MAX = min(16 * 1024, FRAME_BYTES_MAX)
 CAPABILITIES = ("zero-pages",)
@@ -33,29 +39,47 @@ class ConnectionRejected(PeerUnreachable):
     """The peer is reachable but refused the connection."""
 
 
-async def send_message(sock: socket.socket, message: Message) -> None:
-    await send_all(sock, encode_frame(message))
+def channel(sock: socket.socket, address: str) -> Channel:
+    """Return the socket to the host `address` as the authenticator needs it."""
+    # The proof and the greeting are consecutive small writes, which must not wait for an ACK.
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return Channel(address, partial(read_exactly, sock), partial(send_all, sock))
 
 
-async def receive_message(sock: socket.socket, prefix: bytes = b"") -> Message:
+async def send_message(
+    sock: socket.socket, message: Message, session: Session | None = None
+) -> None:
+    frame = encode_frame(message)
+    await send_all(sock, frame if session is None else session.seal(frame))
+
+
+async def receive_message(
+    sock: socket.socket, prefix: bytes = b"", session: Session | None = None
+) -> Message:
     """Read exactly one frame, whose length prefix may be given as `prefix`.
 
     Raises `ProtocolError` for an invalid frame.
     """
-    (size,) = LENGTH.unpack(prefix or await read_exactly(sock, LENGTH.size))
+    prefix = prefix or await read_exactly(sock, LENGTH.size)
+    (size,) = LENGTH.unpack(prefix)
     if size > HELLO_BYTES_MAX:
         raise FrameTooBig(f"handshake frame of {size} bytes exceeds the limit of {HELLO_BYTES_MAX}")
-    return decode(await read_exactly(sock, size))
+    body = await read_exactly(sock, size if session is None else size + TAG_BYTES)
+    if session is not None:
+        session.verify(prefix + body)
+    return decode(body[:size])
 
 
 async def receive_expected(
-    sock: socket.socket, expected: type[Expected], prefix: bytes = b""
+    sock: socket.socket,
+    expected: type[Expected],
+    prefix: bytes = b"",
+    session: Session | None = None,
 ) -> Expected:
-    message = await receive_message(sock, prefix)
+    message = await receive_message(sock, prefix, session)
     if not isinstance(message, expected):
-        raise BadFrame(
-            f"expected {expected.__name__} as the first message, got {type(message).__name__}"
-        )
+        names = " or ".join(kind.__name__ for kind in get_args(expected) or (expected,))
+        raise BadFrame(f"expected {names} as the first message, got {type(message).__name__}")
     return message
 
 
@@ -66,6 +90,7 @@ async def connect(
     greeting: Message,
     tune: Callable[[socket.socket], None] = lambda _: None,
     tls: ssl.SSLContext | None = None,
+    auth: Authenticator = NO_SECRET,
 ) -> HandshakeResult:
     """Connect from the address `local` to `node`, send `greeting` and return the socket and the
     reply.
@@ -81,10 +106,16 @@ async def connect(
             sock.bind((local, 0))
             tune(sock)
             await asyncio.get_running_loop().sock_connect(sock, remote)
+            session = await auth.initiate(Service.MIGRATION, channel(sock, remote[0]), node)
             if tls is not None:
                 sock = opened.enter_context(await start_tls(sock, tls, is_server=False))
-            await send_message(sock, greeting)
-            answer = await receive_expected(sock, StreamAccepted | Abandoned)  # type: ignore[arg-type]
+            await send_message(sock, greeting, session)
+            answer = await receive_expected(
+                sock,
+                StreamAccepted | Abandoned | AuthRefused,  # type: ignore[arg-type]
+                session=session,
+            )
+        auth.check_reply(answer, node, remote[0])
         if isinstance(answer, Abandoned):
             raise ConnectionRejected(f"{node} refused: {answer.reason}")
         opened.pop_all()

@@ -44,6 +44,7 @@ from agent.migration.stream.io.sender import RoundStats as PartSent
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.vm.io.registry import VmManager
 from agent.vm.io.worker_handle import VmWorker
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, NotReady, PeerUnreachable
 from protocol.io.threads import WorkThread
 from protocol.messages import MigrationMessage, RoundRecord
@@ -120,7 +121,9 @@ class Source:
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
         credentials: Credentials | None = None,
+        auth: Authenticator = NO_SECRET,
     ) -> None:
+        self._auth = auth
         self._credentials = credentials or Credentials()
         self._vms = vms
         self._addresses = addresses
@@ -150,7 +153,7 @@ class Source:
         try:
             if order.options.encrypted:
                 outgoing.tls = self._credentials.context([order.certificate], is_server=False)
-            streams = await open_streams(order, self._addresses, tls=outgoing.tls)
+            streams = await open_streams(order, self._addresses, tls=outgoing.tls, auth=self._auth)
         except ClusterError as error:
             self._feed(PeerLost(order.attempt, str(error)))
             return
@@ -242,7 +245,12 @@ class Source:
             outgoing.sender = None
         try:
             streams = await reopen_streams(
-                outgoing.order, self._addresses, reconnect, outgoing.generation, outgoing.tls
+                outgoing.order,
+                self._addresses,
+                reconnect,
+                outgoing.generation,
+                outgoing.tls,
+                self._auth,
             )
         except ClusterError as error:
             self._feed(PeerLost(reconnect.attempt, str(error)))
@@ -315,7 +323,14 @@ class Source:
             asyncio.get_running_loop().call_soon(self._feed, PeerLost(order.attempt, VM_GONE))
             return
         outgoing.postcopy = PostcopySource(
-            outgoing.order, order.rates, self._addresses, vm, self._feed, self._spawn, outgoing.tls
+            outgoing.order,
+            order.rates,
+            self._addresses,
+            vm,
+            self._feed,
+            self._spawn,
+            outgoing.tls,
+            self._auth,
         )
         outgoing.job = self._spawn(
             self._build_bitmap(outgoing, outgoing.postcopy, outgoing.dirty, vm.spec)

@@ -1,6 +1,7 @@
 """The target's I/O driver: reserves the VM, accepts the source, receives pages and opens disks."""
 
 import asyncio
+import contextlib
 import socket
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -50,15 +51,21 @@ from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.files import VmStorage
 from agent.vm.io.instance import VmInstance
 from agent.vm.io.registry import VmManager
+from protocol.auth.handshake import Service
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
+from protocol.auth.session import Session
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
-from protocol.messages import Abandoned, MigrationMessage, PostcopyHello, StreamHello
+from protocol.messages import Abandoned, AuthHello, MigrationMessage, PostcopyHello, StreamHello
 from protocol.names import AttemptId, Hold, NetworkName, VmName
 
 HANDSHAKE_TIMEOUT_S = 5.0
 ACCEPT_RETRY_S = 0.1
 PENDING_HANDSHAKES_MAX = 64
-"""Limit on connections that have not completed the handshake. Further ones are closed unread."""
+"""Limit on connections that have not completed the handshake. Further ones are closed unread.
+
+With a cluster secret, only authenticated ones count.
+"""
 
 
 class Target:
@@ -71,7 +78,9 @@ class Target:
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
         credentials: Credentials | None = None,
+        auth: Authenticator = NO_SECRET,
     ) -> None:
+        self._auth = auth
         self._credentials = credentials or Credentials()
         self._vms = vms
         self._storage = storage
@@ -118,26 +127,42 @@ class Target:
                 self._log.warning("not-accepted", reason=error.strerror)
                 await asyncio.sleep(ACCEPT_RETRY_S)
                 continue
-            if self._pending_handshakes >= PENDING_HANDSHAKES_MAX:
-                sock.close()
-                continue
-            self._pending_handshakes += 1
-            group.create_task(self._handle_connection(sock, f"{peer[0]}:{peer[1]}"))
+            group.create_task(self._admit(sock, *peer[:2]))
 
-    async def _handle_connection(self, sock: socket.socket, peer: str) -> None:
-        """Run the handshake, then hand the connection to its attempt or close it."""
-        is_attached = False
+    async def _admit(self, sock: socket.socket, host: str, port: int) -> None:
+        """Authenticate a connection and handle it, or close it."""
+        with contextlib.ExitStack() as opened:
+            opened.enter_context(sock)
+            try:
+                sock.setblocking(False)
+                session = await self._auth.accept(Service.MIGRATION, handshake.channel(sock, host))
+            except (NotAuthenticated, OSError):
+                return
+            if self._pending_handshakes >= PENDING_HANDSHAKES_MAX:
+                return
+            opened.pop_all()
+        await self._handle_connection(sock, host, port, session)
+
+    async def _handle_connection(
+        self, sock: socket.socket, host: str, port: int, session: Session | None
+    ) -> None:
+        """Read the greeting, then hand the connection to its attempt or close it."""
+        is_attached, peer = False, f"{host}:{port}"
+        self._pending_handshakes += 1
         try:
-            sock.setblocking(False)
             async with asyncio.timeout(HANDSHAKE_TIMEOUT_S):
                 prefix = await read_exactly(sock, LENGTH.size)
                 if prefix.startswith(TLS_PREFIX):
                     sock, prefix = await self._start_tls(sock, prefix), b""
                 greeting = await handshake.receive_expected(
                     sock,
-                    StreamHello | PostcopyHello,  # type: ignore[arg-type]
+                    StreamHello | PostcopyHello | AuthHello,  # type: ignore[arg-type]
                     prefix,
+                    session,
                 )
+                if (refused := self._auth.check_first(greeting, host)) is not None:
+                    await handshake.send_message(sock, refused)
+                    return
                 incoming = self._attempts.get(greeting.attempt)
                 refusal = "unknown attempt" if incoming is None else None
                 if incoming is not None:
@@ -145,9 +170,10 @@ class Target:
                     refusal = check_certificate(sock, incoming) or check_hello(greeting, incoming)
                 if incoming is None or refusal is not None:
                     self._log.warning("stream-refused", peer=peer, reason=refusal)
-                    await handshake.send_message(sock, Abandoned(greeting.attempt, refusal or ""))
+                    abandoned = Abandoned(greeting.attempt, refusal or "")
+                    await handshake.send_message(sock, abandoned, session)
                     return
-                await handshake.send_message(sock, build_hello_reply(greeting, incoming))
+                await handshake.send_message(sock, build_hello_reply(greeting, incoming), session)
             # Meanwhile another connection may have replaced this one, or the attempt may have
             # ended.
             if self._attempts.get(greeting.attempt) is incoming and not check_hello(

@@ -21,6 +21,7 @@ from agent.storage.events import DiskAction, DiskEvent, SeenDisk
 from agent.storage.iscsi.content import Content
 from agent.storage.iscsi.io.content import format_disk, probe_content
 from agent.storage.iscsi.io.lun import Lun, Luns
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.disks import (
     NO_KEY,
     DiskId,
@@ -58,8 +59,10 @@ class StorageDriver:
         folders: VolumeFolders,
         feed: Callable[[DiskEvent], None],
         has_lease: Callable[[], bool],
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         self.me = me
+        self._auth = auth
         self._luns = luns
         self._addresses = addresses
         self._folders = folders
@@ -401,7 +404,7 @@ class StorageDriver:
     ) -> OwnerLink:
         if placement.owner == self.me:
             return LocalLink(self.me, placement, partial(self.owner_driver, disk), feed)
-        return RemoteLink(cluster, disk, self.me, placement, feed)
+        return RemoteLink(cluster, disk, self.me, placement, feed, self._auth)
 
     def _report_status(self, disk: DiskId, access: VolumeAccess, reason: str) -> None:
         attached = self._volumes.get(disk)

@@ -47,12 +47,24 @@ class ConnectivityProbe:
             ports, count = {}, CROSS_NETWORK_ECHOES
         port = endpoint.heartbeat_port
         delays, closed = await asyncio.gather(
-            asyncio.gather(*(self._echo(network, address, port, index) for index in range(count))),
+            self._echoes(network, address, port, count),
             self._closed_ports(self.addresses[network], address, ports),
         )
         replies = sorted(delay for delay in delays if delay is not None)
         median_s = replies[len(replies) // 2] if replies else 0.0
         return PathProbe(network, peer.node, peer_network, count, len(replies), median_s, closed)
+
+    async def _echoes(
+        self, network: NetworkName, address: str, port: int, count: int
+    ) -> list[float | None]:
+        async def series() -> list[float | None]:
+            echoes = (self._echo(network, address, port, index) for index in range(count))
+            return await asyncio.gather(*echoes)
+
+        delays = await series()
+        if self.beats.is_authenticated and any(delay is not None for delay in delays):
+            return await series()  # the first datagrams on a path wait for a challenge
+        return delays
 
     async def _echo(
         self, network: NetworkName, address: str, port: int, index: int

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from agent.events import HeartbeatReceived
 from agent.membership.io.heartbeat_socket import HeartbeatSockets
+from protocol.auth.io.authenticator import HANDSHAKE_TIMEOUT_S, NO_SECRET, Authenticator
 from protocol.errors import PeerUnreachable
 from protocol.io.clock import boottime
 from protocol.io.link import Link, open_link
@@ -61,7 +62,13 @@ class SyntheticNode:
 class SyntheticAgent:
     """A control link, plus the heartbeats that real agents need to consider the node up."""
 
-    def __init__(self, place: SyntheticNode, peers: frozenset[NodeName], memory_bytes: int) -> None:
+    def __init__(
+        self,
+        place: SyntheticNode,
+        peers: frozenset[NodeName],
+        memory_bytes: int,
+        auth: Authenticator,
+    ) -> None:
         """`peers` are the other synthetic nodes, which count as reachable without heartbeats."""
         self.incarnation = Incarnation(f"{place.node}-synthetic")
         self.views: list[ViewNumber] = []
@@ -70,7 +77,8 @@ class SyntheticAgent:
         self._place = place
         self._peers = peers
         self._memory_bytes = memory_bytes
-        self._beats = HeartbeatSockets(self._on_heartbeats)
+        self._auth = auth
+        self._beats = HeartbeatSockets(self._on_heartbeats, auth=auth)
         self._cluster, self._term, self._timing = ClusterId(""), Term(0), Timing()
         self._view: View | None = None
         self._last_heartbeat_at: dict[tuple[NodeName, NetworkName], float] = {}
@@ -85,6 +93,7 @@ class SyntheticAgent:
         link = await open_link(host, port, local_addr=self._place.addresses[network])
         beating = asyncio.create_task(self._beat())
         try:
+            await link.authenticate(self._auth, HANDSHAKE_TIMEOUT_S)
             await link.send(self._hello())
             async for message in link:
                 await self._on_message(link, message)
@@ -211,10 +220,11 @@ async def run_synthetic_agents(
     nodes: Sequence[SyntheticNode],
     coordinator: Mapping[NetworkName, tuple[str, int]],
     memory_bytes: int,
+    auth: Authenticator = NO_SECRET,
 ) -> AsyncIterator[tuple[SyntheticAgent, ...]]:
     """Yield a synthetic agent for each node, connected to the coordinator."""
     names = frozenset(place.node for place in nodes)
-    agents = tuple(SyntheticAgent(place, names, memory_bytes) for place in nodes)
+    agents = tuple(SyntheticAgent(place, names, memory_bytes, auth) for place in nodes)
     tasks = [asyncio.create_task(agent.run(coordinator)) for agent in agents]
     try:
         yield agents

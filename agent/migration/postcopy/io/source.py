@@ -21,6 +21,7 @@ from agent.migration.postcopy.io.final_scan import FinalScan
 from agent.migration.postcopy.io.page_server import CloseReason, PageServer
 from agent.migration.postcopy.io.socket_options import configure_socket
 from agent.vm.io.instance import VmInstance
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.errors import ClusterError, PeerUnreachable
 from protocol.io.threads import WorkThread
 from protocol.messages import PostcopyHello
@@ -42,6 +43,7 @@ class PostcopySource:
         feed: Callable[[Event], None],
         spawn: Callable[..., asyncio.Task[None]],
         tls: ssl.SSLContext | None = None,
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         assert vm.memory is not None, "the VM has no memory"
         self.attempt = order.attempt
@@ -49,6 +51,7 @@ class PostcopySource:
         self._rates = dict(rates)
         self._addresses = addresses
         self._tls = tls
+        self._auth = auth
         self._vm = vm
         self._feed = feed
         self._spawn = spawn
@@ -184,7 +187,7 @@ class PostcopySource:
         remote = (address, order.target.endpoint.migration_port)
         local, greeting = self._addresses[network], _build_hello(order)
         sock, _ = await handshake.connect(
-            local, order.target.node, remote, greeting, configure_socket, self._tls
+            local, order.target.node, remote, greeting, configure_socket, self._tls, self._auth
         )
         sock.setblocking(True)
         return sock

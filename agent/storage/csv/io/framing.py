@@ -2,6 +2,9 @@
 
 File data is received directly into its destination, a guest's buffer or one bound for the disk.
 Only bytes that arrive together with the preceding frame are copied.
+
+With a cluster secret, a tag between the frame and its file data covers both. A message is passed
+on only once that is verified.
 """
 
 import asyncio
@@ -11,9 +14,12 @@ from typing import cast
 
 import numpy as np
 
+from protocol.auth.io.authenticator import Channel
+from protocol.auth.secret import TAG_BYTES
+from protocol.auth.session import Session
 from protocol.codec import FRAME_BYTES_MAX, LENGTH, decode, encode_frame
 from protocol.errors import FrameTooBig, PeerUnreachable, ProtocolError, UnknownMessage
-from protocol.messages import FileRead, Message, VolumeMessage, WriteFile
+from protocol.messages import AuthHello, AuthRefused, FileRead, Message, VolumeMessage, WriteFile
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 
 HEAD_BYTES = 64 * 1024
@@ -50,7 +56,8 @@ class FrameProtocol(asyncio.BufferedProtocol):
     """One end of a connection.
 
     `on_message` receives each message with its file data. `payload_buffer` returns the buffer into
-    which that data is received.
+    which that data is received. With `awaits_session`, the connection carries only the handshake
+    (`channel`) until `start` is called. Without, `on_auth` learns that the peer has a secret.
     """
 
     def __init__(
@@ -58,7 +65,18 @@ class FrameProtocol(asyncio.BufferedProtocol):
         on_message: "Callable[[VolumeMessage, memoryview | None], None]",
         payload_buffer: "Callable[[FileRead | WriteFile], memoryview]",
         on_lost: Callable[[str], None],
+        *,
+        awaits_session: bool = False,
+        on_auth: Callable[[AuthHello | AuthRefused], None] = lambda _: None,
     ) -> None:
+        self._awaits_session = awaits_session
+        self._on_auth = on_auth
+        self._session: Session | None = None
+        self._sealed_frame = b""
+        """The frame and tag of the message whose file data is arriving."""
+
+        self._changed = asyncio.Event()
+        self._is_lost = False
         self._on_message = on_message
         self._payload_buffer = payload_buffer
         self._on_lost = on_lost
@@ -88,10 +106,12 @@ class FrameProtocol(asyncio.BufferedProtocol):
                 sock.setsockopt(socket.SOL_SOCKET, option, UNSENT_BYTES_MAX)
         if self._abort_reason:
             self._transport.abort()
+        self._changed.set()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._transport = None
+        self._transport, self._is_lost = None, True
         self._can_write.set()
+        self._changed.set()
         self._on_lost(self._abort_reason or (str(exc) if exc else "the peer closed the connection"))
 
     def pause_writing(self) -> None:
@@ -114,6 +134,12 @@ class FrameProtocol(asyncio.BufferedProtocol):
 
     def buffer_updated(self, nbytes: int) -> None:
         self.received_bytes += nbytes
+        if self._awaits_session:
+            self._end += nbytes
+            self._changed.set()
+            if self._end == len(self._head):
+                self.abort("too much data before authentication")
+            return
         try:
             if self._pending_message is not None:
                 self._fill(nbytes)
@@ -123,6 +149,35 @@ class FrameProtocol(asyncio.BufferedProtocol):
         except ProtocolError as error:
             self.abort(str(error))
 
+    # ---- authentication
+
+    async def channel(self) -> Channel:
+        """Wait until the connection is made, and return it as the authenticator needs it."""
+        await self._until(lambda: self._transport is not None)
+        return Channel(self.peer_address, self._read_exactly, self._write_raw)
+
+    def start(self, session: Session | None) -> None:
+        """End the handshake, and parse what has arrived behind it."""
+        self._session, self._awaits_session = session, False
+        self.buffer_updated(0)
+
+    async def _read_exactly(self, size: int) -> bytes:
+        await self._until(lambda: self._end - self._start >= size)
+        self._start += size
+        return bytes(self._view[self._start - size : self._start])
+
+    async def _write_raw(self, data: bytes) -> None:
+        if self._transport is None or self._transport.is_closing():
+            raise ConnectionResetError("the connection is closed")
+        self._transport.write(data)
+
+    async def _until(self, condition: Callable[[], bool]) -> None:
+        while not condition():
+            if self._is_lost:
+                raise ConnectionResetError("the connection is closed")
+            self._changed.clear()
+            await self._changed.wait()
+
     # ---- parsing
 
     def _parse_frames(self) -> None:
@@ -131,17 +186,29 @@ class FrameProtocol(asyncio.BufferedProtocol):
             if size > FRAME_BYTES_MAX:
                 raise FrameTooBig(f"the frame has {size} bytes; the limit is {FRAME_BYTES_MAX}")
             frame_end = self._start + LENGTH.size + size
-            if frame_end > self._end:
-                self._compact_buffer(LENGTH.size + size)
+            end = frame_end if self._session is None else frame_end + TAG_BYTES
+            if end > self._end:
+                self._compact_buffer(end - self._start)
                 return
             message = decode(bytes(self._view[self._start + LENGTH.size : frame_end]))
-            self._start = frame_end
+            if self._session is not None:
+                self._sealed_frame = bytes(self._view[self._start : end])
+            self._start = end
+            if isinstance(message, AuthHello | AuthRefused) and self._session is None:
+                self._on_auth(message)
+                self.close()
+                return
             if not isinstance(message, VolumeMessage):
                 raise UnknownMessage(f"{type(message).__name__} is not a volume message")
             if isinstance(message, FileRead | WriteFile):
                 self._start_payload(message)
             else:
-                self._on_message(message, None)
+                self._deliver(message, None)
+
+    def _deliver(self, message: VolumeMessage, payload: memoryview | None) -> None:
+        if self._session is not None:
+            self._session.verify(self._sealed_frame, () if payload is None else (payload,))
+        self._on_message(message, payload)
 
     def _start_payload(self, message: FileRead | WriteFile) -> None:
         if not 0 < message.payload_bytes <= PAYLOAD_BYTES_MAX:
@@ -164,7 +231,7 @@ class FrameProtocol(asyncio.BufferedProtocol):
         if self._pending_message is not None and self._filled == len(self._payload):
             message, payload = self._pending_message, self._payload
             self._pending_message, self._payload = None, memoryview(b"")
-            self._on_message(message, payload)
+            self._deliver(message, payload)
 
     def _compact_buffer(self, needed: int) -> None:
         """Move unparsed bytes to the front of the buffer, growing it if `needed` requires."""
@@ -186,6 +253,8 @@ class FrameProtocol(asyncio.BufferedProtocol):
         if self._transport is None or self._transport.is_closing():
             raise PeerUnreachable("the connection is closed")
         frame = encode_frame(message)
+        if self._session is not None:
+            frame = self._session.seal(frame, payload)
         if payload:
             self._transport.writelines([frame, *payload])
         else:
@@ -212,6 +281,12 @@ class FrameProtocol(asyncio.BufferedProtocol):
         """Close the connection after sending the buffered data."""
         if self._transport is not None:
             self._transport.close()
+
+    @property
+    def peer_address(self) -> str:
+        """The peer's address, or "" if it has disconnected."""
+        peer = None if self._transport is None else self._transport.get_extra_info("peername")
+        return str(peer[0]) if peer else ""
 
     @property
     def sockname(self) -> tuple[str, int]:

@@ -12,14 +12,17 @@ from agent.storage.csv.io.ownership import OwnerDriver
 from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SILENCE_TIMEOUT_S, SilenceDetector
 from agent.storage.io.disk_loop import run_to_completion
 from protocol import messages
+from protocol.auth.handshake import Service
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.disks import DiskId
-from protocol.errors import BadFrame, PeerUnreachable
+from protocol.errors import BadFrame, PeerUnreachable, ProtocolError
 from protocol.messages import VolumeAnswer, VolumeMessage, VolumeRequest
 from protocol.names import ClusterId, Incarnation
 
 CONNECT_TIMEOUT_S = 1.0
 RETRY_INTERVAL_S = 0.2
 
+OWNER = "the volume's owner"
 NO_DATA = memoryview(b"")
 
 
@@ -68,7 +71,9 @@ class RemoteLink:
         me: Incarnation,
         placement: Placement,
         feed: Callable[[ClientEvent], None],
+        auth: Authenticator = NO_SECRET,
     ) -> None:
+        self._auth = auth
         self._hello = messages.Attach(cluster, disk, placement.epoch, me)
         self._placement = placement
         self._feed = feed
@@ -108,7 +113,7 @@ class RemoteLink:
             try:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     connection = await self._attach(local, host, port)
-            except (OSError, PeerUnreachable) as error:  # TimeoutError is an OSError
+            except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
                 self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
                 continue
             self.address = addresses[number]
@@ -160,9 +165,21 @@ class RemoteLink:
                     )
                     entry.reply.exception()
 
-        frames = FrameProtocol(on_message, payload_buffer, on_lost)
+        def on_auth(message: messages.Message) -> None:
+            try:
+                self._auth.check_reply(message, OWNER, host)
+            except NotAuthenticated as error:
+                frames.abort(str(error))
+
+        has_secret = self._auth.secret is not None
+        frames = FrameProtocol(
+            on_message, payload_buffer, on_lost, awaits_session=has_secret, on_auth=on_auth
+        )
         await loop.create_connection(lambda: frames, host, port, local_addr=(local, 0))
         try:
+            if has_secret:
+                channel = await frames.channel()
+                frames.start(await self._auth.initiate(Service.VOLUME, channel, OWNER))
             frames.write(self._hello)
             refusal = await attached
             if refusal:

@@ -9,6 +9,8 @@ from agent.storage.csv.io.framing import FrameProtocol, allocate_buffer
 from agent.storage.csv.io.ownership import OwnerDriver
 from agent.storage.csv.silence import PROGRESS_INTERVAL_S
 from protocol import messages
+from protocol.auth.handshake import Service
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.disks import DiskId
 from protocol.errors import PeerUnreachable, Refused
 from protocol.messages import VolumeMessage, VolumeRequest
@@ -18,6 +20,8 @@ REQUESTS_MAX = 32
 """In-flight requests per connection. Reading pauses at this limit."""
 
 CONNECTIONS_MAX = 256
+"""With a cluster secret, only authenticated connections count."""
+
 ATTACH_TIMEOUT_S = 5.0
 """A connection that has not sent `Attach` within this time is closed."""
 
@@ -29,12 +33,24 @@ class Connection:
 
     def __init__(self, server: "VolumeServer") -> None:
         self._server = server
-        self.frames = FrameProtocol(self._on_message, _payload_buffer, self._on_lost)
+        self.frames = FrameProtocol(
+            self._on_message,
+            _payload_buffer,
+            self._on_lost,
+            awaits_session=server.auth.secret is not None,
+            on_auth=self._refuse_handshake,
+        )
         self._driver: OwnerDriver | None = None
         self._client = Incarnation("")
         self._tasks: set[asyncio.Task[None]] = set()
         self._attach_task: asyncio.Task[None] | None = None
         self._progress_timer: asyncio.TimerHandle | None = None
+
+    def _refuse_handshake(self, message: messages.Message) -> None:
+        if (
+            refusal := self._server.auth.check_first(message, self.frames.peer_address)
+        ) is not None:
+            self._send(refusal)
 
     def _on_message(self, message: VolumeMessage, payload: memoryview | None) -> None:
         if isinstance(message, messages.Attach) and self._attach_task is None:
@@ -87,7 +103,7 @@ class Connection:
         reply, data = await driver.serve(self._client, request, payload)
         self._send(reply, data)
 
-    def _send(self, message: VolumeMessage, data: memoryview | None = None) -> None:
+    def _send(self, message: messages.Message, data: memoryview | None = None) -> None:
         with contextlib.suppress(PeerUnreachable):  # the client retries on another connection
             self.frames.write(message, () if data is None else (data,))
 
@@ -126,8 +142,11 @@ def _address(server: asyncio.Server) -> str:
 class VolumeServer:
     """Listens on the same port on every address."""
 
-    def __init__(self, find: Callable[[DiskId], OwnerDriver | None]) -> None:
+    def __init__(
+        self, find: Callable[[DiskId], OwnerDriver | None], auth: Authenticator = NO_SECRET
+    ) -> None:
         self.find = find
+        self.auth = auth
         self.port = 0
         self._servers: list[asyncio.Server] = []
         self._connections: set[Connection] = set()
@@ -157,11 +176,32 @@ class VolumeServer:
 
     def _on_accept(self) -> FrameProtocol:
         connection = Connection(self)
+        if self.auth.secret is None:
+            self._add(connection)
+        else:
+            self.spawn(self._authenticate(connection))
+        return connection.frames
+
+    async def _authenticate(self, connection: Connection) -> None:
+        frames = connection.frames
+        try:
+            session = await self.auth.accept(Service.VOLUME, await frames.channel())
+        except (NotAuthenticated, OSError):
+            frames.close()
+        except asyncio.CancelledError:
+            frames.abort("the node is shutting down")
+            raise
+        else:
+            if frames.is_open:
+                self._add(connection)
+            if frames.is_open:
+                frames.start(session)
+
+    def _add(self, connection: Connection) -> None:
         if len(self._connections) >= CONNECTIONS_MAX:
             connection.frames.abort("too many connections")
         self._connections.add(connection)
         asyncio.get_running_loop().call_later(ATTACH_TIMEOUT_S, connection.on_attach_timeout)
-        return connection.frames
 
     def forget(self, connection: Connection) -> None:
         self._connections.discard(connection)

@@ -1,0 +1,1 @@
+"""The secret file, and the handshake on a connection."""
