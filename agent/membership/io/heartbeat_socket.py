@@ -14,11 +14,11 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from agent.events import HeartbeatReceived
+from agent.membership.heartbeat_codec import DatagramEncoder, decode_datagram
 from protocol.auth.datagrams import Address, DatagramGuard, is_sealed
 from protocol.auth.failures import Problem
 from protocol.auth.handshake import Rejected
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
-from protocol.codec import decode, encode
 from protocol.errors import ProtocolError, Refused
 from protocol.io import clock as machine_clock
 from protocol.messages import Echo, EchoAnswer, Heartbeat, HeartbeatAnswer, Message
@@ -58,6 +58,7 @@ class HeartbeatSockets:
         self._on_heartbeats = on_heartbeats
         self._log = None if log is None else log.open("a", _LOG_BUFFER_BYTES)
         self._sockets: dict[NetworkName, socket.socket] = {}
+        self._encode = DatagramEncoder().encode
         self._auth = auth
         self._guards: dict[NetworkName, DatagramGuard] = {}
         self._poll: asyncio.TimerHandle | None = None
@@ -110,9 +111,9 @@ class HeartbeatSockets:
             return
         try:
             if guard is not None:
-                sock.sendto(guard.seal(encode(message), to), to)
+                sock.sendto(guard.seal(self._encode(message), to), to)
             elif _is_ipv4(address):
-                sock.sendto(encode(message), to)
+                sock.sendto(self._encode(message), to)
         except (OSError, OverflowError, ValueError):
             pass  # the peer supplied the address; if it is invalid, only that peer is affected
 
@@ -192,7 +193,7 @@ class HeartbeatSockets:
                 data, sender = receive(DATAGRAM_BYTES_MAX)
                 if (body := unseal(data, sender)) is None:
                     continue
-                message = decode(body)
+                message = decode_datagram(body)
             except BlockingIOError:
                 return True
             except Rejected as rejected:

@@ -150,7 +150,7 @@ class Authenticator:
             raise self.reject(Problem.OWN_SECRET_MISSING, peer, address)
 
     def reject(self, problem: Problem, peer: str, address: str) -> NotAuthenticated:
-        """Record a failure, and return the error that describes it. Nameless peers are not listed."""
+        """Record a failure, and return it as an error. A peer without a name is only logged."""
         reason = problem.value.format(own=self.name)
         self.failures.record(peer, address, reason, is_listed=bool(peer))
         return NotAuthenticated(f"{peer or address} was not authenticated: {reason}")
