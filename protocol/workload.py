@@ -18,7 +18,8 @@ WORKLOADS = (
 LINUX_WORKLOAD = Workload("linux")
 """Stands in for the workload of a Linux guest, which runs its own programs."""
 
-LINUX_BYTES_MIN = 64 << 20
+LINUX_BYTES_MIN, LINUX_IMAGE_BYTES_MIN = 64 << 20, 128 << 20
+"""The minimum memory of a Linux guest with its own kernel, and with the built-in image."""
 
 SERVICE_BYTES_MIN = 4 << 20
 """The minimum memory of a `service` guest, for its sessions, keys and connection buffers."""

@@ -145,7 +145,7 @@ def vms(rows: Iterable[Row]) -> rich.table.Table:
             format_size(row.get("memory_bytes")),
             text(row.get("workload")),
             format_count(row.get("steps")),
-            format_rate(row.get("dirty_bytes_per_s")),
+            _dirty_rate(row),
         ]
         for row in rows
     ]
@@ -161,6 +161,11 @@ def vm(row: Row) -> rich.table.Table:
         ["epoch", text(row.get("epoch"))],
         ["memory", format_size(row.get("memory_bytes"))],
         ["workload", text(row.get("workload"))],
+        *(
+            [key, escape_controls(row[key])]
+            for key in ("kernel", "initrd", "append")
+            if row.get(key)
+        ),
         ["compatible", "yes" if row.get("compatible") else "no"],
         *processor(row),
         ["highly available", _availability(row)],
@@ -179,10 +184,15 @@ def vm(row: Row) -> rich.table.Table:
         *([["address", text(row["address"])]] if row.get("address") else []),
         *([["clients", "proxied"]] if row.get("proxied") else []),
         ["guest steps", format_count(row.get("steps"))],
-        ["dirty rate", format_rate(row.get("dirty_bytes_per_s"))],
+        ["dirty rate", _dirty_rate(row)],
         ["migration", text(row.get("attempt"))],
     ]
     return table(str(row["name"]), ("field", "value"), rows)
+
+
+def _dirty_rate(row: Row) -> str:
+    """Return the rate that the guest reports. A Linux guest reports none."""
+    return "-" if row.get("guest") == "linux" else format_rate(row.get("dirty_bytes_per_s"))
 
 
 def _availability(row: Row) -> str:

@@ -257,6 +257,8 @@ class Relocate(RequestPlan):
         if is_saved:
             avoid |= processors.incompatible_nodes(state, vm.spec)
         if self.node is None:
+            if reason := capabilities.missing_linux_reason(state, vm.spec, vm.owner):
+                return Declined(409, "no-linux", f"Group {vm.name} cannot move: {reason}.")
             return best_node(
                 state, size, avoid, None, group, soon=True
             ) or vm_checks.no_node_with_memory(state, size)

@@ -11,7 +11,7 @@ from typing import Any
 from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
-from coordinator.groups import holding, processors
+from coordinator.groups import capabilities, holding, processors
 from coordinator.groups.placement import (
     NO_GROUP,
     Candidates,
@@ -103,6 +103,8 @@ def unplaced_reason(state: CoreState, vm: VmRow) -> str:
         return f"{cause}, so only node {node} can run it, and that node is currently unable to"
     if refusal := processors.check_saved(state, vm):
         return refusal.message.rstrip(".")
+    if explanation := capabilities.missing_linux_reason(state, vm.spec):
+        return explanation
     where = ""
     group = state.cache.group(vm.name)
     if any(not group.is_possible_owner(node) for node in state.cache.nodes):

@@ -8,10 +8,23 @@ from coordinator.preconditions import (
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import files
 from coordinator.txn.state import CoreState
-from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
+from protocol.names import (
+    DEVICE_STATE_BYTES,
+    PAGE_BYTES,
+    LinuxGuest,
+    NodeName,
+    NodeState,
+    VmName,
+    VmSpec,
+)
 from protocol.naming import VM_NAME_HINT, is_vm_name, same_name, spellings
 from protocol.units import exact_size, format_size
-from protocol.workload import check_workload_disks
+from protocol.workload import (
+    LINUX_BYTES_MIN,
+    LINUX_IMAGE_BYTES_MIN,
+    LINUX_WORKLOAD,
+    check_workload_disks,
+)
 
 CORE_GROUPS = ("Cluster Group", "Available Storage")
 """Groups that every Windows cluster has."""
@@ -69,6 +82,8 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
             "request at most that."
         )
         return Declined(422, "too-large", message)
+    if spec.guest is not None:
+        return _check_linux(spec, spec.guest)
     workload = spec.workload
     if workload.rate_bytes_per_s < 0 or not 0 <= workload.set_bytes <= size:
         message = (
@@ -79,6 +94,27 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
         return Declined(422, "bad-workload", message)
     if error := check_workload_disks(workload, tuple(disk.size_bytes for disk in spec.disks)):
         return Declined(422, "no-disk", error)
+    return None
+
+
+def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
+    if spec.workload != LINUX_WORKLOAD:
+        message = "A Linux guest runs its own programs: leave out the workload."
+        return Declined(422, "bad-guest", message)
+    for kind, path in (("kernel", guest.kernel), ("initrd", guest.initrd)):
+        if path and not (path.startswith("/") and path.isprintable()):
+            message = f"Invalid {kind} {path!r}: expected an absolute path on the nodes."
+            return Declined(422, "bad-guest", message)
+    if not guest.append.isprintable():
+        message = f"Invalid kernel arguments {guest.append!r}: remove the control characters."
+        return Declined(422, "bad-guest", message)
+    minimum = LINUX_BYTES_MIN if guest.kernel else LINUX_IMAGE_BYTES_MIN
+    if spec.memory_bytes < minimum or spec.memory_bytes % DEVICE_STATE_BYTES:
+        message = (
+            f"This Linux guest cannot have {exact_size(spec.memory_bytes)} of memory: give it a "
+            f"whole number of MiB, and at least {exact_size(minimum)}."
+        )
+        return Declined(422, "bad-memory", message)
     return None
 
 

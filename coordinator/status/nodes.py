@@ -90,6 +90,8 @@ def node_facts(state: CoreState, name: NodeName) -> Data:
         "silent_s": None if agent is None else max(0.0, state.now - agent.heard_at),
         "tracker": None if agent is None else agent.hello.tracker,
         "processor": None if agent is None else processor_data(agent.hello.processor),
+        "linux_guests": None if agent is None else agent.hello.linux_problem == "",
+        "linux_problem": None if agent is None else agent.hello.linux_problem or None,
         "addresses": {} if endpoint is None else dict(endpoint.addresses),
     }
 

@@ -25,7 +25,7 @@ class Descriptors:
 
     memory: int
     monitor: int
-    kernel: int
+    kernel: int | None
     initrd: int | None
 
 
@@ -47,9 +47,9 @@ def qemu_arguments(
         *("-object", f"{backend},mem-path={_path(fds.memory)}"),
         *("-chardev", f"socket,id=monitor,fd={fds.monitor}"),
         *("-mon", "chardev=monitor,mode=control"),
-        *("-kernel", _path(fds.kernel)),
+        *("-device", "virtio-rng-pci,addr=0x6"),  # without it, a boot waits for entropy
+        *(() if fds.kernel is None else ("-kernel", _path(fds.kernel), "-append", append)),
         *(() if fds.initrd is None else ("-initrd", _path(fds.initrd))),
-        *("-append", append),
         *(("-incoming", "defer") if is_incoming else ()),
     ]
 

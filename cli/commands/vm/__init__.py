@@ -3,6 +3,8 @@
 The submodules add settings, roles, virtual disks, save, storage migration, export and import.
 """
 
+import enum
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -38,6 +40,14 @@ Compatible = Annotated[
     ),
 ]
 
+
+class GuestKind(enum.Enum):
+    """The values of `--guest`."""
+
+    SYNTHETIC = "synthetic"
+    LINUX = "linux"
+
+
 vm = typer.Typer(no_args_is_help=True, help="Create and manage virtual machines.")
 
 
@@ -57,6 +67,10 @@ def request_body(
     switch: str | None = None,
     compatible: bool = False,
     ha: bool = True,
+    guest: str = "synthetic",
+    kernel: str | None = None,
+    initrd: str | None = None,
+    append: str | None = None,
 ) -> Data:
     """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
@@ -71,8 +85,16 @@ def request_body(
         )
     if disk_resource is not None and (local or volume is not None):
         raise UsageError("--disk-resource cannot be combined with --volume or --local")
+    if guest != "linux" and any(value is not None for value in (kernel, initrd, append)):
+        raise UsageError("--kernel, --initrd and --append need --guest linux")
+    if guest == "linux" and workload != "idle":
+        raise UsageError("--workload is for synthetic guests: a Linux guest runs its own programs")
     body = {
         "name": name,
+        "guest": None if guest == "synthetic" else guest,
+        "kernel": kernel,
+        "initrd": initrd,
+        "append": append,
         "volume": volume,
         "disk_resource": disk_resource,
         "disks": sizes or None,
@@ -104,6 +126,7 @@ async def report(session: Session, name: str, state: str | None, done: str) -> i
         "hvlab vm create web01 --memory 512MiB",
         "hvlab vm create sql01 --memory 1GiB --node node1 --fill files "
         "--workload hotspot:rate=50MB/s,set=64MiB",
+        "hvlab vm create web03 --guest linux --memory 256MiB",
         "hvlab vm create books --memory 64MiB --volume Volume1 --disk 256MiB",
         "hvlab vm create sql02 --memory 64MiB --disk-resource 'Cluster Disk 2' --disk 64MiB",
         "hvlab vm create scratch --memory 64MiB --local",
@@ -125,6 +148,31 @@ def create(
         ),
     ] = "idle",
     fill: Annotated[Fill, typer.Option(help="Initial contents of the VM's memory.")] = Fill.RANDOM,
+    guest: Annotated[
+        GuestKind,
+        typer.Option(help="What the VM runs: a synthetic workload, or a real Linux under QEMU."),
+    ] = GuestKind.SYNTHETIC,
+    kernel: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            resolve_path=True,
+            help="Kernel for a Linux guest, at the same path on every node. Default: the built-in "
+            "image's.",
+        ),
+    ] = None,
+    initrd: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            resolve_path=True,
+            help="Initramfs for a Linux guest. Default: the built-in image's, or none with "
+            "--kernel.",
+        ),
+    ] = None,
+    append: Annotated[
+        str | None, typer.Option(metavar="TEXT", help="More kernel arguments for a Linux guest.")
+    ] = None,
     seed: Annotated[
         int | None,
         typer.Option(
@@ -191,6 +239,10 @@ def create(
         switch=switch,
         compatible=compatible,
         ha=not no_ha,
+        guest=guest.value,
+        kernel=None if kernel is None else str(kernel),
+        initrd=None if initrd is None else str(initrd),
+        append=append,
     )
 
     async def command(session: Session) -> int:

@@ -170,6 +170,10 @@ def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
         body = {field: manifest[field] for field in MANIFEST_FIELDS}
         body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
         body["switch"] = manifest["switch"] or None
+        if guest := manifest.get("guest"):
+            options = {key: value for key, value in dict(guest).items() if key != "machine"}
+            body |= {"guest": "linux", "workload": None}
+            body |= {key: value for key, value in options.items() if value}
     except Refused as exc:
         raise UsageError(exc.message) from exc
     except (OSError, ValueError, KeyError, TypeError) as exc:

@@ -1,13 +1,24 @@
 """Finds the kernel and the initramfs that a Linux guest boots."""
 
 from pathlib import Path
+from typing import NamedTuple
 
-from protocol.errors import Refused
+from protocol.linux_image.io.cache import require_image
 from protocol.names import LinuxGuest
 
 
-def boot_files(guest: LinuxGuest) -> tuple[Path, Path | None]:
-    """Return the kernel, and the initramfs if there is one."""
-    if not guest.kernel:
-        raise Refused("The VM has no kernel: create it with --kernel.")
-    return Path(guest.kernel), Path(guest.initrd) if guest.initrd else None
+class BootFiles(NamedTuple):
+    """What QEMU loads, and the kernel arguments that go with it. No kernel: the firmware boots."""
+
+    kernel: Path | None
+    initrd: Path | None
+    arguments: str = ""
+
+
+def boot_files(guest: LinuxGuest) -> BootFiles:
+    """Return the guest's files, building the built-in image if necessary. Raises ClusterError."""
+    initrd = Path(guest.initrd) if guest.initrd else None
+    if guest.kernel:
+        return BootFiles(Path(guest.kernel), initrd)
+    image = require_image()
+    return BootFiles(image.kernel, initrd or image.initrd, image.append)

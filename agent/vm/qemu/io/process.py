@@ -47,18 +47,19 @@ class QemuProcess:
         program = find_qemu()
         if program is None:
             raise Refused(f"{PROGRAM} is no longer installed: install QEMU 7.2 or later.")
-        kernel, initrd = boot_files(spec.guest)
+        kernel, initrd, image_arguments = boot_files(spec.guest)
         self._memory_fd = memory_fd
         self._output_fd = memfd_create("qemu-output")
         self._is_frozen = False
         ours, theirs = socket.socketpair()
         with contextlib.ExitStack() as inherited:
             inherited.enter_context(theirs)
-            kernel_fd = _open_boot_file("kernel", kernel, inherited)
+            kernel_fd = None if kernel is None else _open_boot_file("kernel", kernel, inherited)
             initrd_fd = None if initrd is None else _open_boot_file("initrd", initrd, inherited)
             self._file_names = {kernel_fd: kernel, initrd_fd: initrd}
             fds = Descriptors(memory_fd, theirs.fileno(), kernel_fd, initrd_fd)
-            words = [word for device in devices for word in device.kernel_arguments()]
+            words = image_arguments.split()
+            words += [word for device in devices for word in device.kernel_arguments()]
             argv = [program, *qemu_arguments(spec, fds, words, is_incoming=is_incoming)]
             passed = [fd for fd in (memory_fd, fds.monitor, kernel_fd, initrd_fd) if fd is not None]
             for device in devices:

@@ -6,7 +6,7 @@ from typing import Annotated
 from pydantic import Field
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.handlers.vms import create_vm_request
+from coordinator.io.api.handlers.vms import check_guest, create_vm_request
 from coordinator.io.api.route import Call, Reply, Route
 from coordinator.io.api.schemas import from_status, responses
 from coordinator.io.api.schemas.requests import PATH_CHARS_MAX, Body, CreateBody, Name
@@ -68,6 +68,8 @@ class TransferHandlers:
 
     async def import_vm(self, call: Call) -> Reply:
         body: ImportBody = call.body
+        if refusal := check_guest(body):
+            return refusal
         saved = None if body.saved is None else Epoch(body.saved)
         request = ImportVm(create_vm_request(body), body.folder, body.processor or "", saved)
         return await self._core.ask(request, ACCEPTED)

@@ -44,12 +44,15 @@ from coordinator.requests import (
 )
 from protocol.names import (
     NO_VOLUME,
+    Fill,
+    LinuxGuest,
     NodeName,
     VmDisk,
     VmName,
     VmSpec,
     VolumeName,
 )
+from protocol.workload import LINUX_WORKLOAD
 
 CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
 NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
@@ -74,6 +77,8 @@ class VmHandlers:
 
     async def create(self, call: Call) -> Reply:
         body: requests.CreateBody = call.body
+        if refusal := check_guest(body):
+            return refusal
         created = await self._core.ask(create_vm_request(body), HTTPStatus.CREATED)
         return self._with_vm(created, body.name)
 
@@ -177,6 +182,14 @@ class VmHandlers:
         return await self._core.ask(CancelStorageMove(vm), HTTPStatus.ACCEPTED)
 
 
+def check_guest(body: CreateBody) -> Reply | None:
+    """Refuse the options of a Linux guest for a synthetic one, which would ignore them."""
+    if body.guest != "linux" and (body.kernel or body.initrd or body.append):
+        message = "The fields kernel, initrd and append are for Linux guests: set guest to linux."
+        return error(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-guest", message)
+    return None
+
+
 def create_vm_request(body: CreateBody) -> CreateVm:
     """Build the core request for a new VM, with a random seed if the body has none."""
     spec = VmSpec(
@@ -187,6 +200,10 @@ def create_vm_request(body: CreateBody) -> CreateVm:
         switch=body.switch or "",
         compatible=body.compatible,
     )
+    if body.guest == "linux":
+        guest = LinuxGuest(body.kernel or "", body.initrd or "", body.append or "")
+        workload = LINUX_WORKLOAD if body.workload.name == "idle" else body.workload
+        spec = replace(spec, guest=guest, workload=workload, fill=Fill.ZERO)
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""
     request = CreateVm(vm, _with_storage(body, spec), node, body.start, body.local, disk)
