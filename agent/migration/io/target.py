@@ -50,13 +50,10 @@ from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.files import VmStorage
 from agent.vm.io.registry import VmManager
-<<<<<<< HEAD
 from agent.vm.io.worker_handle import WorkerDied
-=======
 from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.auth.session import Session
->>>>>>> linux
 from protocol.codec import LENGTH
 from protocol.errors import ClusterError, PeerUnreachable, Refused
 from protocol.messages import Abandoned, AuthHello, MigrationMessage, PostcopyHello, StreamHello
