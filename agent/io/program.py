@@ -25,6 +25,7 @@ from agent.network.io.proxy_adapter import TunnelConfig
 from agent.policies import PolicyRegistry
 from agent.policies.io.loader import load_policies
 from agent.vm.io.fork_server import ForkServer
+from agent.vm.qemu.io.probe import probe_linux
 from protocol.auth.io.authenticator import NO_SECRET_WARNING, Authenticator, FailureLog
 from protocol.installation import Edition, Installation
 from protocol.names import Endpoint, NetworkName, NodeName
@@ -50,9 +51,10 @@ def run(args: argparse.Namespace, source: type[Source] | None = None) -> None:
         )  # before the fork server starts, so that workers inherit the clock
     policies = load_policies(args.policy_file)
     state = StateFolder(args.state_dir)
-    # The tracker probe and the fork server both fork, so they must precede any loop or thread.
+    # The probes and the fork server all fork, so they must precede any loop or thread.
     tracker, reason = choose_tracker(args.tracker)
     Logger().info("tracker-chosen", tracker=tracker, why=reason)
+    args.linux_problem = probe_linux(tracker) or ""
     fork_server = ForkServer.fork()
     try:
         uvloop.run(_run_node(args, state, fork_server, tracker, policies, source or Source))
@@ -150,6 +152,7 @@ def _build_config(
         prevents_quorum=args.prevent_quorum,
         switches=tuple(args.switch),
         certificate=certificate,
+        linux_problem=args.linux_problem,
         processor=PROCESSORS[args.processor],
         installation=Installation(
             Edition(args.edition), not args.without_clustering, args.managed_by

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Set
 from dataclasses import replace
 from itertools import chain
 
-from coordinator.groups import processors
+from coordinator.groups import capabilities, processors
 from coordinator.storage.vm import requirements
 from coordinator.store.group_rows import GroupRow
 from coordinator.txn.state import CoreState
@@ -142,6 +142,7 @@ class Candidates:
             and accepts_groups(state, node)
             and (vm is None or requirements.may_run(state, node, vm.spec, self._soon))
             and (vm is None or processors.fits(state, node, vm))
+            and (vm is None or not capabilities.linux_problem(state, node, vm.spec))
         )
 
 

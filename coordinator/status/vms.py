@@ -12,7 +12,7 @@ from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
-from protocol.names import Hold, ResourceState
+from protocol.names import Hold, LinuxGuest, ResourceState
 
 Data = dict[str, Any]
 
@@ -78,6 +78,7 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
         "steps": None,
         "dirty_bytes_per_s": None,
         **vm_files(state, row),
+        **_guest(row.spec.guest),
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),
         "created_at": row.created_at,
@@ -98,6 +99,13 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
         "saved": row.spec.saved is not None,
         "guid": ids.vm_guid(state.cache, row),
     }
+
+
+def _guest(guest: LinuxGuest | None) -> Data:
+    if guest is None:
+        return {"guest": "synthetic", "kernel": None, "initrd": None, "append": None}
+    given = {"kernel": guest.kernel, "initrd": guest.initrd, "append": guest.append}
+    return {"guest": "linux", **{name: value or None for name, value in given.items()}}
 
 
 def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold) -> str:

@@ -156,6 +156,10 @@ class Node(NodeInStatus):
     )
     tracker: str | None
     processor: Processor | None
+    linux_guests: bool | None = Field(
+        description="it can run Linux guests; null if it is not connected"
+    )
+    linux_problem: str | None = Field(description="what it lacks for them, and the remedy")
     addresses: dict[str, str]
     routes: list[Route]
 
@@ -461,7 +465,11 @@ class Vm(Answered):
     node: str
     epoch: int
     memory_bytes: int
-    workload: str
+    workload: str = Field(description="linux for a Linux guest")
+    guest: str = Field(description="synthetic or linux")
+    kernel: str | None = Field(description="null for the built-in image's or a synthetic guest")
+    initrd: str | None
+    append: str | None = Field(description="additional kernel arguments")
     disks: list[VmDisk] = Field(description="virtual disks on shared volumes")
     home: str = Field(description="the volume that holds the VM's configuration; empty for none")
     folder: str = Field(description="the name of the VM's folder, which a rename does not change")
@@ -488,7 +496,9 @@ class Vm(Answered):
     shared_storage: bool = Field(description="the VM's files are available to other nodes")
     fill: str
     seed: int
-    steps: int = Field(description="workload steps completed by the guest")
+    steps: int = Field(
+        description="workload steps completed by the guest; for Linux, ms of running"
+    )
     dirty_bytes_per_s: float
     running: bool
     holds: list[str]
