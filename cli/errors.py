@@ -37,6 +37,10 @@ class NoApi(CliError):
     code = "no-api"
 
 
+class TlsFailed(NoApi):
+    """The TLS handshake failed, so nothing was sent. Retrying does not help."""
+
+
 class Inconclusive(CliError):
     """The operation may or may not have happened. Check before retrying."""
 

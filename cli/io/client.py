@@ -7,8 +7,8 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Self
 
-from cli.errors import CliError, NoApi
-from cli.io.http import Http
+from cli.errors import CliError, NoApi, TlsFailed
+from cli.io.http import Http, redact
 from cli.paths import path as path_of
 from cli.sse import ServerEvent
 
@@ -30,6 +30,11 @@ VIEW_PENDING_TIMEOUT_FACTOR = 8
 
 LEADER_PROBE_TIMEOUT_S = 1.0
 """Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
+
+
+def is_downgrade(url: str, leader_url: str) -> bool:
+    """Return whether following `url` to the leader would send the token without encryption."""
+    return url.lower().startswith("https:") and not leader_url.lower().startswith("https:")
 
 
 class Client:
@@ -110,6 +115,8 @@ class Client:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
         if error.code == VIEW_PENDING:
             return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
+        if isinstance(error, TlsFailed) and len(self._urls) == 1:
+            return 0.0
         is_unavailable = (
             isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES
         )
@@ -137,7 +144,13 @@ class Client:
             status = await self._http.request(self.url, "GET", STATUS, None, None)
         except CliError:
             return self.url
-        return str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
+        leader = str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
+        if is_downgrade(self.url, leader):
+            raise NoApi(
+                f"the leader's API at {redact(leader)} does not use TLS, so the request was not "
+                "sent to it: start that coordinator with --api-cert"
+            )
+        return leader
 
     async def events(self, after: int) -> AsyncIterator[ServerEvent]:
         """Stream events. After a disconnect or a gap, resume from the last event received.

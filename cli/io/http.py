@@ -8,13 +8,15 @@ import json
 import os
 import ssl
 from collections.abc import AsyncIterator
+from pathlib import Path
 from typing import Any
 from urllib.parse import SplitResult, unquote, urlencode, urlsplit
 
 import h11
 
-from cli.errors import Inconclusive, NoApi, UsageError, error_for_response
+from cli.errors import Inconclusive, NoApi, TlsFailed, UsageError, error_for_response
 from cli.sse import EventReader, ServerEvent, StreamTooLong
+from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake
 from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
@@ -56,7 +58,7 @@ class Http:
                 reason = str(exc) or TIMED_OUT
                 if method == "GET":  # a GET changes nothing
                     raise NoApi(
-                        f"lost the connection to the API at {_redact(base)}: {reason}"
+                        f"lost the connection to the API at {redact(base)}: {reason}"
                     ) from exc
                 raise Inconclusive(
                     f"the API's response was lost ({reason}), so the operation may have happened: "
@@ -78,7 +80,7 @@ class Http:
                         yield event
             except (OSError, h11.RemoteProtocolError, StreamTooLong) as exc:
                 reason = str(exc) or TIMED_OUT
-                raise NoApi(f"lost the event stream from {_redact(base)}: {reason}") from exc
+                raise NoApi(f"lost the event stream from {redact(base)}: {reason}") from exc
 
     @contextlib.asynccontextmanager
     async def _connect(
@@ -95,10 +97,13 @@ class Http:
                 reader, writer = await asyncio.open_connection(
                     url.hostname, url.port or PORTS[url.scheme], ssl=tls
                 )
+        except ssl.SSLError as exc:
+            reason = explain_handshake(exc, CA_VARIABLE)
+            raise TlsFailed(f"cannot connect to the API at {redact(base)}: {reason}") from exc
         except OSError as exc:
             number = exc.errno or 0  # negative for name resolution errors
             reason = os.strerror(number) if number > 0 else exc.strerror or str(exc) or TIMED_OUT
-            raise NoApi(f"cannot reach the API at {_redact(base)}: {reason}") from exc
+            raise NoApi(f"cannot reach the API at {redact(base)}: {reason}") from exc
         try:
             yield Exchange(url, reader, writer, idle_timeout_s)
         finally:
@@ -106,7 +111,11 @@ class Http:
 
     @functools.cached_property
     def _tls_context(self) -> ssl.SSLContext:
-        return ssl.create_default_context()
+        ca_file = os.environ.get(CA_VARIABLE, "").strip()
+        try:
+            return client_context(Path(ca_file).expanduser() if ca_file else None)
+        except ValueError as exc:
+            raise UsageError(f"{CA_VARIABLE}: {exc}") from None
 
 
 class Exchange:
@@ -186,7 +195,7 @@ def _host_headers(url: SplitResult) -> dict[str, str]:
     return {"Host": host} | ({"Authorization": f"Basic {basic}"} if credentials else {})
 
 
-def _redact(base: str) -> str:
+def redact(base: str) -> str:
     """Return the URL without its credentials."""
     scheme, slashes, rest = base.partition("//")
     return scheme + slashes + rest.rpartition("@")[2]
@@ -198,18 +207,18 @@ def _parse_url(base: str) -> SplitResult:
         url = urlsplit(base)
         if url.scheme in PORTS and url.hostname and url.port != 0:
             return url
-    raise NoApi(f"invalid URL {_redact(base)!r}: expected a value such as http://127.0.0.1:8480")
+    raise NoApi(f"invalid URL {redact(base)!r}: expected a value such as http://127.0.0.1:8480")
 
 
 def _parse_response(base: str, status: int, content: bytes) -> Any:
     try:
         body: Any = json.loads(content) if content else {}
     except ValueError as exc:
-        raise NoApi(f"the server at {_redact(base)} is not an hvlab API") from exc
+        raise NoApi(f"the server at {redact(base)} is not an hvlab API") from exc
     if status < 400:
         return body
     match body:
         case {"error": {"code": str(code), "message": str(message)}}:
             raise error_for_response(status, code, message, dict(body))
         case _:
-            raise NoApi(f"the server at {_redact(base)} is not an hvlab API (status {status})")
+            raise NoApi(f"the server at {redact(base)} is not an hvlab API (status {status})")

@@ -4,10 +4,13 @@ Errors distinguish calls that definitely failed from those that may have been ap
 keys and values are base64, 64-bit numbers are strings, and zero fields are omitted.
 """
 
+import asyncio
 import base64
+import contextlib
 import json
 import ssl
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -15,6 +18,7 @@ import aiohttp
 
 from coordinator.store.interface import StoreFull
 from protocol.errors import StoreError, StoreIndefinite
+from protocol.io.tls import client_context, explain_handshake, reason_of
 
 Data = dict[str, Any]
 
@@ -31,20 +35,57 @@ DEFINITE_ERRORS = (
     "duplicate key given",
     "requested lease not found",
     "key is not provided",
-    "permission denied",
     "required revision",
     "illegal base64",
 )
 """Errors that etcd returns before changing anything. After any other, a write may have applied."""
 
+TOKEN_ERRORS = ("invalid auth token", "revision of auth store is old", "user name is empty")
+"""The token has expired or is missing. etcd returns these before changing anything."""
+
+LOGIN_TIMEOUT_S = 5.0
+"""Longer than other calls, because etcd hashes the password with bcrypt."""
+
+LOGIN_BACKOFF_S = 5.0
+"""How long a refused password is not sent again."""
+
 ENDPOINTS_MAX = 16
+
+
+class AccessDenied(StoreError):
+    """etcd refused our certificate, password or rights, or we refused its certificate."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Credentials:
+    """How to authenticate to etcd, and how to verify it."""
+
+    tls: ssl.SSLContext | None = None
+    """For https endpoints. None trusts the system's CAs and presents no certificate."""
+
+    user: str = ""
+    read_password: Callable[[], str] = str
+    """Called for each login, so a new password needs no restart. May raise ValueError."""
+
+    on_denied: Callable[[str, str], None] = lambda endpoint, cause: None
+    """Receives every refusal, even if another member then accepts the call."""
+
+
+NO_CREDENTIALS = Credentials()
 
 
 def check_endpoint(url: str) -> str:
     """Return `url` without a trailing slash. Raises ValueError if it is not an endpoint."""
     parts = urlsplit(url)
+    if "@" in parts.netloc:
+        raise ValueError(
+            "invalid etcd endpoint: pass the user and the password with --etcd-user and "
+            "--etcd-password-file, not in the URL"
+        )
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.path.strip("/"):
-        raise ValueError(f"invalid etcd endpoint {url!r}: expected http://ADDRESS:PORT")
+        raise ValueError(
+            f"invalid etcd endpoint {url!r}: expected http://ADDRESS:PORT or https://ADDRESS:PORT"
+        )
     return url.rstrip("/")
 
 
@@ -60,10 +101,14 @@ class _NotSent(Exception):
     """The request never reached the endpoint."""
 
 
+class _TokenRefused(Exception):
+    """etcd wants a new token, and did not apply the request."""
+
+
 class Gateway:
     """Calls etcd through any of its members, starting with the one that responded last."""
 
-    def __init__(self, endpoints: Sequence[str]) -> None:
+    def __init__(self, endpoints: Sequence[str], credentials: Credentials = NO_CREDENTIALS) -> None:
         if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
             raise ValueError(
                 f"{len(endpoints)} etcd endpoints were given: expected 1 to {ENDPOINTS_MAX}"
@@ -72,9 +117,17 @@ class Gateway:
         self._call_index = 0
         self._stream_index = 0
         """Separate from `_call_index`: an idle stream does not mean that calls would fail."""
+        self._credentials = credentials
+        self._token: str | None = None if credentials.user else ""
+        """None: a login is due. Empty: etcd needs no token."""
+
+        self._login_lock = asyncio.Lock()
+        self._refused_password: tuple[str, float] | None = None
+        """The password that etcd refused last, and when to try it again."""
+
         # Load CA certificates here, since aiohttp may have been imported without them.
         uses_tls = any(url.startswith("https:") for url in self._endpoints)
-        ssl_context = ssl.create_default_context() if uses_tls else True
+        ssl_context = (credentials.tls or client_context(None)) if uses_tls else True
         # trust_env stays off, so that proxy variables in the environment are ignored.
         self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=ssl_context))
 
@@ -87,30 +140,30 @@ class Gateway:
 
     async def read(self, path: str, body: Mapping[str, Any]) -> Data:
         """Send a read to each member in turn. Raises StoreError if none responds."""
-        last_error = ""
+        errors: list[Exception] = []
         for _ in self._endpoints:
             try:
                 return await self._call(path, body)
-            except (_NotSent, StoreIndefinite) as exc:
-                last_error = str(exc)
+            except (_NotSent, AccessDenied, StoreIndefinite) as exc:
+                errors.append(exc)
                 self._next_endpoint()
-        raise StoreError(f"etcd is not responding: {last_error}")
+        raise _failure("etcd is not responding", errors)
 
     async def write(
         self, path: str, body: Mapping[str, Any], timeout_s: float = RESPONSE_TIMEOUT_S
     ) -> Data:
         """Send a write. Try the next member only if the request was never delivered."""
-        last_error = ""
+        errors: list[Exception] = []
         for _ in self._endpoints:
             try:
                 return await self._call(path, body, timeout_s)
-            except _NotSent as exc:
-                last_error = str(exc)
+            except (_NotSent, AccessDenied) as exc:
+                errors.append(exc)
                 self._next_endpoint()
             except StoreIndefinite:
                 self._next_endpoint()
                 raise
-        raise StoreError(f"no etcd member is reachable: {last_error}")
+        raise _failure("no etcd member is reachable", errors)
 
     async def stream(
         self, path: str, body: Mapping[str, Any], idle_timeout_s: float
@@ -122,23 +175,35 @@ class Gateway:
         # Make a member without a leader end the stream instead of staying silent forever.
         headers = {"Grpc-Metadata-hasleader": "true"}
         try:
+            endpoint = self._endpoints[self._stream_index]
+            token = await self._valid_token(endpoint)
             async with self._session.post(
-                self._url(path, self._stream_index), json=body, timeout=timeout, headers=headers
+                self._url(endpoint, path),
+                json=body,
+                timeout=timeout,
+                headers=headers | _authorization(token),
             ) as response:
                 remainder = b""
                 async for chunk in response.content.iter_any():
                     *lines, remainder = (remainder + chunk).split(b"\n")
-                    for line in lines:
-                        if line.strip():
-                            yield _unwrap(json.loads(line))
-        except (aiohttp.ClientError, OSError, ValueError):
+                    for line in filter(bytes.strip, lines):
+                        reply = _unwrap(json.loads(line))
+                        if reply.get("canceled") and "compact_revision" not in reply:
+                            raise _TokenRefused
+                        yield reply
+        except _TokenRefused:
+            # etcd gives the same reason for an expired token as for missing rights. A read tells
+            # them apart, and logs in again.
+            with contextlib.suppress(StoreError):
+                await self.read("kv/range", {"key": body["create_request"]["key"]})
+        except (aiohttp.ClientError, OSError, ValueError, _NotSent, AccessDenied):
             pass  # the caller resumes after the last revision it saw
         self._stream_index = (self._stream_index + 1) % len(self._endpoints)
 
-    def _url(self, path: str, index: int) -> str:
+    def _url(self, endpoint: str, path: str) -> str:
         if self.closed:
             raise StoreError("the store is closed")
-        return f"{self._endpoints[index]}/v3/{path}"
+        return f"{endpoint}/v3/{path}"
 
     def _next_endpoint(self) -> None:
         self._call_index = (self._call_index + 1) % len(self._endpoints)
@@ -146,16 +211,79 @@ class Gateway:
     async def _call(
         self, path: str, body: Mapping[str, Any], timeout_s: float = RESPONSE_TIMEOUT_S
     ) -> Data:
-        url = self._url(path, self._call_index)
+        """Call the current member. If the token has expired, log in and repeat the call."""
+        endpoint = self._endpoints[self._call_index]
+        for _ in range(2):
+            token = await self._valid_token(endpoint)
+            try:
+                return await self._post(endpoint, path, body, timeout_s, token)
+            except _TokenRefused:
+                if not self._credentials.user:
+                    raise self._denied(
+                        endpoint, "it requires a user: pass --etcd-user and --etcd-password-file"
+                    ) from None
+                if self._token == token:
+                    self._token = None
+        raise _NotSent(f"{endpoint} refused the token that it had just issued")
+
+    async def _valid_token(self, endpoint: str) -> str:
+        if self._token is None:
+            async with self._login_lock:
+                if self._token is None:
+                    self._token = await self._log_in(endpoint)
+        return self._token
+
+    async def _log_in(self, endpoint: str) -> str:
+        """Return a new token, or "" if etcd has authentication turned off."""
+        user, now = self._credentials.user, asyncio.get_running_loop().time()
+        try:
+            password = self._credentials.read_password()
+        except ValueError as exc:
+            raise self._denied(endpoint, str(exc)) from exc
+        refused, retry_at = self._refused_password or ("", now)
+        if password != refused or now >= retry_at:
+            body = {"name": user, "password": password}
+            try:
+                reply = await self._post(endpoint, "auth/authenticate", body, LOGIN_TIMEOUT_S, "")
+                return str(reply.get("token", ""))
+            except (StoreIndefinite, _TokenRefused) as exc:
+                if "authentication is not enabled" in str(exc):
+                    return ""
+                if "authentication failed" not in str(exc):
+                    raise _NotSent(f"cannot log in: {exc}") from exc
+            self._refused_password = password, now + LOGIN_BACKOFF_S
+        raise self._denied(
+            endpoint,
+            f"it refused the password of user {user!r}: check --etcd-user and --etcd-password-file",
+        )
+
+    def _denied(self, endpoint: str, cause: str) -> AccessDenied:
+        self._credentials.on_denied(endpoint, cause)
+        return AccessDenied(f"cannot use etcd at {endpoint}: {cause}")
+
+    async def _post(
+        self, endpoint: str, path: str, body: Mapping[str, Any], timeout_s: float, token: str
+    ) -> Data:
+        url = self._url(endpoint, path)
         timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=CONNECT_TIMEOUT_S)
         try:
-            async with self._session.post(url, json=body, timeout=timeout) as response:
+            async with self._session.post(
+                url, json=body, timeout=timeout, headers=_authorization(token)
+            ) as response:
                 content = await response.read()
-        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as exc:
-            raise _NotSent(f"{url}: {exc}") from exc
         except (TimeoutError, aiohttp.ClientError, OSError) as exc:
+            if cause := _tls_refusal(exc):
+                raise self._denied(endpoint, cause) from exc
+            if isinstance(exc, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError):
+                raise _NotSent(f"{url}: {exc}") from exc
             reason = str(exc) or "timed out"
             raise StoreIndefinite(f"{url} did not respond: {reason}") from exc
+        if response.status == 400 and content.startswith(b"CommonName of client"):
+            raise self._denied(
+                endpoint,
+                "with users enabled, its JSON gateway refuses a client certificate that has a "
+                "common name (CN): issue one without, and log in with --etcd-user",
+            )
         try:
             reply = json.loads(content)
             if not isinstance(reply, dict):
@@ -166,15 +294,61 @@ class Gateway:
             ) from exc
         if response.status == 200 and "error" not in reply:
             return _unwrap(reply)
-        reason = str(reply.get("error", content[:100]))
+        raise self._error(endpoint, str(reply.get("error") or reply.get("message", content[:100])))
+
+    def _error(self, endpoint: str, reason: str) -> Exception:
+        """Return the exception for an error response."""
         if NO_SPACE_ERROR in reason:
-            raise StoreFull(
+            return StoreFull(
                 f"etcd is full (NOSPACE, {NO_SPACE_ERROR}): compact and defragment it or raise its "
                 "--quota-backend-bytes, then run `etcdctl alarm disarm`"
             )
+        if any(fragment in reason for fragment in TOKEN_ERRORS):
+            return _TokenRefused(reason)
+        if "permission denied" in reason:
+            user = self._credentials.user
+            if not user:  # the gateway then acts under the name in etcd's own certificate
+                return _TokenRefused(reason)
+            return self._denied(
+                endpoint,
+                f"permission denied for user {user!r}: grant it readwrite on the cluster's key "
+                "prefix",
+            )
         if any(fragment in reason for fragment in DEFINITE_ERRORS):
-            raise StoreError(f"etcd rejected the request: {reason}")
-        raise StoreIndefinite(f"etcd did not confirm the request: {reason}")
+            return StoreError(f"etcd rejected the request: {reason}")
+        return StoreIndefinite(f"etcd did not confirm the request: {reason}")
+
+
+def _authorization(token: str) -> dict[str, str]:
+    return {"Authorization": token} if token else {}
+
+
+def _failure(summary: str, errors: Sequence[Exception]) -> StoreError:
+    """Return the error of a call that every member failed. A refusal says more than a timeout."""
+    denied = (error for error in errors if isinstance(error, AccessDenied))
+    return next(denied, StoreError(f"{summary}: {errors[-1]}"))
+
+
+def _tls_refusal(error: BaseException) -> str:
+    """Return the cause if either side refused the TLS handshake, and otherwise "".
+
+    In TLS 1.3 the server's refusal arrives after the client has sent its request, which the server
+    has then not read.
+    """
+    cause = error.__cause__
+    while isinstance(cause, aiohttp.ClientError):
+        cause = cause.__cause__
+    if not isinstance(cause, ssl.SSLError):
+        return ""
+    reason = reason_of(cause)
+    if "alert" in reason and ("certificate" in reason or "unknown ca" in reason):
+        return (
+            f"it refused this coordinator's client certificate ({reason}): pass --etcd-cert and "
+            "--etcd-key, signed by a CA that etcd trusts"
+        )
+    if isinstance(error, aiohttp.ClientSSLError):
+        return explain_handshake(cause, "--etcd-ca")
+    return ""
 
 
 def _unwrap(reply: Data) -> Data:
