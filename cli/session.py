@@ -50,6 +50,9 @@ class Api(Protocol):
     def events(self, after: int) -> AsyncIterator[ServerEvent]:
         """Stream the events after index `after` until the caller stops iterating."""
 
+    async def rejected_elsewhere(self) -> list[Data]:
+        """Return the rows of `rejected` of the other coordinators, if several were named."""
+
     def for_cluster(self, cluster: str) -> "Api":
         """Return the API of the named cluster of the same lab; "" means the first."""
 

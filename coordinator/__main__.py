@@ -1,27 +1,32 @@
 """Entry point of `python -m coordinator`: option parsing, logging and startup errors."""
 
 import argparse
+import contextlib
 import ipaddress
 import json
 import logging
 import math
 import os
+import ssl
 import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
+from urllib.parse import urlsplit
 
 import structlog
 import uvloop
 
 from coordinator.config import Network
 from coordinator.io.api.auth import load_tokens
+from coordinator.io.credentials import etcd_credentials
 from coordinator.io.program import Settings, run
 from coordinator.store.io import sqlite_backup
 from coordinator.store.io.etcd import check_prefix
 from coordinator.store.io.etcd_gateway import check_endpoint
 from protocol.errors import ClusterError
 from protocol.io.log_stream import lossy
+from protocol.io.tls import server_context
 from protocol.names import NetworkName, Timing
 from protocol.naming import escape_controls
 
@@ -135,7 +140,33 @@ def build_parser() -> argparse.ArgumentParser:
         metavar="N",
         help="file descriptor to which a line is written when ready",
     )
+    _add_tls_options(arg_parser)
     return arg_parser
+
+
+def _add_tls_options(arg_parser: argparse.ArgumentParser) -> None:
+    add = arg_parser.add_argument_group("TLS and etcd users").add_argument
+    add(
+        "--api-url",
+        type=_parse_api_url,
+        metavar="URL",
+        help="URL that followers give to clients while this one leads (default: from --api)",
+    )
+    for option, text in (
+        ("--api-cert", "PEM certificate, followed by any intermediates; the API then uses TLS"),
+        ("--api-key", "its private key, with mode 600 (default: in the same file)"),
+        ("--etcd-ca", "CA certificates for verifying etcd (default: the system's)"),
+        ("--etcd-cert", "PEM client certificate for etcd"),
+        ("--etcd-key", "its private key, with mode 600 (default: in the same file)"),
+        ("--etcd-password-file", "file of mode 600 with the password of --etcd-user"),
+    ):
+        add(option, type=Path, metavar="FILE", help=text)
+    add("--etcd-user", default="", metavar="NAME", help="etcd user to log in as")
+    add(
+        "--wait-for-etcd",
+        action="store_true",
+        help="if etcd does not respond at startup, keep trying instead of exiting",
+    )
 
 
 def parse_settings(options: argparse.Namespace) -> Settings:
@@ -161,13 +192,27 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         )
     if options.cluster_prefix:
         check_prefix(options.cluster_prefix)
+    api_url = options.api_url or ""
     return Settings(
         state_dir=options.state_dir,
         lab=options.name,
         leader=options.leader_name,
         listen=tuple(options.listen),
         api=options.api,
-        api_names=tuple(name.lower() for name in options.api_name),
+        api_names=tuple(
+            name.lower() for name in (*options.api_name, urlsplit(api_url).hostname) if name
+        ),
+        api_url=api_url,
+        api_tls=_api_tls(options),
+        etcd_credentials=etcd_credentials(
+            options.etcd,
+            options.etcd_user,
+            etcd_ca=options.etcd_ca,
+            etcd_cert=options.etcd_cert,
+            etcd_key=options.etcd_key,
+            etcd_password_file=options.etcd_password_file,
+        ),
+        waits_for_etcd=options.wait_for_etcd,
         networks=tuple(options.network),
         timing=Timing(options.delay_s, options.threshold, options.drift_rate),
         ready_fd=options.ready_fd,
@@ -175,6 +220,27 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         cluster_prefix=options.cluster_prefix,
         node_folders=tuple(options.node_folder),
         tokens=load_tokens(options.token_file, options.read_only_token_file, os.environ),
+    )
+
+
+def _api_tls(options: argparse.Namespace) -> ssl.SSLContext | None:
+    if options.api_cert is None:
+        if options.api_key is not None:
+            raise ValueError("--api-key requires --api-cert")
+        return None
+    if (options.api_url or "").startswith("http:"):
+        raise ValueError("with --api-cert, --api-url must start with https://")
+    return server_context(options.api_cert, options.api_key)
+
+
+def _parse_api_url(text: str) -> str:
+    with contextlib.suppress(ValueError):
+        url = urlsplit(text)
+        is_bare = not (url.path.strip("/") or url.query or url.fragment or "@" in url.netloc)
+        if url.scheme in ("http", "https") and url.hostname and url.port != 0 and is_bare:
+            return f"{url.scheme}://{url.netloc}"
+    raise argparse.ArgumentTypeError(
+        f"invalid URL {text!r}: expected a value such as https://c1.example.org:8480"
     )
 
 

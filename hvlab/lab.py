@@ -85,6 +85,31 @@ class Lab:
         self.endpoints: Mapping[str, WinrmEndpoint] = {}
         """The WinRM endpoints by node; empty unless the lab has `winrm`."""
 
+        self._is_connected = False
+
+    @classmethod
+    def connect(cls, api: str | None = None) -> Self:
+        """Use a cluster that is already running, such as one across machines, and leave it running.
+
+        `api` has the URL of each coordinator, separated by commas; the default is `HVLAB_API`.
+        `HVLAB_TOKEN` and `HVLAB_CA_FILE` apply. Faults and WinRM need a lab on this machine.
+
+        ```python
+        async with Lab.connect("https://10.0.1.11:8480") as lab:
+            await lab.migrate("sql01")
+        ```
+        """
+        lab = cls()
+        lab.api, lab._is_connected = api or os.environ.get("HVLAB_API", ""), True
+        if not lab.api:
+            raise ValueError("no API given: pass its URL, or set HVLAB_API")
+        return lab
+
+    @property
+    def _selector(self) -> tuple[str, str]:
+        """The option that points a command at this lab."""
+        return ("--api", self.api) if self._is_connected else ("--name", self.name)
+
     def __enter__(self) -> Self:
         try:
             self._start()
@@ -122,6 +147,13 @@ class Lab:
             raise
 
     def _start(self) -> None:
+        if self._is_connected:
+            status = self._command.ask("status", *self._selector)
+            self.name = status["cluster"] or ""
+            self.nodes = tuple(node["name"] for node in status["nodes"])
+            urls = (url.strip().rstrip("/").removesuffix("/api/v1") for url in self.api.split(","))
+            self._api = Api(urls)
+            return
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
             topology = self._topology
             if "\n" in topology:
@@ -150,7 +182,7 @@ class Lab:
         ```
         """
         return await asyncio.to_thread(
-            self._command.ask, *words, "--name", self.name, *_options(options)
+            self._command.ask, *words, *self._selector, *_options(options)
         )
 
     async def powershell(
@@ -177,9 +209,7 @@ class Lab:
             raise ValueError("arguments need a script file: pass it as a Path, not as a str")
         else:
             source = ["--command", script]
-        result = await run_shell(
-            ["--name", self.name, *_options({"node": node}), *source], within_s
-        )
+        result = await run_shell([*self._selector, *_options({"node": node}), *source], within_s)
         if check and (result.errors or result.exit_code):
             raise ScriptFailed(result)
         return result
@@ -222,6 +252,8 @@ class Lab:
         await lab.fault("cut", "node2", network="migration")
         ```
         """
+        if self._is_connected:
+            raise Refused("faults need a lab on this machine: use Lab(...), not Lab.connect()")
         await self.run("fault", kind, target, **options)
 
     async def create_vm(

@@ -8,35 +8,66 @@ import typer
 
 from cli.errors import EXIT_OK, CliError, Interrupted, UsageError, error_json
 from cli.render import tables
-from cli.session import ApiUrl, CommonOptions, Json, Lab, Session, examples, get_runner
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    Renderables,
+    Session,
+    examples,
+    get_runner,
+)
 from cli.times import format_clock
-from protocol.units import parse_seconds
+from protocol.naming import escape_controls
+from protocol.units import parse_seconds, plural
 
 WATCH_INTERVAL_S = 1.0
 WATCH_INTERVAL_MIN_S = 0.05
 
 
+async def fetch_status(session: Session) -> Data:
+    """Return the status, with the authentication failures that other coordinators have seen."""
+    data: Data = await session.api.get("/status")
+    if elsewhere := await session.api.rejected_elsewhere():
+        data["rejected"] = [*data.get("rejected", ()), *elsewhere]
+    return data
+
+
+def render(data: Data) -> Renderables:
+    return [*tables.status(data), *map(rejection_line, data.get("rejected", ()))]
+
+
+def rejection_line(row: Data) -> str:
+    seen_by = f", seen by {row['coordinator']}" if "coordinator" in row else ""
+    return escape_controls(
+        f"AUTHENTICATION FAILED with {row['peer']} at {row['address']} "
+        f"({plural(row['count'], 'time')}{seen_by}): {row['reason'].rstrip('.')}."
+    )
+
+
 async def show_status(session: Session) -> int:
-    data = await session.api.get("/status")
-    session.show(data, lambda: tables.status(data))
+    data = await fetch_status(session)
+    session.show(data, lambda: render(data))
     return EXIT_OK
 
 
 async def watch_status(interval_s: float, session: Session) -> int:
     """Show the status until Ctrl-C. During an outage, keep the last one and mark it as stale."""
-    data, seen_at = await session.api.get("/status"), session.wall_time()
+    data, seen_at = await fetch_status(session), session.wall_time()
     error: CliError | None = None
     with session.live_view() as update:
         while True:
             clock = format_clock(seen_at).partition(".")[0]
             if error is None:
-                update(data, tables.status(data), f"Updated at {clock}. Ctrl-C quits.")
+                update(data, render(data), f"Updated at {clock}. Ctrl-C quits.")
             else:
                 warning = f"STALE: this is the status of {clock}. Now: {error}"
-                update(error_json(error), [warning, *tables.status(data)], "Ctrl-C quits.")
+                update(error_json(error), [warning, *render(data)], "Ctrl-C quits.")
             await session.sleep(interval_s)
             try:
-                data, seen_at, error = await session.api.get("/status"), session.wall_time(), None
+                data, seen_at, error = await fetch_status(session), session.wall_time(), None
             except CliError as exc:
                 error = exc
 

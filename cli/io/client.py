@@ -31,6 +31,9 @@ VIEW_PENDING_TIMEOUT_FACTOR = 8
 LEADER_PROBE_TIMEOUT_S = 1.0
 """Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
 
+REJECTED_PROBE_TIMEOUT_S = 2.0
+ACCESS_ERRORS = ("store-access-denied", "invalid-token", "tls-required")
+
 
 def is_downgrade(url: str, leader_url: str) -> bool:
     """Return whether following `url` to the leader would send the token without encryption."""
@@ -135,6 +138,30 @@ class Client:
                 self._urls.rotate(-self._urls.index(url))
                 self._leader_is_first = True
                 return
+
+    async def rejected_elsewhere(self) -> list[dict[str, Any]]:
+        """Return the authentication failures of every coordinator but the current one.
+
+        The leader does not know them: coordinators talk only to etcd, never to each other.
+        """
+
+        async def ask(url: str) -> list[dict[str, Any]]:
+            try:
+                async with asyncio.timeout(REJECTED_PROBE_TIMEOUT_S):
+                    status = await self._http.request(url, "GET", STATUS, None, None)
+            except TimeoutError:
+                return []
+            except CliError as exc:
+                if not (isinstance(exc, TlsFailed) or exc.code in ACCESS_ERRORS):
+                    return []
+                reason = str(exc).rstrip(".")
+                return [
+                    {"peer": "coordinator", "address": redact(url), "reason": reason, "count": 1}
+                ]
+            return [{**row, "coordinator": redact(url)} for row in status.get("rejected", ())]
+
+        answers = await asyncio.gather(*map(ask, list(self._urls)[1:]))
+        return [row for rows in answers for row in rows]
 
     async def _reported_leader_url(self) -> str:
         """Return the leader's URL as reported by the current coordinator, or else the current

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from urllib.parse import parse_qsl
 
 from cli.errors import CliError, NoApi, RequestRefused
-from cli.io.client import PREFIX, Client
+from cli.io.client import PREFIX, Client, is_downgrade
 from cli.io.http import Http
 from cli.paths import path as path_of
 from console.model.state import EVENTS_MAX, ClusterState, Data
@@ -224,7 +224,8 @@ class Feed:
         """Check that the coordinator still answers, and that no other one leads."""
         while True:
             await asyncio.sleep(PROBE_INTERVAL_S)
-            if leader_url := self.state.status["leader_api"]:
+            leader_url = self.state.status["leader_api"]
+            if leader_url and not is_downgrade(self._url, leader_url):
                 self._leader_url = leader_url.rstrip("/").removesuffix(PREFIX)
                 raise _Reconnect
             await self._get(self._url, f"{PREFIX}/validation-tests")  # needs no status snapshot

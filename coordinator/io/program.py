@@ -10,11 +10,12 @@ import os
 import re
 import signal
 import socket
+import ssl
 import stat
 import time
 import uuid
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
@@ -27,19 +28,25 @@ from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
 from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.peer_owner import PeerOwners
-from coordinator.io.api.server import application
+from coordinator.io.api.server import application, unavailable_application
+from coordinator.io.api.tls_listener import TlsListener
+from coordinator.io.rejection_log import RejectionLog
 from coordinator.leadership.io.role import RoleSwitch
 from coordinator.multicluster.io.cluster_host import ClusterHost
 from coordinator.multicluster.io.slot import StandaloneDriver
 from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd_gateway import NO_CREDENTIALS, AccessDenied, Credentials
 from coordinator.store.io.sqlite import STORE, SqliteStore
-from protocol.errors import Refused
+from protocol.errors import Refused, StoreError
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links
 from protocol.names import Timing
 
 SHUTDOWN_TIMEOUT_S = 2.0
 """How long responses in flight may take during shutdown."""
+
+ETCD_RETRY_S = 1.0
+API_CLIENT = "API client"
 
 OPEN_API = (
     "no token is set, so anyone who can reach the API can operate the cluster and write files as "
@@ -66,6 +73,13 @@ class Settings:
     cluster_prefix: str = ""
     """The prefix of this cluster's keys in etcd. Empty: `hvlab/LAB`."""
 
+    etcd_credentials: Credentials = NO_CREDENTIALS
+    waits_for_etcd: bool = False
+
+    api_tls: ssl.SSLContext | None = None
+    api_url: str = ""
+    """The URL that followers report for this coordinator. Empty: that of its address."""
+
     node_folders: tuple[str, ...] = ()
 
     tokens: Tokens | None = None
@@ -75,10 +89,25 @@ class Settings:
 async def run(settings: Settings) -> None:
     """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
     _make_state_dir(settings.state_dir)
+    rejections = RejectionLog()
+    on_api_failure = partial(rejections.add, API_CLIENT)
+    credentials = replace(settings.etcd_credentials, on_denied=partial(rejections.add, "etcd"))
+    settings = replace(settings, etcd_credentials=credentials)
     async with contextlib.AsyncExitStack() as stack:
+        authenticator = None
+        if settings.tokens is not None:
+            peers = stack.enter_context(contextlib.closing(PeerOwners.open(settings.api[0])))
+            authenticator = Authenticator(settings.tokens, os.geteuid(), peers, on_api_failure)
         slots = ClusterHost(partial(_open_slot, settings), settings.timing, grows=not settings.etcd)
         stack.push_async_callback(slots.close)
-        for number in range(1, _count_slots(settings.state_dir) + 1):
+        try:
+            await slots.open(1)
+        except StoreError as exc:
+            if not (isinstance(exc, AccessDenied) or (settings.waits_for_etcd and settings.etcd)):
+                raise
+            if not await _open_when_allowed(slots, exc, settings, authenticator, on_api_failure):
+                return
+        for number in range(2, _count_slots(settings.state_dir) + 1):
             await slots.open(number)
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(signal_number, slots.stop)
@@ -88,22 +117,56 @@ async def run(settings: Settings) -> None:
             await stack.enter_async_context(server)
             control.append(format_address(server.host, server.port))
         first = slots.first
-        authenticator = None
-        if settings.tokens is not None:
-            peers = stack.enter_context(contextlib.closing(PeerOwners.open(settings.api[0])))
-            authenticator = Authenticator(settings.tokens, os.geteuid(), peers)
         app = application(
-            first.routes.values(), first.feed, settings.api_names, slots.of, authenticator
+            first.routes.values(),
+            first.feed,
+            settings.api_names,
+            slots.of,
+            authenticator,
+            rejections.rows,
         )
-        close, api = await serve_http(app, *settings.api)
+        close, api = await serve_http(app, *settings.api, settings.api_tls, on_api_failure)
         stack.push_async_callback(close)
         if authenticator is None:
             structlog.get_logger(part="program").warning("api-open", api=api, reason=OPEN_API)
         if settings.ready_fd is not None:
             _report_ready(settings.ready_fd, control, api)
         structlog.get_logger(part="program").info("ready", control=control, api=api)
-        await slots.run(api)
+        await slots.run(settings.api_url or api)
     structlog.get_logger(part="program").info("ended")
+
+
+async def _open_when_allowed(
+    slots: ClusterHost,
+    error: StoreError,
+    settings: Settings,
+    authenticator: Authenticator | None,
+    on_api_failure: Callable[[str, str], None],
+) -> bool:
+    """Open the first slot once etcd accepts us. Return False if a signal comes first.
+
+    Meanwhile the API answers with the cause, so that `hvlab status` shows it from any machine.
+    """
+    stopped = asyncio.Event()
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(signal_number, stopped.set)
+    app = unavailable_application(lambda: error, settings.api_names, authenticator)
+    close, api = await serve_http(app, *settings.api, settings.api_tls, on_api_failure)
+    structlog.get_logger(part="program").info("waiting-for-etcd", api=api)
+    try:
+        while True:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(stopped.wait(), ETCD_RETRY_S)
+                return False
+            try:
+                await slots.open(1)
+            except StoreError as exc:
+                error = exc
+            else:
+                break
+    finally:
+        await close()
+    return not stopped.is_set()
 
 
 def _slot_folder(state_dir: Path, slot: int) -> Path:
@@ -140,7 +203,8 @@ async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:
         folder = _slot_folder(settings.state_dir, slot)
         _make_state_dir(folder)
         return await SqliteStore.open(folder / STORE)
-    store = await EtcdStore.open(settings.etcd, settings.cluster_prefix or f"hvlab/{settings.lab}")
+    prefix = settings.cluster_prefix or f"hvlab/{settings.lab}"
+    store = await EtcdStore.open(settings.etcd, prefix, settings.etcd_credentials)
     try:
         await store.claim(settings.lab, settings.leader, _instance_id(settings.state_dir))
     except BaseException:
@@ -150,9 +214,16 @@ async def _open_store(settings: Settings, slot: int) -> SqliteStore | EtcdStore:
 
 
 async def serve_http(
-    app: web.Application, host: str, port: int
+    app: web.Application,
+    host: str,
+    port: int,
+    tls: ssl.SSLContext | None = None,
+    on_failure: Callable[[str, str], None] = lambda address, cause: None,
 ) -> tuple[Callable[[], Awaitable[None]], str]:
-    """Serve `app` on one address. Return a shutdown function and the URL."""
+    """Serve `app` on one address. Return a shutdown function and the URL.
+
+    `on_failure` receives each client whose TLS handshake fails, and the cause.
+    """
     sock = _tcp_socket(host, port)
     try:
         # A client that disconnects cancels its handler; its request continues in the core.
@@ -164,11 +235,22 @@ async def serve_http(
             shutdown_timeout=SHUTDOWN_TIMEOUT_S,
         )
         await runner.setup()
-        await web.SockSite(runner, sock).start()
+        if tls is None:
+            await web.SockSite(runner, sock).start()
     except BaseException:
         sock.close()
         raise
-    return runner.cleanup, f"http://{format_address(*sock.getsockname()[:2])}"
+    address = format_address(*sock.getsockname()[:2])
+    if tls is None:
+        return runner.cleanup, f"http://{address}"
+    assert runner.server is not None, "the runner is set up"
+    listener = TlsListener(sock, tls, runner.server, on_failure)
+
+    async def close() -> None:
+        await listener.close()
+        await runner.cleanup()
+
+    return close, f"https://{address}"
 
 
 class _HttpLog(logging.Handler):

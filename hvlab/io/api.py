@@ -1,10 +1,14 @@
 """The client for a lab's HTTP API. It retries only requests that certainly had no effect."""
 
 import asyncio
+import contextlib
 import os
 import re
+import socket
+import ssl
 from collections import deque
 from collections.abc import Iterable, Mapping
+from pathlib import Path
 from typing import Any
 
 from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
@@ -16,7 +20,9 @@ RESPONSE_TIMEOUT_S = 75.0
 """Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
 RETRY_INTERVAL_S = 0.1
-RETRYABLE_STATUSES = (421, 503)
+CA_FILE_BYTES_MAX = 4 * 2**20
+MISDIRECTED = 421
+RETRYABLE_STATUSES = (MISDIRECTED, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
 
@@ -49,7 +55,17 @@ class Api:
             if (status and status not in RETRYABLE_STATUSES) or loop.time() >= deadline:
                 raise _error(status, data)
             self._urls.rotate(-1)
+            if status == MISDIRECTED:
+                await self._prefer_leader()
             await asyncio.sleep(RETRY_INTERVAL_S)
+
+    async def _prefer_leader(self) -> None:
+        """Put the leader first, if the current coordinator names one. Never give up TLS for it."""
+        url = self._urls[0]
+        status, data = await self._request_once("GET", f"{url}/api/v1/status", {})
+        leader = data.get("leader_api") if status == 200 else None
+        if leader and (leader.startswith("https:") or not url.lower().startswith("https:")):
+            self._urls = deque(dict.fromkeys((leader, *self._urls)))
 
     async def _request_once(
         self, method: str, url: str, content: Mapping[str, Any]
@@ -60,7 +76,9 @@ class Api:
         headers = _token_header()
         # Use a new connection for each request. If a reused connection closes, there is no way to
         # know whether the request arrived.
-        connector = aiohttp.TCPConnector(force_close=True)
+        connector = aiohttp.TCPConnector(
+            force_close=True, ssl=_tls_context() if url.lower().startswith("https:") else True
+        )
         timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S)
         try:
             async with (
@@ -68,6 +86,13 @@ class Api:
                 session.request(method, url, headers=headers, **content) as reply,
             ):
                 return reply.status, await reply.json(content_type=None)
+        except aiohttp.ClientConnectorCertificateError as exc:
+            await asyncio.to_thread(_send_alert, exc.host, exc.port or 443)
+            reason = getattr(exc.certificate_error, "verify_message", exc.certificate_error)
+            return 0, (
+                f"the certificate of the API at {url} is not trusted ({reason}): set HVLAB_CA_FILE "
+                "to the certificate of its CA, and use an address that it lists"
+            )
         except aiohttp.ClientConnectorError as exc:
             return 0, f"cannot reach the API at {url}: {exc.os_error.strerror}"
         except (aiohttp.ClientError, TimeoutError, ValueError) as exc:
@@ -77,6 +102,29 @@ class Api:
             raise Inconclusive(
                 f"{lost}: the operation may have happened, so check before retrying"
             ) from exc
+
+
+def _tls_context() -> ssl.SSLContext:
+    """Return a context that trusts the CAs in $HVLAB_CA_FILE, or else those of the system."""
+    if not (path := os.environ.get("HVLAB_CA_FILE", "").strip()):
+        return ssl.create_default_context()
+    try:
+        with Path(path).expanduser().open("rb") as file:
+            content = file.read(CA_FILE_BYTES_MAX)
+        if content.startswith(b"\x30\x82"):  # DER
+            return ssl.create_default_context(cadata=content)
+        # Dropping these bytes turns UTF-16 and a byte order mark into ASCII.
+        text = content.replace(b"\0", b"").decode("ascii", "ignore")
+        return ssl.create_default_context(cadata="\n".join(["", *text.splitlines(), ""]))
+    except OSError as exc:
+        reason = "it holds no certificate" if isinstance(exc, ssl.SSLError) else exc.strerror
+        raise Refused(f"HVLAB_CA_FILE: cannot read {path}: {reason}", "bad-words") from None
+
+
+def _send_alert(host: str, port: int) -> None:
+    """Repeat a refused handshake, because asyncio does not tell the server why it ended."""
+    with contextlib.suppress(OSError), socket.create_connection((host, port), 2.0) as sock:
+        _tls_context().wrap_socket(sock, server_hostname=host).close()
 
 
 def _token_header() -> dict[str, str]:

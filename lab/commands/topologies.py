@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from cli.errors import UsageError
 from cli.io.runner import LiveRunner, run
 from cli.session import ApiUrl, CommonOptions, Json, examples
 from lab.commands.labs import find_api, print_json, progress_printer
 from protocol.processors import PROCESSORS
+from protocol.units import parse_seconds
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -128,8 +130,18 @@ def compose(
 @group.command(
     epilog=examples("hvlab topology form compose/topology.yaml --api http://127.0.0.1:8480")
 )
-def form(topology: TopologyArgument, api: ApiUrl = None, as_json: Json = False) -> None:
-    """Form a cluster from nodes that are already running, such as containers.
+def form(
+    topology: TopologyArgument,
+    wait: Annotated[
+        str | None,
+        typer.Option(
+            metavar="TIME", help="How long to wait for coordinators and nodes that are starting."
+        ),
+    ] = None,
+    api: ApiUrl = None,
+    as_json: Json = False,
+) -> None:
+    """Form a cluster from nodes that are already running, in containers or on other hosts.
 
     Also creates the topology's disks and VMs. An existing cluster is left unchanged.
     """
@@ -137,7 +149,11 @@ def form(topology: TopologyArgument, api: ApiUrl = None, as_json: Json = False) 
     from lab.topology.topology import find_topology
 
     url = LiveRunner(find_api).api_for(CommonOptions(api=api))
-    formed = run(form_at(url, find_topology(topology), progress_printer(as_json)))
+    try:
+        wait_s = 0.0 if wait is None else parse_seconds(wait)
+    except ValueError as exc:
+        raise UsageError(f"--wait: {exc}") from exc
+    formed = run(form_at(url, find_topology(topology), progress_printer(as_json), wait_s))
     if as_json:
         print_json({"api": url, "formed": formed})
     else:

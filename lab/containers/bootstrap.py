@@ -3,26 +3,32 @@
 from collections.abc import Callable
 from pathlib import Path
 
-from cli.errors import RequestRefused
+from cli.errors import CliError, NoApi, RequestRefused
 from cli.io.client import Client
 from lab.containers.addressing import STATE
 from lab.deploy.form_cluster import create_vms, form
 from lab.deploy.form_disks import add_disks
 from lab.deploy.san import lun_ids
 from lab.errors import LabError
-from lab.polling import until
+from lab.polling import Poll, until
 from lab.topology.topology import Topology
 
 Note = Callable[[str], None]
 
 API_TIMEOUT_S = 30.0
+START_POLL_INTERVAL_S = 0.25
 OTHER_CALLER_TIMEOUT_S = 120.0
 STARTED, FINISHED = "started", "finished"
 
 
-async def form_at(url: str, topology: Topology, note: Note) -> bool:
-    """Form the cluster and return True, or return False without changes if it already exists."""
-    api = Client(url)
+async def form_at(url: str, topology: Topology, note: Note, wait_s: float = 0.0) -> bool:
+    """Form the cluster and return True, or return False without changes if it already exists.
+
+    `wait_s` is the time allowed for the programs to start.
+    """
+    if wait_s:
+        await _until_started(url, topology, wait_s)
+    api = Client(url, timeout_s=API_TIMEOUT_S) if wait_s else Client(url)
     if await _has_cluster(api) or not await _create_cluster(api, topology, note):
         return False
     await _configure(api, topology, note)
@@ -55,6 +61,27 @@ async def form_once(url: str, topology: Topology, note: Note, progress: Path) ->
                 await create_vms(api, topology.model_copy(update={"vms": {name: vm}}), note)
             (progress / f"vm {name}").touch()
     (progress / FINISHED).touch()
+
+
+async def _until_started(url: str, topology: Topology, wait_s: float) -> None:
+    """Wait until there is a cluster, or all nodes are connected to a leader."""
+    problem: Exception = LabError("no coordinator answered")
+    async for _ in Poll(wait_s, START_POLL_INTERVAL_S):
+        try:
+            status = await Client(url, timeout_s=0).get("/status")
+        except CliError as exc:
+            if not isinstance(exc, NoApi) and getattr(exc, "status", None) != 503:
+                raise
+            problem = exc
+            continue
+        missing = [node for node in topology.nodes if node not in status["available"]]
+        if status["cluster"] is not None or not missing:
+            return
+        problem = LabError(
+            f"the leading coordinator has no connection from {', '.join(missing)} after "
+            f"{wait_s:g} s: see hvlab status, and the logs on the hosts"
+        )
+    raise problem
 
 
 async def _has_cluster(api: Client) -> bool:

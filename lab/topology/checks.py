@@ -4,6 +4,7 @@ import itertools
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
+from lab.topology.hosts import check_hosts
 from lab.topology.installation import check_installations
 from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import COORDINATORS_MAX, WITNESS_KINDS, check_property
@@ -45,6 +46,7 @@ def check(topology: "Topology") -> Iterator[Problem]:
         check_installations,
         check_switches,
         check_paths,
+        lambda topology: check_hosts(topology, ETCD_MEMBERS),
     )
     for part in checks:
         found = list(part(topology))

@@ -15,6 +15,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema
 from lab.errors import TopologyError
 from lab.faults.clock_control import CLOCK_DRIFT
 from lab.topology.checks import check
+from lab.topology.hosts import Host
 from lab.topology.installation import BARE, Installed
 from lab.topology.marked_yaml import (
     FILE_BYTES_MAX,
@@ -196,6 +197,11 @@ class Topology(Part):
     vms: Mapping[VmName, Vm] = Field(default_factory=dict)
     policies: tuple[str, ...] = Field(
         default=(), description="Python files with migration policies, relative to this file."
+    )
+    hosts: Mapping[Name, Host] = Field(
+        default_factory=dict,
+        description="The machines of a cluster that spans several, for hvlab hosts init. hvlab up "
+        "ignores them.",
     )
 
     @property
@@ -393,6 +399,7 @@ _PARTS: dict[KeyPath, type[Part]] = {
     ("sites", "*"): Site,
     ("sites", "*", "wan"): Wire,
     ("vms", "*"): Vm,
+    ("hosts", "*"): Host,
     ("san",): San,
     ("san", "chap"): Chap,
     ("san", "luns", "*"): Lun,

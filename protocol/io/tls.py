@@ -3,7 +3,9 @@
 Every function that reads a file raises ValueError with the cause and the remedy.
 """
 
+import contextlib
 import re
+import socket
 import ssl
 import stat
 from pathlib import Path
@@ -15,6 +17,7 @@ CA_VARIABLE = "HVLAB_CA_FILE"
 """Names the file with the CA certificates that API clients trust, instead of the system's."""
 
 FILE_BYTES_MAX = 4 * MIB
+ALERT_TIMEOUT_S = 2.0
 DER_SEQUENCE = b"\x30\x82"
 PEM_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----")
 
@@ -69,6 +72,25 @@ def explain_handshake(error: ssl.SSLError, ca_setting: str) -> str:
     if reason in ("wrong version number", "record layer failure", "packet length too long"):
         return "it does not speak TLS: use an http:// URL, or give the server a certificate"
     return f"the TLS handshake failed ({reason})"
+
+
+def send_alert(context: ssl.SSLContext, host: str, port: int) -> None:
+    """Tell a server that its certificate was refused, by repeating the handshake. Blocks.
+
+    asyncio closes the connection without sending the alert, so the server cannot log the cause.
+    """
+    with (
+        contextlib.suppress(OSError),
+        socket.create_connection((host, port), ALERT_TIMEOUT_S) as sock,
+    ):
+        context.wrap_socket(sock, server_hostname=host).close()
+
+
+def is_certificate_alert(error: ssl.SSLError) -> bool:
+    """Return whether the peer said that it refuses our certificate."""
+    reason = reason_of(error)
+    causes = ("certificate", "unknown ca", "decrypt error")  # the last: a CA of the same name
+    return "alert" in reason and any(cause in reason for cause in causes)
 
 
 def reason_of(error: ssl.SSLError) -> str:

@@ -108,10 +108,14 @@ public sealed class Api
                 if (clock.Elapsed.TotalSeconds >= RetryWindowS(error)) throw;
                 Thread.Sleep(RetryIntervalMs);
                 var reported = error.Status == Misdirected ? Probe(server).Str("leader_api") : null;
+                if (reported != null && UsesTls(server) && !UsesTls(reported))
+                    throw HvlabException.NoApi($"the leader's API at {reported} does not use TLS, so the request was not sent to it: start that coordinator with --api-cert");
                 server = reported != null ? Trim(reported) : servers.Length == 1 ? servers[0] : FindLeader(servers);
             }
         }
     }
+
+    static bool UsesTls(string url) => url.StartsWith("https:", StringComparison.OrdinalIgnoreCase);
 
     double RetryWindowS(HvlabException error) => error switch
     {

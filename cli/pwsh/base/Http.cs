@@ -1,7 +1,6 @@
 using System.Globalization;
 using System.IO;
 using System.Net;
-using System.Net.Security;
 using System.Net.Sockets;
 using System.Text;
 
@@ -56,21 +55,13 @@ static class Http
             if (isAddress) socket.Connect(address, url.Port);
             else socket.Connect(url.IdnHost, url.Port);
             var stream = new NetworkStream(socket, ownsSocket: true);
-            return url.Scheme == "https" ? StartTls(stream, url.IdnHost) : stream;
+            return url.Scheme == "https" ? Tls.Start(stream, url.IdnHost) : stream;
         }
         catch (Exception error) when (error is SocketException or IOException)
         {
             socket?.Dispose();
             throw HvlabException.NoApi($"cannot reach the API at {Redact(server)}: {error.Message}");
         }
-    }
-
-    static Stream StartTls(Stream plain, string host)
-    {
-        var stream = new SslStream(plain);
-        try { stream.AuthenticateAsClient(host); }
-        catch (System.Security.Authentication.AuthenticationException error) { throw new IOException(error.Message); }
-        return stream;
     }
 
     /// <summary>The header for the credentials in the URL, or else for HVLAB_TOKEN.</summary>

@@ -1,8 +1,7 @@
 """Loads the API's tokens, and checks each request against them and against its peer's owner."""
 
-import os
 import stat
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
@@ -12,12 +11,15 @@ from aiohttp import hdrs, web
 from coordinator.access import Tokens, Verdict, authorize
 from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.route import Reply, error
-from protocol.tokens import TOKEN_CHARS_MAX, TOKEN_VARIABLE, parse_token
+from protocol.io.text_file import read_text_file
+from protocol.tokens import TOKEN_VARIABLE, parse_token
 
+FILE_BYTES_MAX = 64 * 1024
 REMEDY = (
     f"the lab's owner prints one with hvlab token. Set {TOKEN_VARIABLE} to it, or send the header "
     "'Authorization: Bearer TOKEN'."
 )
+WRONG_TOKEN = f"it sent a token that is not valid for this cluster: check its {TOKEN_VARIABLE}"
 REFUSALS = {
     Verdict.NO_TOKEN: error(
         HTTPStatus.UNAUTHORIZED,
@@ -43,11 +45,15 @@ class Authenticator:
     tokens: Tokens
     owner_uid: int
     peers: PeerOwners
+    on_failure: Callable[[str, str], None] = lambda address, cause: None
+    """Receives the address of each client that is refused for a wrong token."""
 
     def refusal(self, request: web.Request) -> Reply | None:
         """Return the error to answer with, or None if the request is allowed."""
         header = request.headers.get(hdrs.AUTHORIZATION, "")
         verdict = authorize(self.tokens, request.method, header, lambda: self._is_owner(request))
+        if verdict is Verdict.WRONG_TOKEN:
+            self.on_failure(request.remote or "", WRONG_TOKEN)
         return None if verdict is Verdict.ALLOWED else REFUSALS[verdict]
 
     def _is_owner(self, request: web.Request) -> bool:
@@ -73,16 +79,28 @@ def load_tokens(
 
 
 def _read_token(path: Path) -> str:
-    try:
-        with path.open(encoding="utf-8-sig", errors="replace") as file:
-            mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
-            text = file.read(2 * TOKEN_CHARS_MAX)
-    except OSError as exc:
-        raise ValueError(f"cannot read the token file {path}: {exc.strerror}") from exc
-    if mode & (stat.S_IRWXG | stat.S_IRWXO):
-        raise ValueError(
-            f"other users have access to the token file {path} (mode {mode:o}): run chmod 600 on it"
-        )
-    if not (token := parse_token(text, str(path))):
+    if not (token := parse_token(_read_private(path, "token"), str(path))):
         raise ValueError(f"the token file {path} is empty: write a token to it")
     return token
+
+
+def read_password(path: Path) -> str:
+    """Return the one line of a password file, without its line ending. Raises ValueError."""
+    password = _read_private(path, "password").strip("\n")
+    if not password or "\n" in password:
+        raise ValueError(f"invalid password file {path}: expected one line with the password")
+    return password
+
+
+def _read_private(path: Path, kind: str) -> str:
+    try:
+        mode = stat.S_IMODE(path.stat().st_mode)
+        text = read_text_file(path, FILE_BYTES_MAX)
+    except OSError as exc:
+        raise ValueError(f"cannot read the {kind} file {path}: {exc.strerror}") from exc
+    if mode & (stat.S_IRWXG | stat.S_IRWXO):
+        raise ValueError(
+            f"other users have access to the {kind} file {path} (mode {mode:o}): run chmod 600 on "
+            "it"
+        )
+    return text

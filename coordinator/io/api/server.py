@@ -10,6 +10,7 @@ import functools
 import ipaddress
 import json
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
@@ -25,6 +26,7 @@ from coordinator.io.api.openapi import document
 from coordinator.io.api.route import BASE, REQUIRE_QUORUM, Call, Reply, Route, error
 from coordinator.io.api.schemas import requests
 from coordinator.io.api.validation_errors import describe_error
+from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.errors import StoreError, StoreIndefinite
 
 BODY_BYTES_MAX = 64 * 1024
@@ -54,6 +56,9 @@ class RequestRejected(Exception):
 ClusterLookup = Callable[[str], tuple[Mapping[str, Route], EventStream] | None]
 """Looks up a cluster's routes (by operation id) and event stream; None for an unknown cluster."""
 
+Rejections = Callable[[], list[dict[str, Any]]]
+"""Returns this process's recent authentication failures, which belong to no one cluster."""
+
 
 def application(
     routes: Collection[Route],
@@ -61,21 +66,24 @@ def application(
     allowed_names: Collection[str] = (),
     clusters: ClusterLookup = lambda name: None,
     authenticator: Authenticator | None = None,
+    rejected: Rejections = list,
 ) -> web.Application:
     """Build the application.
 
     `allowed_names` are the host names accepted in the Host header. Each route is also served under
     /clusters/NAME for the cluster that `clusters` returns. Without an `authenticator`, the API is
-    open to everyone.
+    open to everyone. The status includes what `rejected` returns.
     """
     app = web.Application(
         client_max_size=BODY_BYTES_MAX,
         middlewares=[_error_middleware(allowed_names, authenticator)],
     )
     for route in routes:
-        app.router.add_route(route.method, BASE + route.path, _handler(route))
         app.router.add_route(
-            route.method, CLUSTER_BASE + route.path, _cluster_handler(route, clusters)
+            route.method, BASE + route.path, _handler(_with_rejections(route, rejected))
+        )
+        app.router.add_route(
+            route.method, CLUSTER_BASE + route.path, _cluster_handler(route, clusters, rejected)
         )
 
     @functools.cache
@@ -113,6 +121,36 @@ def application(
     return app
 
 
+def unavailable_application(
+    cause: Callable[[], StoreError],
+    allowed_names: Collection[str],
+    authenticator: Authenticator | None,
+) -> web.Application:
+    """Build an application that answers every request with why the store cannot be opened."""
+
+    async def refuse(request: web.Request) -> web.Response:
+        code = "store-access-denied" if isinstance(cause(), AccessDenied) else "store-unavailable"
+        message = f"The coordinator is waiting for its store: {cause()}."
+        return _json_response(error(HTTPStatus.SERVICE_UNAVAILABLE, code, message))
+
+    app = web.Application(middlewares=[_error_middleware(allowed_names, authenticator)])
+    app.router.add_route("*", "/{path:.*}", refuse)
+    return app
+
+
+def _with_rejections(route: Route, rejected: Rejections) -> Route:
+    if route.path != "/status":
+        return route
+
+    async def handle(call: Call) -> Reply:
+        reply = await route.handle(call)
+        if reply.status != HTTPStatus.OK:
+            return reply
+        return Reply(reply.status, {**reply.data, "rejected": rejected()})
+
+    return replace(route, handle=handle)
+
+
 async def _serve_events(request: web.Request, stream: EventStream) -> web.StreamResponse:
     query = _validate(requests.FeedQuery, dict(request.query))
     if stream.is_full:
@@ -134,11 +172,11 @@ def _find_cluster(
 
 
 def _cluster_handler(
-    route: Route, clusters: ClusterLookup
+    route: Route, clusters: ClusterLookup, rejected: Rejections
 ) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def handle(request: web.Request) -> web.Response:
         table, _ = _find_cluster(request, clusters)
-        return await _handler(table[route.name])(request)
+        return await _handler(_with_rejections(table[route.name], rejected))(request)
 
     return handle
 

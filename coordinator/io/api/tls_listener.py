@@ -10,7 +10,7 @@ import socket
 import ssl
 from collections.abc import Callable
 
-from protocol.io.tls import CA_VARIABLE, reason_of
+from protocol.io.tls import CA_VARIABLE, is_certificate_alert, reason_of
 
 HANDSHAKE_TIMEOUT_S = 15.0
 HANDSHAKES_MAX = 128
@@ -22,8 +22,8 @@ DRAIN_BYTES_MAX = 128 * 1024
 
 PLAIN_HTTP = "it sent plain HTTP, but this API uses TLS: use an https:// URL"
 NOT_TRUSTED = (
-    "it ended the TLS handshake, so it probably does not accept this coordinator's certificate: "
-    f"check its {CA_VARIABLE}, and that the certificate lists the address in its URL"
+    f"it does not accept this coordinator's certificate: check its {CA_VARIABLE}, and that the "
+    "certificate is still valid and lists the address in its URL"
 )
 
 _ERROR = {"code": "tls-required", "message": "This API uses TLS: use an https:// URL."}
@@ -110,12 +110,12 @@ class TlsListener:
                 self._factory, connection.dup(), ssl=self._context
             )
         except ssl.SSLError as exc:
+            # A client that merely disconnects is not reported: it may have timed out.
             reason = reason_of(exc)
-            is_refusal = "alert" in reason or "eof" in reason
-            cause = NOT_TRUSTED if is_refusal else f"the TLS handshake failed ({reason})"
-            self._on_failure(peer, cause)
-        except ConnectionError:
-            self._on_failure(peer, NOT_TRUSTED)
+            if is_certificate_alert(exc):
+                self._on_failure(peer, NOT_TRUSTED)
+            elif "eof" not in reason:
+                self._on_failure(peer, f"the TLS handshake failed ({reason})")
 
     async def _refuse_plain_http(self, connection: socket.socket) -> None:
         await self._loop.sock_sendall(connection, PLAIN_RESPONSE)

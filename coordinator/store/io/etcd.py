@@ -25,7 +25,14 @@ from coordinator.store.interface import (
     StaleTerm,
     Txn,
 )
-from coordinator.store.io.etcd_gateway import Data, Gateway, from_base64, to_base64
+from coordinator.store.io.etcd_gateway import (
+    NO_CREDENTIALS,
+    Credentials,
+    Data,
+    Gateway,
+    from_base64,
+    to_base64,
+)
 from protocol.errors import Refused, StoreError, StoreIndefinite
 
 WATCH_IDLE_TIMEOUT_S = 5.0
@@ -56,9 +63,11 @@ class EtcdStore:
         self._closed = asyncio.Event()
 
     @classmethod
-    async def open(cls, endpoints: Sequence[str], prefix: str) -> Self:
+    async def open(
+        cls, endpoints: Sequence[str], prefix: str, credentials: Credentials = NO_CREDENTIALS
+    ) -> Self:
         """Connect to etcd. Raises StoreError if it is unreachable."""
-        opened = cls(Gateway(endpoints), prefix)
+        opened = cls(Gateway(endpoints, credentials), prefix)
         try:
             await opened.get(TERM_KEY)
         except BaseException:

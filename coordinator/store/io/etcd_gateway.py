@@ -18,7 +18,7 @@ import aiohttp
 
 from coordinator.store.interface import StoreFull
 from protocol.errors import StoreError, StoreIndefinite
-from protocol.io.tls import client_context, explain_handshake, reason_of
+from protocol.io.tls import client_context, explain_handshake, is_certificate_alert, reason_of
 
 Data = dict[str, Any]
 
@@ -340,8 +340,8 @@ def _tls_refusal(error: BaseException) -> str:
         cause = cause.__cause__
     if not isinstance(cause, ssl.SSLError):
         return ""
-    reason = reason_of(cause)
-    if "alert" in reason and ("certificate" in reason or "unknown ca" in reason):
+    if is_certificate_alert(cause):
+        reason = reason_of(cause)
         return (
             f"it refused this coordinator's client certificate ({reason}): pass --etcd-cert and "
             "--etcd-key, signed by a CA that etcd trusts"

@@ -358,6 +358,13 @@ class MigrationInStatus(Answered):
     state: str
 
 
+class Rejection(Answered):
+    peer: str = Field(description="a node's name, `API client` or `etcd`")
+    address: str
+    reason: str = Field(description="cause and remedy")
+    count: int
+
+
 class Status(Answered):
     cluster: str | None
     cluster_id: str | None
@@ -379,6 +386,10 @@ class Status(Answered):
     view: dict[str, Any] | None
     migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
     saved: list[str] = Field(description="VMs that resume from a saved state when they start")
+    rejected: list[Rejection] = Field(
+        default_factory=list,
+        description="this coordinator's recent authentication failures; only in GET /status",
+    )
 
 
 class StorageMove(Answered):
