@@ -148,7 +148,7 @@ class Client:
         async def ask(url: str) -> list[dict[str, Any]]:
             try:
                 async with asyncio.timeout(REJECTED_PROBE_TIMEOUT_S):
-                    status = await self._http.request(url, "GET", STATUS, None, None)
+                    status = await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
             except TimeoutError:
                 return []
             except CliError as exc:

@@ -30,13 +30,13 @@ from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.server import application, unavailable_application
 from coordinator.io.api.tls_listener import TlsListener
-from coordinator.io.rejection_log import RejectionLog
 from coordinator.leadership.io.role import RoleSwitch
 from coordinator.multicluster.io.cluster_host import ClusterHost
 from coordinator.multicluster.io.slot import StandaloneDriver
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import NO_CREDENTIALS, AccessDenied, Credentials
 from coordinator.store.io.sqlite import STORE, SqliteStore
+from protocol.auth.io.authenticator import FailureLog
 from protocol.errors import Refused, StoreError
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links
@@ -89,9 +89,9 @@ class Settings:
 async def run(settings: Settings) -> None:
     """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
     _make_state_dir(settings.state_dir)
-    rejections = RejectionLog()
-    on_api_failure = partial(rejections.add, API_CLIENT)
-    credentials = replace(settings.etcd_credentials, on_denied=partial(rejections.add, "etcd"))
+    failures = FailureLog(structlog.get_logger(part="auth").warning)
+    on_api_failure = partial(failures.record, API_CLIENT)
+    credentials = replace(settings.etcd_credentials, on_denied=partial(failures.record, "etcd"))
     settings = replace(settings, etcd_credentials=credentials)
     async with contextlib.AsyncExitStack() as stack:
         authenticator = None
@@ -107,6 +107,7 @@ async def run(settings: Settings) -> None:
                 raise
             if not await _open_when_allowed(slots, exc, settings, authenticator, on_api_failure):
                 return
+            failures.resolve("etcd")
         for number in range(2, _count_slots(settings.state_dir) + 1):
             await slots.open(number)
         for signal_number in (signal.SIGTERM, signal.SIGINT):
@@ -123,7 +124,7 @@ async def run(settings: Settings) -> None:
             settings.api_names,
             slots.of,
             authenticator,
-            rejections.rows,
+            partial(_rejected, failures),
         )
         close, api = await serve_http(app, *settings.api, settings.api_tls, on_api_failure)
         stack.push_async_callback(close)
@@ -167,6 +168,14 @@ async def _open_when_allowed(
     finally:
         await close()
     return not stopped.is_set()
+
+
+def _rejected(failures: FailureLog) -> list[dict[str, object]]:
+    """Return the rows of `rejected` in the status."""
+    return [
+        {"peer": one.peer, "address": one.address, "reason": one.reason, "count": one.count}
+        for one in failures.current()
+    ]
 
 
 def _slot_folder(state_dir: Path, slot: int) -> Path:

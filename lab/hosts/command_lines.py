@@ -128,6 +128,7 @@ def _coordinator(
         ),
         *file_options(token_file=files.TOKEN, read_only_token_file=files.READ_ONLY_TOKEN),
         *file_options(api_cert=files.CERTIFICATE, api_key=files.KEY),
+        *file_options(secret_file=files.SECRET),
         *("--api-name", host),
         *store.options,
         *(("--wait-for-etcd",) if store.urls else ()),
@@ -147,4 +148,6 @@ def _agent(topology: Topology, layout: Layout, node: str) -> Program:
         san.initiator_options(topology, layout, node, portals, chap),
     )
     listens = (f"{address}:{layout.ports.migration}" for address in layout.nodes[node].values())
-    return Program(node, "agent", options, tuple(listens))
+    return Program(
+        node, "agent", (*options, *file_options(secret_file=files.SECRET)), tuple(listens)
+    )
