@@ -297,5 +297,5 @@ async def test_an_etcd_behind_https_is_believed_if_an_authority_vouches_for_it(
         monkeypatch.setenv("SSL_CERT_FILE", str(authority))
         assert await count() == 7
         monkeypatch.setenv("SSL_CERT_FILE", os.devnull)
-        with pytest.raises(StoreError, match="not responding"):
+        with pytest.raises(StoreError, match="certificate is not trusted"):
             await count()
