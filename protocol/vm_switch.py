@@ -1,0 +1,150 @@
+"""Messages and addresses of the VM switch, which connects Linux guests to the lab.
+
+A worker has two links to the switch: TCP for Ethernet frames, and a UNIX socket for the serial
+console. Both carry the same messages. A terminal uses the UNIX socket too, and starts with `Watch`.
+"""
+
+import json
+import struct
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass
+from ipaddress import IPv4Address
+
+from protocol.errors import BadFrame
+
+SERVICES = {"ssh": 22, "http": 80, "redis": 6379}
+"""The guest's ports that the loopback fabric forwards."""
+
+PAYLOAD_BYTES_MAX = 0xFFFF
+_HEADER = struct.Struct(">BH")
+
+
+@dataclass(frozen=True, slots=True)
+class Attach:
+    """The guest runs at `epoch`, and may do so until `until_s` (CLOCK_BOOTTIME).
+
+    `is_boot` means that it has just been started, and knows no earlier connection. The switch
+    echoes the message if it admits the guest, and closes the link if not.
+    """
+
+    address: str
+    vm: str
+    node: str
+    epoch: int
+    until_s: float
+    is_boot: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Renew:
+    """Extends the lease. `received` counts the `Data` messages read since `Attach`."""
+
+    until_s: float
+    received: int
+
+
+@dataclass(frozen=True, slots=True)
+class Detach:
+    """The guest is paused. The switch holds all `Data` after the first `received` messages."""
+
+    received: int
+
+
+@dataclass(frozen=True, slots=True)
+class Watch:
+    """A terminal asks for the console of the VM at `address`."""
+
+    address: str
+
+
+@dataclass(frozen=True, slots=True)
+class Data:
+    """One Ethernet frame, or bytes of the console."""
+
+    payload: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Unread:
+    """A payload that the worker received but its guest did not read. Precedes `Detach`."""
+
+    payload: bytes
+
+
+SwitchMessage = Data | Unread | Attach | Renew | Detach | Watch
+_KINDS: tuple[type[SwitchMessage], ...] = (Data, Unread, Attach, Renew, Detach, Watch)
+
+
+def encode(message: SwitchMessage) -> bytes:
+    """Return the message as a kind byte, a length and a body."""
+    if isinstance(message, Data | Unread):
+        body = message.payload
+    else:
+        body = json.dumps(asdict(message)).encode()
+    return _HEADER.pack(_KINDS.index(type(message)), len(body)) + body
+
+
+class MessageReader:
+    """Splits a byte stream into messages."""
+
+    def __init__(self) -> None:
+        self._buffer = bytearray()
+
+    def feed(self, data: bytes) -> Iterator[SwitchMessage]:
+        """Yield the messages that are now complete. Raises BadFrame for an invalid one."""
+        self._buffer += data
+        while len(self._buffer) >= _HEADER.size:
+            kind, length = _HEADER.unpack_from(self._buffer)
+            end = _HEADER.size + length
+            if kind >= len(_KINDS):
+                raise BadFrame(f"unknown VM switch message {kind}")
+            if len(self._buffer) < end:
+                return
+            body = bytes(self._buffer[_HEADER.size : end])
+            del self._buffer[:end]
+            yield _decode(_KINDS[kind], body)
+
+
+def _decode(kind: type[SwitchMessage], body: bytes) -> SwitchMessage:
+    if kind is Data:
+        return Data(body)
+    if kind is Unread:
+        return Unread(body)
+    try:
+        fields = json.loads(body)
+        if {name: type(value) for name, value in fields.items()} == kind.__annotations__:
+            return kind(**fields)
+    except (ValueError, AttributeError, RecursionError):
+        pass
+    raise BadFrame(f"invalid {kind.__name__} message for the VM switch")
+
+
+def guest_address(address: str) -> IPv4Address:
+    """Return the address that the guest of the VM at `address` has on its own adapter.
+
+    A guest cannot use an address in 127/8, so on the loopback fabric 127.A.B.C is 10.127.B.C.
+    """
+    outer = IPv4Address(address)
+    return IPv4Address(bytes((10, 127)) + outer.packed[2:]) if outer.is_loopback else outer
+
+
+def mac_address(address: str) -> bytes:
+    """Return the MAC address of the VM at `address`, which is the same on every node."""
+    return b"\x52\x56" + guest_address(address).packed
+
+
+def client_port(port: int) -> int:
+    """Return the port on which clients reach a VM's `port` on the loopback fabric.
+
+    Ports below 1024 are remapped because binding them needs privileges.
+    """
+    return port if port >= 1024 else 8000 + port
+
+
+def service_endpoints(address: str) -> dict[str, str]:
+    """Return the ADDRESS:PORT of each of `SERVICES` for the Linux VM at `address`."""
+    is_forwarded = IPv4Address(address).is_loopback
+    return {
+        name: f"{address}:{client_port(port) if is_forwarded else port}"
+        for name, port in SERVICES.items()
+    }
