@@ -20,6 +20,7 @@ COMMAND_MODULES = {
     "lab.commands.inject": ("fault",),
     "lab.commands.power": ("power",),
     "lab.commands.clients": ("client",),
+    "lab.commands.guests": ("vm",),
     "lab.commands.scenarios": ("play",),
     "lab.commands.chaos": ("chaos",),
     "lab.commands.records": ("record", "check"),

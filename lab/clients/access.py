@@ -1,4 +1,4 @@
-"""Finds a service VM's address and the network namespace from which clients can reach it."""
+"""Finds a VM's address and the network namespace from which clients can reach it."""
 
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network
@@ -19,18 +19,18 @@ class VmAccess:
     address: str
     host: str
     is_proxied: bool
+    is_linux: bool = False
 
 
-async def find_access(record: LabRecord, url: str, vm: str) -> VmAccess:
+async def find_access(record: LabRecord, url: str, vm: str, cluster: str = "") -> VmAccess:
     """Return how to reach `vm`. Raises LabError if it serves no clients."""
-    api = Api(url, timeout_s=10.0)
+    api = Api(url, timeout_s=10.0).for_cluster(cluster)
     row = await api.get(path("vms", vm))
     address = str(row["address"])
     if not address:
         raise LabError(f"VM {vm!r} does not serve clients: create a VM with --workload service")
-    if row["proxied"]:
-        return VmAccess(address, "", True)
-    return VmAccess(address, _client_namespace(record, await api.get("/networks"), address), False)
+    host = "" if row["proxied"] else _client_namespace(record, await api.get("/networks"), address)
+    return VmAccess(address, host, row["proxied"], row.get("guest") == "linux")
 
 
 def _client_namespace(record: LabRecord, networks: list[Data], address: str) -> str:

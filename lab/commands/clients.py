@@ -102,6 +102,11 @@ async def run_clients(
     from lab.netns.namespaces import run_in_namespace
 
     access = await find_access(record, url, vm)
+    if access.is_linux:
+        raise LabError(
+            f"VM {vm!r} runs Linux, and the built-in clients check only the service workload: name "
+            f"a program, as in hvlab client {vm} -- redis-benchmark -h {{}}"
+        )
     api = Api(url, timeout_s=10.0)
     earlier = {row["attempt"] for row in await api.get("/attempts", vm=vm)}
     try:
@@ -143,7 +148,7 @@ def _open_clients(protocol: Protocol, access: VmAccess, count: int) -> "Sequence
     from lab.clients.clients import open_tcp_clients
     from lab.clients.datagrams import open_udp_clients
     from lab.clients.dialects import LINES, WEB
-    from lab.relay.plan import client_port
+    from protocol.vm_switch import client_port
 
     dialect = WEB if protocol is Protocol.HTTP else LINES
     port = client_port(dialect.port) if access.is_proxied else dialect.port

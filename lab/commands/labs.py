@@ -26,6 +26,7 @@ from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.process.procfs import boot_id
+from lab.vmswitch.config import NAME as VM_SWITCH
 from protocol.naming import resolve
 from protocol.units import plural
 
@@ -473,6 +474,7 @@ def logs(
     others = (*record.endpoints, *record.stores, *record.sans, *record.relays)
     programs = (*record.coordinators, *record.nodes, *others)
     names = [one.name for one in programs]
+    names += [VM_SWITCH] if record.log_path(VM_SWITCH).exists() else []
     if target is not None:
         if target not in names:
             record.node(target)  # raises an error that lists the nodes

@@ -45,6 +45,7 @@ from lab.process.procfs import (
 from lab.process.spawn import kill, spawn, terminate, wait_until_ready
 from lab.topology.checks import check_machine
 from lab.topology.topology import Topology
+from lab.vmswitch.config import running_switch
 
 COORDINATOR = "coordinator"
 PROGRAMS = Programs()
@@ -105,6 +106,8 @@ async def stop_lab(
             for programs in (record.coordinators, record.nodes):
                 await terminate((one.process for one in programs), timeout_s)
         await terminate(record.processes, timeout_s)
+    if (vm_switch := running_switch(record.state_dir)) is not None:
+        await terminate([vm_switch], timeout_s)
     if (console := running_console(record.state_dir)) is not None:
         await terminate([console[0]], timeout_s)
     home = Home.containing(record)

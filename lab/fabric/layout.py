@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Protocol
 from lab.home import Home
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
+from lab.vmswitch.config import GuestNetwork
 
 if TYPE_CHECKING:
     from lab.relay.plan import VmNetwork
@@ -42,9 +43,12 @@ class Ports:
     Never 0, because the chosen port is not reported.
     """
 
+    frames: int = 3346
+    """TCP, on the VM switch: where the workers of Linux guests connect. Never 0 either."""
+
     @classmethod
     def any(cls) -> "Ports":
-        """Return ports that the kernel chooses, except for `vms`."""
+        """Return ports that the kernel chooses, except for `vms` and `frames`."""
         return cls(heartbeat=0, control=0, migration=0, api=0, iscsi=0, csv=0)
 
 
@@ -79,6 +83,9 @@ class Layout:
 
     vms: "dict[str, VmNetwork]" = field(default_factory=dict)
     """By network: the relay's settings for VMs that serve clients."""
+
+    guests: dict[str, GuestNetwork] = field(default_factory=dict)
+    """By network: the VM switch's settings for Linux guests."""
 
     def bind_address(self, address: str) -> str:
         """Return the address to bind for a program that others reach at `address`."""

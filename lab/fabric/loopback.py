@@ -24,6 +24,7 @@ from lab.relay.plan import (
     relayed_networks,
 )
 from lab.topology.topology import Topology
+from lab.vmswitch.config import GuestNetwork
 
 FIRST_OCTET, LAST_OCTET = 10, 250
 COORDINATOR_HOST = 250
@@ -64,16 +65,22 @@ def lay_out(topology: Topology, octet: int, ports: Ports) -> Layout:
             for at in direct.hosts_on(network).values()
         }
         direct = dataclasses.replace(direct, ports=_fixed_ports(ports), behind=hidden)
-    return dataclasses.replace(direct, vms=_vm_networks(topology, direct))
+    vms = _vm_networks(topology, direct)
+    guests = {
+        name: GuestNetwork(
+            name=name, subnet=one.subnet, address=one.address, behind=one.behind, port=ports.frames
+        )
+        for name, one in vms.items()
+    }
+    has_switches = any(node.switches for node in topology.nodes.values())
+    return dataclasses.replace(direct, vms=vms if has_switches else {}, guests=guests)
 
 
 def _vm_networks(topology: Topology, layout: Layout) -> dict[str, VmNetwork]:
-    """Return the relay's VM networks if any node has a virtual switch.
+    """Return the networks on which VMs can have addresses.
 
     As on other fabrics, clients of VMs use the address of the network's first coordinator.
     """
-    if not any(node.switches for node in topology.nodes.values()):
-        return {}
     found = {}
     for number, network in enumerate(topology.networks, start=1 + VM_SUBNET_OFFSET):
         subnet = f"{layout.loop.rsplit('.', 2)[0]}.{number}.0/24"
@@ -177,6 +184,8 @@ def _sockets(layout: Layout) -> Iterator[tuple[str, str, int]]:
             yield "TCP" if listener.is_stream else "UDP", address, listener.port
     for vms in layout.vms.values():
         yield "TCP", vms.behind, vms.port
+    for guests in layout.guests.values():
+        yield "TCP", guests.behind, guests.port
     for addresses in layout.nodes.values():
         for address in addresses.values():
             yield "UDP", address, layout.ports.heartbeat

@@ -13,6 +13,7 @@ from lab.netns.shaping import RATE_MAX, Shape, shape
 from lab.topology.networks import addresses, hosts_on, nic
 from lab.topology.san import SAN
 from lab.topology.topology import Topology
+from lab.vmswitch.config import GuestNetwork
 from protocol.units import exact_bit_rate
 
 MTU = 1500
@@ -173,6 +174,19 @@ def layout_of(topology: Topology, net_plan: Plan, ports: Ports) -> Layout:
         assigned[one.host][one.network] = one.address.partition("/")[0]
     api = {one: assigned[one].pop(OPERATORS) for one in topology.all_coordinators}
     spaces = dict(zip(hosts(topology), net_plan.namespaces, strict=True))
+    guests = {
+        network: GuestNetwork(
+            name=network,
+            subnet=str(topology.networks[network].subnet),
+            address=address,
+            behind=address,
+            port=ports.frames,
+            namespace=spaces[coordinator],
+            bridge_namespace=net_plan.switch,
+        )
+        for coordinator in reversed(topology.all_coordinators)  # the first on a network wins
+        for network, address in assigned[coordinator].items()
+    }
     return Layout(
         nodes={name: assigned[name] for name in topology.nodes},
         coordinators={name: assigned[name] for name in topology.all_coordinators},
@@ -181,4 +195,5 @@ def layout_of(topology: Topology, net_plan: Plan, ports: Ports) -> Layout:
         ports=ports,
         san=assigned.get(SAN, {}),
         namespaces=spaces,
+        guests=guests,
     )

@@ -17,6 +17,7 @@ from protocol.units import exact_bit_rate
 if TYPE_CHECKING:
     from lab.fabric.layout import Layout, Ports
     from lab.topology.topology import Topology
+    from lab.vmswitch.config import GuestNetwork
 
 NODE_BACKEND_OFFSET = 100
 """Nodes have host numbers 1 to 64, and backend addresses 101 to 164."""
@@ -31,14 +32,6 @@ PROBE_PORT = 3390
 """Each traffic class is probed over TCP and UDP at this port plus the index of the class."""
 
 PROBES = {kind: PROBE_PORT + number for number, kind in enumerate(TrafficClass)}
-
-
-def client_port(port: int) -> int:
-    """Return the port on which clients reach a proxied VM's `port`.
-
-    Ports below 1024 are remapped because binding them needs privileges.
-    """
-    return port if port >= 1024 else 8000 + port
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,10 +124,12 @@ def layout_listeners(layout: "Layout") -> list[Listener]:
             found += network_listeners(network, addresses, set(layout.nodes), layout.ports)
             if network in layout.vms:
                 found.append(_vm_listener(network, addresses, layout.vms[network]))
+            if network in layout.guests:
+                found.append(_vm_listener(network, addresses, layout.guests[network]))
     return found
 
 
-def _vm_listener(network: str, addresses: dict[str, str], vms: VmNetwork) -> Listener:
+def _vm_listener(network: str, addresses: dict[str, str], vms: "VmNetwork | GuestNetwork") -> Listener:
     """Return the virtual switch's listener.
 
     Clients count as being on the host with that address, so their traffic to a VM crosses the links

@@ -6,9 +6,11 @@ builds may not be.
 
 import ctypes
 import os
+import signal
 
 _CLOSE_ON_EXEC = 1
-_SEND_SIGNAL, _OPEN = 424, 434
+_SET_PARENT_DEATH_SIGNAL = 1
+_SEND_SIGNAL, _OPEN, _GET_FD = 424, 434, 438
 """System call numbers, identical on all architectures."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -30,6 +32,16 @@ def pidfd_open(pid: int) -> int:
 def pidfd_send_signal(pidfd: int, number: int) -> None:
     """Send a signal. Raises ProcessLookupError if the process has exited."""
     _check_result(_libc.syscall(_SEND_SIGNAL, pidfd, number, None, 0))
+
+
+def pidfd_getfd(pidfd: int, fd: int) -> int:
+    """Return a copy of another process's descriptor. Needs the permission to trace it."""
+    return _check_result(_libc.syscall(_GET_FD, pidfd, fd, 0))
+
+
+def die_with_parent() -> None:
+    """Have the kernel kill this process when the thread that forked it exits."""
+    _check_result(_libc.prctl(_SET_PARENT_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0))
 
 
 def _check_result(result: int) -> int:

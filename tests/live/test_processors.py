@@ -13,7 +13,7 @@ from agent.network.tcp_state import HTTP_PORT
 from cli.errors import RequestRefused
 from lab.cluster import running_cluster
 from lab.home import Home
-from lab.relay.plan import client_port
+from protocol.vm_switch import client_port
 from lab.topology.topology import parse_topology
 from protocol.processors import DEFAULT_PROCESSOR
 

@@ -14,7 +14,7 @@ from lab.commands.clients import run_clients
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.home import Home
-from lab.relay.plan import client_port
+from protocol.vm_switch import client_port
 from lab.topology.topology import parse_topology
 
 pytestmark = pytest.mark.slow

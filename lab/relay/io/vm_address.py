@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, cast
 from agent.network.io.adapter import DATAGRAM_BYTES_MAX
 from agent.network.tcp_state import ECHO_PORT, PORTS
 from lab.relay.io.streams import RESET
-from lab.relay.plan import client_port
+from protocol.vm_switch import client_port
 from lab.relay.ports import Port
 from protocol.errors import BadFrame
 from protocol.io.clock import boottime

@@ -11,7 +11,7 @@ from lab.clients.datagrams import DatagramClient, open_udp_clients
 from lab.clients.dialects import LINES
 from lab.cluster import Cluster
 from lab.netns.namespaces import run_in_namespace
-from lab.relay.plan import client_port
+from protocol.vm_switch import client_port
 
 MAX_DURATION_S = 3600.0
 

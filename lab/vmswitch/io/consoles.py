@@ -15,6 +15,9 @@ from protocol.vm_switch import (
 )
 
 SCROLLBACK_BYTES = PAYLOAD_BYTES_MAX
+CURSOR_QUERY = b"\x1b[6n"
+"""Shells send it with each prompt. A terminal would answer a replayed one by typing."""
+
 BACKLOG_BYTES_MAX = 4 << 20
 """A terminal is disconnected when it lags by this much, so that it never slows the guest."""
 
@@ -51,7 +54,7 @@ class ConsolePort(GuestPort):
         self, messages: AsyncIterator[SwitchMessage], terminal: asyncio.StreamWriter
     ) -> None:
         """Send the scrollback and the guest's state, then serve the terminal until it leaves."""
-        terminal.write(encode(Data(bytes(self._scrollback))))
+        terminal.write(encode(Data(bytes(self._scrollback.replace(CURSOR_QUERY, b"")))))
         terminal.write(encode(self.port.attachment or Detach(0)))
         self._terminals.add(terminal)
         try:

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 
 from lab.vmswitch.port import QUEUE_MAX, Port
 from protocol.errors import BadFrame
@@ -23,7 +23,7 @@ HANDOVER_WAIT_S = 0.2
 
 
 
-async def read_messages(reader: asyncio.StreamReader) -> AsyncIterator[SwitchMessage]:
+async def read_messages(reader: asyncio.StreamReader) -> AsyncGenerator[SwitchMessage, None]:
     """Yield messages until the end of the stream. Raises BadFrame or OSError."""
     messages = MessageReader()
     while data := await reader.read(1 << 18):
