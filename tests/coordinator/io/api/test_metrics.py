@@ -1,13 +1,12 @@
 """What Prometheus is told is what the picture shows, under names that stay."""
 
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 from prometheus_client.metrics_core import Metric
 
-from coordinator.io.api.metrics import collect_metrics
+from coordinator.io.api.metrics import VM_METRICS, collect_metrics, vm_sample
 from coordinator.leadership.leading import Phase
 from coordinator.migration.machine import Transferring
 from coordinator.migration.orchestrator import ActiveAttempt
@@ -26,7 +25,10 @@ def picture(stage: Stage, phase: Phase = Phase.LEADING) -> StatusSnapshot:
 
 
 def told(picture: StatusSnapshot, **events: int) -> dict[str, Metric]:
-    return {family.name: family for family in collect_metrics(picture, events)}
+    vms = [vm_sample(picture, row) for row in picture.state.cache.vms.values()]
+    families = [*collect_metrics(picture, events)]
+    families += [] if picture.overview["followers"] else [build(vms) for build in VM_METRICS]
+    return {family.name: family for family in families}
 
 
 def value(family: Metric, suffix: str = "", **labels: str) -> float:
@@ -108,7 +110,7 @@ def test_a_migration_under_way_tells_what_it_has_sent_and_how_fast() -> None:
 
 def test_one_that_follows_leaves_all_that_could_be_counted_twice_to_the_leader() -> None:
     seen = picture(Stage(), Phase.DEPOSED)
-    seen = replace(seen, status={**seen.status, "followers": ["c2"]})
+    seen = seen.with_parts(overview={**seen.overview, "followers": ["c2"]})
 
     assert sorted(told(seen)) == ["hvlab_coordinator_leads", "hvlab_term"]
 
