@@ -10,7 +10,7 @@ PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
 LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
-.PHONY: help bytecode setup demo test test-fast check docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help bytecode setup demo demo-linux test test-fast check docs sim chaos chaos-storage explore fuzz bench \
 	bench-setup clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
@@ -39,6 +39,9 @@ bytecode: $(INSTALLED)
 
 demo: $(RUNTIME) ## live-migrate a running VM between two node processes
 	@.venv/bin/hvlab demo
+
+demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; needs QEMU
+	@.venv/bin/hvlab demo --linux
 
 test: setup ## run all tests; as root, install system-packages.txt first
 	@echo "test: running all tests, two files of live tests at a time and the simulations beside them"

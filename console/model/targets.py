@@ -33,6 +33,7 @@ EVENTS = Target("events")
 
 FOLDERS = {
     "vm": SERVICES,
+    "terminal": SERVICES,
     "node": NODES,
     "volume": VOLUMES,
     "disk": STORAGE,

@@ -13,6 +13,12 @@ def demo(
         bool,
         typer.Option("--console", help="Watch the tour in the web console. It ends with the lab."),
     ] = False,
+    linux: Annotated[
+        bool,
+        typer.Option(
+            "--linux", help="Instead, migrate a Linux VM under an open ssh session. Needs QEMU."
+        ),
+    ] = False,
     as_json: Json = False,
 ) -> None:
     """Run a short tour of live migration and failover on a temporary four-node lab.
@@ -22,8 +28,12 @@ def demo(
     """
     from lab.demo.steps import run_demo
 
-    raise typer.Exit(run_demo(keep=keep, console=console, as_json=as_json))
+    raise typer.Exit(run_demo(keep=keep, console=console, as_json=as_json, linux=linux))
 
 
 def add_to(app: typer.Typer) -> None:
-    app.command(epilog=examples("hvlab demo", "hvlab demo --console", "hvlab demo --json"))(demo)
+    app.command(
+        epilog=examples(
+            "hvlab demo", "hvlab demo --console", "hvlab demo --linux", "hvlab demo --json"
+        )
+    )(demo)

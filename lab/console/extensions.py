@@ -1,12 +1,14 @@
-"""The parts that are added to the console: the live views, with this lab's kind of faults."""
+"""The parts that are added to the console: the live views, faults and VM terminals."""
 
 import os
 from functools import partial
 
 from cli.docker_commands import compose_project
 from console.frame.registry import Extension
+from console.live import terminal
 from console.live.extension import install
 from console.live.faults import FaultBackend
+from lab.clients.serial_console import SerialConsole
 from lab.console.docker_faults import DockerFaults
 from lab.console.lab_faults import LabFaults
 from lab.home import LabRecord
@@ -21,4 +23,7 @@ def extensions(record: LabRecord | None, faults: str) -> list[Extension]:
         backend = DockerFaults(compose_project(os.environ) or DEFAULT_PROJECT)
     elif faults == "lab" and record is not None:
         backend = LabFaults(record)
-    return [partial(install, faults=backend)]
+    found: list[Extension] = [partial(install, faults=backend)]
+    if record is not None:
+        found.append(partial(terminal.install, open_line=partial(SerialConsole, record.state_dir)))
+    return found

@@ -11,10 +11,12 @@ node        sql01    (back)                 X killed: app01 and web01 start else
 """
 
 import asyncio
+import contextlib
 import os
 import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from typing import TypeVar
 
 import rich.console
 import typer
@@ -26,6 +28,7 @@ from cli.render.progress import current_step
 from lab.commands.labs import cancel_on_signals, home, print_json
 from lab.console.launch import listen, start_console
 from lab.demo import checks
+from lab.demo import linux as linux_demo
 from lab.demo.checks import MID_COPY, Check
 from lab.demo.driver import Data, DemoDriver
 from lab.demo.report import Report, Result, exit_code, to_json
@@ -34,8 +37,9 @@ from lab.deploy.supervisor import kill_node, restart_node, stop_lab
 from lab.errors import LabError
 from lab.home import Home, LabRecord
 from lab.process.interrupts import uninterrupted
-from lab.process.procfs import is_running
+from lab.process.procfs import descendants, is_running
 from lab.topology.topology import Topology, builtin
+from lab.vmswitch.config import running_switch
 from protocol.names import Step as MigrationStep
 
 STEPS_TIMEOUT_S = 80.0
@@ -46,6 +50,7 @@ MID_COPY_S = 0.05
 
 SETTLE_S = 1.0
 
+Tour = TypeVar("Tour")
 Step = Callable[["Demo"], Awaitable[tuple[Check, Data]]]
 
 
@@ -166,49 +171,66 @@ STEPS: tuple[tuple[str, str, Step], ...] = (
 )
 
 
-async def run_steps(demo: Demo) -> None:
+async def run_steps(
+    demo: Tour,
+    steps: Sequence[tuple[str, str, Callable[[Tour], Awaitable[tuple[Check, Data]]]]],
+    timeout_s: float,
+    report: Report,
+    results: list[Result],
+) -> None:
     """Run the steps in order, stopping at the first that does not pass."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + STEPS_TIMEOUT_S
-    for number, (name, title, step) in enumerate(STEPS, start=1):
-        demo.driver.report.title(number, title)
+    deadline = asyncio.get_running_loop().time() + timeout_s
+    for number, (name, title, step) in enumerate(steps, start=1):
+        report.title(number, title)
         began = time.monotonic()
         facts: Data = {}
         try:
             async with asyncio.timeout_at(deadline):
                 check, facts = await step(demo)
         except TimeoutError:
-            check = Check(False, f"the demo took more than {STEPS_TIMEOUT_S:g} s")
+            check = Check(False, f"the demo took more than {timeout_s:g} s")
         except (CliError, LabError) as exc:
             check = Check(False, str(exc))
-        demo.results.append(Result(name, check, time.monotonic() - began, facts))
-        demo.driver.report.verdict(demo.results[-1])
+        results.append(Result(name, check, time.monotonic() - began, facts))
+        report.verdict(results[-1])
         if not check.ok:
             return
 
 
 async def run_on_lab(
-    topology: Topology, lab_home: Home, report: Report, *, keep: bool, console: bool = False
+    topology: Topology,
+    lab_home: Home,
+    report: Report,
+    *,
+    keep: bool,
+    console: bool = False,
+    linux: bool = False,
 ) -> tuple[int, Data]:
     """Start the lab, run the steps, and stop the lab even on error, unless `keep` applies."""
     began = time.monotonic()
     lab = await bring_up(topology, lab_home, "loopback", report.note)
     results: list[Result] = []
     finished, url = False, None
+    count = len(linux_demo.STEPS if linux else STEPS)
     try:
         if console:
             url = await show_console(lab, report)
-        api = Client(lab.api)
-        await run_steps(Demo(DemoDriver(lab, api, report), topology, results))
+        driver = DemoDriver(lab, Client(lab.api), report)
+        if linux:
+            async with contextlib.aclosing(linux_demo.LinuxDemo(driver)) as tour:
+                await run_steps(tour, linux_demo.STEPS, linux_demo.TIMEOUT_S, report, results)
+        else:
+            demo = Demo(driver, topology, results)
+            await run_steps(demo, STEPS, STEPS_TIMEOUT_S, report, results)
         finished = True
     finally:
         if not (keep and finished):
             with uninterrupted():
-                if exit_code(results, len(STEPS)):
+                if exit_code(results, count):
                     keep_logs(lab, lab_home)
-                await shut_down(lab, report, results)
+                await shut_down(lab, report, results, count + 1)
     seconds = time.monotonic() - began
-    code = exit_code(results, len(STEPS) + (0 if keep else 1))
+    code = exit_code(results, count + (0 if keep else 1))
     if keep:
         report.note(
             f"{lab.name} is still running at {lab.api}; stop it with hvlab down --name {lab.name}"
@@ -235,12 +257,13 @@ async def show_console(lab: LabRecord, report: Report) -> str:
     return url
 
 
-async def shut_down(lab: LabRecord, report: Report, results: list[Result]) -> None:
+async def shut_down(lab: LabRecord, report: Report, results: list[Result], number: int) -> None:
     """Stop the lab and check that nothing remains."""
     began = time.monotonic()
-    report.title(len(STEPS) + 1, "Stop the lab")
+    report.title(number, "Stop the lab")
     lab = Home.containing(lab).lab(lab.name)  # reload, to include restarted processes
-    processes = lab.processes
+    leaders = (*lab.processes, *filter(None, [running_switch(lab.state_dir)]))
+    processes = (*leaders, *descendants(*leaders))
     await stop_lab(lab)
     left = [process.pid for process in processes if is_running(process)]
     result = Result(
@@ -250,11 +273,13 @@ async def shut_down(lab: LabRecord, report: Report, results: list[Result]) -> No
     report.verdict(result)
 
 
-def run_demo(*, keep: bool, console: bool, as_json: bool) -> int:
+def run_demo(*, keep: bool, console: bool, as_json: bool, linux: bool = False) -> int:
     """Run the demo in a dedicated lab and return the exit code."""
     report = Report(rich.console.Console(), silent=as_json)
-    topology = builtin("demo").with_name(f"demo-{os.getpid()}")
-    tour = run_on_lab(topology, home(), report, keep=keep, console=console)
+    if linux:
+        linux_demo.prepare(report.note)
+    topology = builtin("two-nodes" if linux else "demo").with_name(f"demo-{os.getpid()}")
+    tour = run_on_lab(topology, home(), report, keep=keep, console=console, linux=linux)
     code, data = run(cancel_on_signals(tour))
     if as_json:
         print_json(data)

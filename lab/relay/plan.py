@@ -129,7 +129,9 @@ def layout_listeners(layout: "Layout") -> list[Listener]:
     return found
 
 
-def _vm_listener(network: str, addresses: dict[str, str], vms: "VmNetwork | GuestNetwork") -> Listener:
+def _vm_listener(
+    network: str, addresses: dict[str, str], vms: "VmNetwork | GuestNetwork"
+) -> Listener:
     """Return the virtual switch's listener.
 
     Clients count as being on the host with that address, so their traffic to a VM crosses the links

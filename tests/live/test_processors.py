@@ -13,9 +13,9 @@ from agent.network.tcp_state import HTTP_PORT
 from cli.errors import RequestRefused
 from lab.cluster import running_cluster
 from lab.home import Home
-from protocol.vm_switch import client_port
 from lab.topology.topology import parse_topology
 from protocol.processors import DEFAULT_PROCESSOR
+from protocol.vm_switch import client_port
 
 MIXED = """
 name: {name}

@@ -14,8 +14,8 @@ from lab.commands.clients import run_clients
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import kill_node
 from lab.home import Home
-from protocol.vm_switch import client_port
 from lab.topology.topology import parse_topology
+from protocol.vm_switch import client_port
 
 pytestmark = pytest.mark.slow
 STUMBLING = Programs(agent=(sys.executable, "-m", "tests.live.stumbling_agent"))

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, cast
 from agent.network.io.adapter import DATAGRAM_BYTES_MAX
 from agent.network.tcp_state import ECHO_PORT, PORTS
 from lab.relay.io.streams import RESET
-from protocol.vm_switch import client_port
 from lab.relay.ports import Port
 from protocol.errors import BadFrame
 from protocol.io.clock import boottime
 from protocol.messages import Datagram, TunnelData, TunnelOpen
 from protocol.proxy_stream import WINDOW_BYTES
+from protocol.vm_switch import client_port
 
 if TYPE_CHECKING:
     from lab.relay.io.vm_ports import AdapterTunnel

@@ -22,7 +22,6 @@ HANDOVER_WAIT_S = 0.2
 """How long a new worker waits for the previous one's `Detach`, which takes another path."""
 
 
-
 async def read_messages(reader: asyncio.StreamReader) -> AsyncGenerator[SwitchMessage, None]:
     """Yield messages until the end of the stream. Raises BadFrame or OSError."""
     messages = MessageReader()

@@ -46,7 +46,9 @@ class VmSwitch:
             sock = run_in_namespace(network.namespace, listen)
             ports.append(sock.getsockname()[1])
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # links inherit it
-            self._servers.append(await asyncio.start_server(partial(self._serve, segment), sock=sock))
+            self._servers.append(
+                await asyncio.start_server(partial(self._serve, segment), sock=sock)
+            )
         consoles.unlink(missing_ok=True)
         sock = socket.socket(socket.AF_UNIX)
         with short_path(consoles) as path:

@@ -16,8 +16,8 @@ from lab.clients.datagrams import open_udp_clients
 from lab.clients.dialects import WEB
 from lab.relay.io.vm_ports import VmPorts
 from lab.relay.plan import VmNetwork
-from protocol.vm_switch import client_port
 from protocol.names import PAGE_BYTES, Epoch, Workload
+from protocol.vm_switch import client_port
 
 SWITCH, PORT, SUBNET, VM = "127.9.78.250", 3345, "127.9.178.0/24", "127.9.178.254"
 LEASE_S = 60.0
