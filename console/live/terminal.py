@@ -54,15 +54,17 @@ class Terminal(ui.xterm):
         self._task = background_tasks.create(self._run(line, on_node), name="terminal")
 
     async def _run(self, line: SerialLine, on_node: Callable[[str], None]) -> None:
-        while not await self._is_mounted():  # until then, the browser would discard output
-            await asyncio.sleep(0.1)
+        await self._wait_until_mounted()
         self.run_terminal_method("focus")
         await line.follow(self._on_output, on_node)
 
-    async def _is_mounted(self) -> bool:
-        with contextlib.suppress(TimeoutError):
-            return bool(await self.get_rows())
-        return False
+    async def _wait_until_mounted(self) -> None:
+        """Wait for the browser's terminal. Output that is sent earlier would be discarded."""
+        while True:
+            with contextlib.suppress(TimeoutError):
+                if await self.get_rows():
+                    return
+            await asyncio.sleep(0.1)
 
     def _on_output(self, data: bytes) -> None:
         """Collect output, which a serial port delivers a few bytes at a time."""

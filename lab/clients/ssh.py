@@ -36,7 +36,7 @@ OPTIONS = (
 
 @dataclass(frozen=True, slots=True)
 class SshTarget:
-    """A guest's ssh server. Clients must run in the network namespace `namespace`, if one is set."""
+    """A guest's ssh server. Clients must run in the network namespace `namespace`, if set."""
 
     address: str
     port: int

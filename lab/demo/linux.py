@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from itertools import pairwise
 
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
-from agent.vm.qemu.io.probe import probe_linux
 from lab.clients.ssh import wait_for_ssh
 from lab.demo.checks import Check, evaluate
 from lab.demo.driver import Data, DemoDriver
@@ -27,6 +26,8 @@ STATE_COMMAND = "echo \"shell $$ remembers $word, up $(cut -d' ' -f1 /proc/uptim
 
 def prepare(note: Callable[[str], None]) -> None:
     """Check the machine and build the guest image if needed. Raises LabError."""
+    from agent.vm.qemu.io.probe import probe_linux
+
     if problem := probe_linux(MAP if probe_kernel() else KERNEL):
         raise LabError(f"this machine cannot run Linux guests: {problem}")
     try:
@@ -97,10 +98,12 @@ class LinuxDemo:
 
     async def _type(self, command: str) -> str:
         """Run a command that prints one line in the open shell, and return that line."""
-        assert self._shell is not None and self._shell.stdin and self._shell.stdout
+        shell = self._shell
+        if shell is None or shell.stdin is None or shell.stdout is None:
+            raise LabError("no ssh session is open")
         self.driver.report.note(f"{VM}# {command}")
-        self._shell.stdin.write(f"{command}\n".encode())
-        line = (await self._shell.stdout.readline()).decode(errors="replace").strip()
+        shell.stdin.write(f"{command}\n".encode())
+        line = (await shell.stdout.readline()).decode(errors="replace").strip()
         if not line:
             raise LabError("the ssh session has ended")
         self.driver.report.note(line if line.isprintable() else repr(line))

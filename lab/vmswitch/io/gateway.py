@@ -11,6 +11,7 @@ import socket
 import subprocess
 import tempfile
 from ipaddress import IPv4Network
+from pathlib import Path
 
 from agent.vm.qemu.io.probe import find_qemu
 from protocol.io.kernel import die_with_parent, pidfd_getfd, pidfd_open
@@ -82,9 +83,9 @@ class Gateway:
         with contextlib.suppress(OSError), contextlib.ExitStack() as cleanup:
             pidfd = pidfd_open(self._process.pid)
             cleanup.callback(os.close, pidfd)
-            for number in os.listdir(f"/proc/{self._process.pid}/fd"):
-                if os.readlink(f"/proc/{self._process.pid}/fd/{number}").startswith("socket:"):
-                    with socket.socket(fileno=pidfd_getfd(pidfd, int(number))) as sock:
+            for entry in Path(f"/proc/{self._process.pid}/fd").iterdir():
+                if entry.is_socket():
+                    with socket.socket(fileno=pidfd_getfd(pidfd, int(entry.name))) as sock:
                         if sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
                             sock.listen(BACKLOG)
                             count += 1

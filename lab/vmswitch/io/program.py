@@ -49,10 +49,7 @@ class VmSwitch:
             self._servers.append(
                 await asyncio.start_server(partial(self._serve, segment), sock=sock)
             )
-        consoles.unlink(missing_ok=True)
-        sock = socket.socket(socket.AF_UNIX)
-        with short_path(consoles) as path:
-            sock.bind(path)
+        sock = _bind_unix(consoles)
         self._servers.append(await asyncio.start_server(partial(self._serve, None), sock=sock))
         return ports
 
@@ -95,6 +92,14 @@ class VmSwitch:
         await asyncio.gather(*filter(None, self._links.values()))
         for segment in self._segments.values():
             segment.close()
+
+
+def _bind_unix(path: Path) -> socket.socket:
+    path.unlink(missing_ok=True)
+    sock = socket.socket(socket.AF_UNIX)
+    with short_path(path) as address:
+        sock.bind(address)
+    return sock
 
 
 def run(folder: Path) -> int:
