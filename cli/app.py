@@ -47,6 +47,7 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
         "list",
         "logs",
         "topology",
+        "hosts",
         "schema",
         "image",
         "doctor",
