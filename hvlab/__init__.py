@@ -14,11 +14,20 @@ docs/how-to/testing-your-cluster.md.
 
 from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable
 from hvlab.lab import Lab
-from hvlab.remoting import ErrorRecord, ScriptFailed, ScriptResult, WinrmEndpoint
+from hvlab.remoting import (
+    CommandFailed,
+    CommandResult,
+    ErrorRecord,
+    ScriptFailed,
+    ScriptResult,
+    WinrmEndpoint,
+)
 from hvlab.state import ClusterState, Event, Migration, Node, Vm
 
 __all__ = [
     "ClusterState",
+    "CommandFailed",
+    "CommandResult",
     "ErrorRecord",
     "Event",
     "Inconclusive",

@@ -16,7 +16,8 @@ from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable
 from hvlab.io.api import Api
 from hvlab.io.command import Command
 from hvlab.io.shell import run_shell
-from hvlab.remoting import ScriptFailed, ScriptResult, WinrmEndpoint
+from hvlab.io.ssh import run_ssh
+from hvlab.remoting import CommandFailed, CommandResult, ScriptFailed, ScriptResult, WinrmEndpoint
 from hvlab.state import ClusterState, Event, Migration, Vm, cluster_state, read
 
 WITHIN_S = 30.0
@@ -214,6 +215,23 @@ class Lab:
             raise ScriptFailed(result)
         return result
 
+    async def ssh(
+        self, vm: str, command: str, *, check: bool = True, within_s: float = 180.0
+    ) -> CommandResult:
+        """Run a shell command line in a Linux VM, after waiting for its boot.
+
+        With `check`, an exit code other than 0 raises `CommandFailed`. Raises `Inconclusive` if the
+        connection is lost, as in a failover, or after `within_s`.
+
+        ```python
+        assert (await lab.ssh("web01", "redis-cli ping")).stdout.strip() == "PONG"
+        ```
+        """
+        result = await run_ssh(self.name, vm, command, within_s)
+        if check and result.exit_code:
+            raise CommandFailed(result)
+        return result
+
     def endpoint(self, node: str) -> WinrmEndpoint:
         """Return a node's WinRM endpoint. It keeps its port and password when the node restarts."""
         if not self.endpoints:
@@ -259,22 +277,34 @@ class Lab:
     async def create_vm(
         self,
         name: str,
-        memory: str = "16MiB",
+        memory: str | None = None,
         *,
         node: str | None = None,
-        workload: str = "uniform:rate=1MB/s",
+        workload: str | None = None,
+        guest: str | None = None,
         within_s: float = WITHIN_S,
         **more: Any,
     ) -> Vm:
         """Create a VM and return it once it is online. Raises `Refused` if it fails to start.
 
-        `more` holds further fields of `POST /vms`; see docs/reference/api.md.
+        By default it has 16 MiB and a synthetic guest that writes 1 MB/s. With `guest="linux"` it
+        has 256 MiB, and is online before Linux has booted; `ssh` waits for that. `more` holds
+        further fields of `POST /vms`; see docs/reference/api.md.
 
         ```python
         vm = await lab.create_vm("sql01", "64MiB", workload="hotspot:rate=50MB/s,set=16MiB")
+        await lab.create_vm("web01", guest="linux", disks=["64MiB"])
         ```
         """
-        body = {"name": name, "memory": memory, "node": node, "workload": workload, **more}
+        for key in ("kernel", "initrd", "disk_image"):
+            if more.get(key):
+                more[key] = os.path.abspath(more[key])  # noqa: PTH100, ASYNC240 - reads no file
+        if guest != "linux":
+            memory, workload = memory or "16MiB", workload or "uniform:rate=1MB/s"
+        elif not more.get("kernel") and more.get("boot") != "disk":
+            await asyncio.to_thread(self._command.ask, "image", "build")
+        body = {"name": name, "memory": memory or "256MiB", "node": node, "workload": workload}
+        body |= {"guest": guest, **more}
         await self._api.post("/vms", {key: x for key, x in body.items() if x is not None})
         seen = await self.expect(
             lambda cluster: cluster.vms[name].state in ("Online", "Failed"), within_s

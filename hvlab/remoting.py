@@ -1,4 +1,4 @@
-"""How a test reaches the nodes as an administrator would: WinRM endpoints and PowerShell."""
+"""How a test reaches the nodes as an administrator would: WinRM, PowerShell and ssh."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -77,3 +77,23 @@ def script_result(answer: Mapping[str, Any], exit_code: int) -> ScriptResult:
         warnings=tuple(answer.get("warnings", ())),
         exit_code=exit_code,
     )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandResult:
+    """What a command in a Linux VM produced."""
+
+    stdout: str
+    stderr: str
+    exit_code: int
+
+
+class CommandFailed(LabError):
+    """A command in a Linux VM exited with another code than 0. `result` has its output."""
+
+    def __init__(self, result: CommandResult) -> None:
+        detail = f": {result.stderr.strip()}" if result.stderr.strip() else ""
+        super().__init__(
+            f"the command exited with code {result.exit_code}{detail}", "command-failed"
+        )
+        self.result = result

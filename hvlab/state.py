@@ -1,7 +1,7 @@
 """Immutable snapshots of a cluster. The field names match the CLI's `--json` output."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import MISSING, dataclass, field, fields
 from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
@@ -41,6 +41,12 @@ class Vm:
 
     reason: str
     """Why the VM failed or is waiting."""
+
+    guest: str = "synthetic"
+    """`synthetic` or `linux`."""
+
+    ports: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """Where clients reach a Linux guest's `ssh`, `http` and `redis` servers, as ADDRESS:PORT."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +113,11 @@ class ClusterState:
 
 def read(kind: type[Value], data: Mapping[str, Any]) -> Value:
     """Build a `kind` from an API response, ignoring unknown fields."""
-    known = {field.name: data[field.name] for field in fields(kind)}
+    known = {
+        one.name: data[one.name]
+        for one in fields(kind)
+        if data.get(one.name) is not None or one.default is one.default_factory is MISSING
+    }
     return kind(**{key: tuple(x) if isinstance(x, list) else x for key, x in known.items()})
 
 

@@ -26,6 +26,8 @@ WORKLOADS = {
     "hotspot:rate=20MB/s": "Busy: writes 20 MB/s to its memory",
     "service": "Service: answers clients (needs a virtual network)",
 }
+GUESTS = {"synthetic": "Synthetic workload", "linux": "Linux (needs QEMU on the nodes)"}
+LINUX_FILES = {"kernel": "Kernel", "initrd": "Initramfs", "disk_image": "Disk image"}
 COMPATIBILITY = "Migrate to a physical computer with a different processor version"
 LOCAL = ANY_NODE = NO_SWITCH = ""
 
@@ -39,6 +41,30 @@ def _switch_field(switches: list[Data], current: str = NO_SWITCH) -> ui.select:
     names = [*(row["name"] for row in switches), *filter(None, [current])]
     options = {NO_SWITCH: "Not connected"} | {name: name for name in names}
     return choice_field("Virtual network", options, current)
+
+
+class _GuestFields:
+    """The fields that depend on the kind of guest: a workload, or what Linux boots."""
+
+    def __init__(self, kind: ui.select) -> None:
+        self._kind = kind
+        self._workload = choice_field("Guest workload", WORKLOADS, "idle")
+        self._workload.bind_visibility_from(kind, "value", value="synthetic")
+        with ui.element().classes("hv-columns").bind_visibility_from(kind, "value", value="linux"):
+            self._files = {key: text_field(label) for key, label in LINUX_FILES.items()}
+        self._from_disk = check_field("Boot from the disk image")
+        note = hint(
+            "Leave these empty for the built-in Linux, or give absolute paths on the nodes."
+        )
+        for element in (self._from_disk, note):
+            element.bind_visibility_from(kind, "value", value="linux")
+
+    @property
+    def body(self) -> Data:
+        if self._kind.value != "linux":
+            return {"workload": self._workload.value}
+        files = {key: text_of(field) for key, field in self._files.items() if text_of(field)}
+        return {"guest": "linux", "boot": "disk" if self._from_disk.value else "kernel", **files}
 
 
 async def create(page: Page, on_node: str) -> None:
@@ -56,7 +82,7 @@ async def create(page: Page, on_node: str) -> None:
             "local": location.value == LOCAL and bool(state.volumes),
             "disks": [text_of(disk)] if text_of(disk) else [],
             "switch": switch.value or None,
-            "workload": workload.value,
+            **guest.body,
             "ha": available.value,
             "start": start.value,
         }
@@ -76,7 +102,8 @@ async def create(page: Page, on_node: str) -> None:
             disk = text_field("Virtual hard disk", "", "A size such as 64MiB, or empty for none")
         with ui.element().classes("hv-columns"):
             switch = _switch_field(switches)
-            workload = choice_field("Guest workload", WORKLOADS, "idle")
+            kind = choice_field("Guest", GUESTS, "synthetic")
+        guest = _GuestFields(kind)
         available = check_field("Make it highly available now")
         start = check_field("Start it after it is created")
 

@@ -14,10 +14,13 @@ from hvlab.io.command import ERRORS
 from hvlab.remoting import ScriptResult, script_result
 
 
-async def run_shell(words: Sequence[str], within_s: float) -> ScriptResult:
-    """Run `hvlab shell --json WORDS`. On timeout or cancellation, kill it and its children."""
+async def run_hvlab(words: Sequence[str], within_s: float, noun: str) -> tuple[int, bytes, bytes]:
+    """Run `hvlab WORDS`, and return its exit code, stdout and stderr.
+
+    On timeout or cancellation, kill it and its children. `noun` names it in the error.
+    """
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "lab", "shell", "--json", *words),
+        *(sys.executable, "-m", "lab", *words),
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
@@ -32,9 +35,14 @@ async def run_shell(words: Sequence[str], within_s: float) -> ScriptResult:
             os.killpg(process.pid, signal.SIGKILL)
         await process.communicate()
         if isinstance(exc, TimeoutError):
-            raise Inconclusive(f"the script was stopped after {within_s:g} s") from None
+            raise Inconclusive(f"the {noun} was stopped after {within_s:g} s") from None
         raise
-    code = await process.wait()
+    return await process.wait(), out, err
+
+
+async def run_shell(words: Sequence[str], within_s: float) -> ScriptResult:
+    """Run `hvlab shell --json WORDS`."""
+    code, out, err = await run_hvlab(("shell", "--json", *words), within_s, "script")
     with contextlib.suppress(ValueError):
         match json.loads(out):
             case {"error": {"code": str(error_code), "message": str(message)}}:

@@ -1,5 +1,6 @@
 """Bring up a lab from a topology: start the processes, form the cluster and start the VMs."""
 
+import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from pathlib import Path
@@ -13,7 +14,7 @@ from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.errors import LabError, UnknownFabric
+from lab.errors import LabError, NoLinuxImage, UnknownFabric
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
 from lab.home import PROVISIONING, Home, LabRecord, find_record, locked, witness_path
@@ -25,6 +26,8 @@ from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from protocol.disks import DiskId
 from protocol.disks import witness_path as disk_path
+from protocol.linux_image.io.cache import require_image
+from protocol.linux_image.recipe import ImageError
 from protocol.units import exact_size
 
 Note = Callable[[str], None]
@@ -138,6 +141,11 @@ async def provision(
     if not topology.members:
         return
     await add_disks(api, topology, luns, note)
+    if any(vm.needs_linux_image for vm in topology.vms.values()):
+        try:  # here, because a node may have no route to Debian's packages
+            await asyncio.to_thread(require_image, note=note)
+        except ImageError as error:
+            raise NoLinuxImage(error.message) from None
     await create_vms(api, topology, note)
 
 
@@ -209,16 +217,8 @@ async def create_vms(api: Client, topology: Topology, note: Note) -> None:
     """Create the topology's VMs and wait until each is online."""
     for name, vm in topology.vms.items():
         note(f"{topology.name}: creating {name} with {exact_size(vm.memory)}")
-        body = {
-            "name": name,
-            "memory": vm.memory,
-            "workload": vm.workload,
-            "fill": vm.fill,
-            "compatible": vm.compatible,
-            "start": True,
-        }
-        where = {"node": vm.node, "switch": vm.switch}
-        await api.post("/vms", {**body, **{key: name for key, name in where.items() if name}})
+        body = vm.model_dump(exclude_defaults=True, exclude={"disk"})
+        await api.post("/vms", {"name": name, "disks": [vm.disk] if vm.disk else [], **body})
     for name in topology.vms:
         await until_online(api, name)
 

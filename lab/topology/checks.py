@@ -10,6 +10,7 @@ from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import COORDINATORS_MAX, WITNESS_KINDS, check_property
 from lab.topology.san import check_san
 from lab.topology.wires import check_paths, check_switches, check_wires
+from protocol.linux_image.recipe import MEMORY_BYTES_MIN
 from protocol.names import PAGE_BYTES
 from protocol.naming import name_key
 from protocol.units import exact_size, plural
@@ -228,6 +229,32 @@ def _check_properties(topology: "Topology") -> Iterator[Problem]:
             yield ("properties", name), f"{name} and timing.{key} are the same setting: remove one"
 
 
+def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
+    """Check that a VM's keys suit its kind of guest, and that its disk has a volume."""
+    vm, place = topology.vms[name], ("vms", name)
+    given = vm.model_dump(exclude_defaults=True)
+    kernel_keys = ("kernel", "initrd", "append")
+    if vm.guest == "synthetic":
+        unused, reason = [*kernel_keys, "disk_image", "boot"], "is not Linux: add guest: linux"
+    elif vm.boot == "disk":
+        unused, reason = ["workload", "fill", *kernel_keys], "boots from its disk: remove the key"
+    else:
+        unused, reason = ["workload", "fill"], "runs Linux: remove the key"
+    for key in (key for key in unused if key in given):
+        yield (*place, key), f"{key} does not apply to VM {name!r}, which {reason}"
+    if vm.boot == "disk" and not vm.disk_image:
+        yield (*place, "boot"), f"VM {name!r} has nothing on its disk to boot: add disk_image"
+    if vm.needs_linux_image and vm.memory < MEMORY_BYTES_MIN:
+        minimum = exact_size(MEMORY_BYTES_MIN)
+        yield (*place, "memory"), f"VM {name!r} needs at least {minimum} for the built-in Linux"
+    luns = topology.san.luns if topology.san else ()
+    if (vm.disk or vm.disk_image) and not any(lun.use == "volume" for lun in luns):
+        yield (
+            (*place, "disk" if vm.disk else "disk_image"),
+            f"the disk of VM {name!r} needs a shared volume: add a san with a LUN of use: volume",
+        )
+
+
 def _check_vms(topology: "Topology") -> Iterator[Problem]:
     largest = max((node.memory for node in topology.nodes.values()), default=0)
     placed = dict.fromkeys(topology.nodes, 0)
@@ -252,7 +279,8 @@ def _check_vms(topology: "Topology") -> Iterator[Problem]:
         if vm.node is not None and vm.node not in placed:
             hint = did_you_mean(vm.node, topology.nodes)
             yield (*place, "node"), f"VM {name!r} refers to unknown node {vm.node!r}: {hint}"
-        if vm.guest.set_bytes > vm.memory - PAGE_BYTES:
+        yield from _check_guest(topology, name)
+        if vm.parsed_workload.set_bytes > vm.memory - PAGE_BYTES:
             yield (
                 (*place, "workload"),
                 f"the working set of VM {name!r} does not fit in {size}, of which the guest "

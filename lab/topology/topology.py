@@ -2,6 +2,7 @@
 
 import importlib.resources
 import itertools
+import os
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import replace
@@ -42,6 +43,7 @@ from lab.topology.references import resolve_references
 from lab.topology.san import Chap, Lun, San, networks_of_san
 from lab.topology.values import (
     ClockRate,
+    DiskSize,
     Memory,
     Name,
     ProcessorName,
@@ -136,9 +138,33 @@ class Vm(Part):
         "vendor's processors.",
     )
 
+    disk: DiskSize | None = Field(
+        default=None,
+        description="Size of a virtual disk on a shared volume. Default: that of disk_image, or "
+        "no disk.",
+    )
+    guest: Literal["synthetic", "linux"] = Field(
+        default="synthetic", description="A synthetic workload, or Linux under QEMU."
+    )
+    kernel: str | None = Field(
+        default=None, description="Kernel of a Linux guest. Default: the built-in image's."
+    )
+    initrd: str | None = Field(default=None, description="Initramfs of a Linux guest.")
+    append: str | None = Field(default=None, description="Additional kernel arguments.")
+    disk_image: str | None = Field(
+        default=None, description="Raw image or fixed VHD with the initial content of its disk."
+    )
+    boot: Literal["kernel", "disk"] = Field(
+        default="kernel", description="Boot a Linux guest from a kernel, or from its disk."
+    )
+
     @property
-    def guest(self) -> names.Workload:
+    def parsed_workload(self) -> names.Workload:
         return parse_workload(self.workload)
+
+    @property
+    def needs_linux_image(self) -> bool:
+        return self.guest == "linux" and self.boot == "kernel" and not self.kernel
 
 
 NodeEntry = Annotated[Node, BeforeValidator(_empty_if_null, json_schema_input_type=Node | None)]
@@ -312,7 +338,7 @@ def parse_topology(text: str, source: str = "topology") -> Topology:
 
 
 def load_topology(path: Path) -> Topology:
-    """Load the topology file at `path` and resolve the paths of its policy files."""
+    """Load the topology file at `path` and resolve the paths of the files that it names."""
     try:
         text = read_text_file(path, FILE_BYTES_MAX)
     except OSError as exc:
@@ -322,7 +348,18 @@ def load_topology(path: Path) -> Topology:
     for policy in found:
         if not Path(policy).is_file():
             raise TopologyError(f"{path}: policies: file not found: {policy}")
-    return topology.model_copy(update={"policies": tuple(found)})
+    vms = {name: _resolve_files(vm, path) for name, vm in topology.vms.items()}
+    return topology.model_copy(update={"policies": tuple(found), "vms": vms})
+
+
+def _resolve_files(vm: Vm, topology_path: Path) -> Vm:
+    """Make the paths of a VM's files absolute. They are relative to the topology file."""
+    found = {}
+    for key in ("kernel", "initrd", "disk_image"):
+        if given := getattr(vm, key):
+            file = topology_path.parent / os.path.expanduser(given)  # noqa: PTH111 - Path's may raise
+            found[key] = os.path.abspath(file)  # noqa: PTH100 - a link must stay a link
+    return vm.model_copy(update=found)
 
 
 def builtin_names() -> tuple[str, ...]:
@@ -369,7 +406,7 @@ def dump_topology(topology: Topology) -> str:
     if "delay" in data.get("timing", {}):
         data["timing"]["delay"] = f"{topology.timing.delay:.6f}s"
     for part in (*data["nodes"].values(), *data.get("vms", {}).values()):
-        for size in {"memory", "kept"} & part.keys():
+        for size in {"memory", "kept", "disk"} & part.keys():
             part[size] = exact_size(part[size])
     for lun in data.get("san", {}).get("luns", ()):
         lun["size"] = exact_size(lun["size"])

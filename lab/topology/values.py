@@ -58,6 +58,15 @@ def _memory(size_bytes: int) -> int:
     return size_bytes
 
 
+def _disk_size(size_bytes: int) -> int:
+    if size_bytes <= 0 or size_bytes % 512:
+        raise ValueError(
+            f"invalid disk size of {size_bytes} bytes: expected a positive multiple of 512, such "
+            "as 256MiB"
+        )
+    return size_bytes
+
+
 def _duration(value: object, examples: str) -> float:
     try:
         return parse_seconds(str(value))
@@ -178,6 +187,9 @@ Name = Annotated[str, AfterValidator(check_name)]
 VmName = Annotated[str, AfterValidator(_vm_name)]
 Memory = Annotated[
     int, BeforeValidator(_size), AfterValidator(_memory), WithJsonSchema(_SIZE_SCHEMA)
+]
+DiskSize = Annotated[
+    int, BeforeValidator(_size), AfterValidator(_disk_size), WithJsonSchema(_SIZE_SCHEMA)
 ]
 Seconds = Annotated[float, BeforeValidator(_seconds), WithJsonSchema(_TIME_SCHEMA)]
 Delay = Annotated[

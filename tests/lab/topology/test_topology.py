@@ -51,7 +51,7 @@ def test_a_whole_topology_is_read_with_its_sizes_times_and_defaults() -> None:
     assert topology.networks_of("node1") == ("management", "csv")
     assert topology.networks_of("node2") == ("management", "migration", "csv")
     assert topology.networks_of_coordinator("coordinator") == ("management",)
-    assert topology.vms["sql01"].guest == Workload("hotspot", 50_000_000, 64 * 2**20)
+    assert topology.vms["sql01"].parsed_workload == Workload("hotspot", 50_000_000, 64 * 2**20)
 
 
 def test_roles_and_metrics_that_are_left_out_follow_the_gateway() -> None:
@@ -204,8 +204,8 @@ def test_of_several_mistakes_the_first_in_the_file_is_named() -> None:
 
 def test_the_builtin_topologies_are_whole() -> None:
     assert builtin_names() == (
-        *("demo", "four-adapters", "four-nodes", "one-wire", "san-four-nodes", "san-two-nodes"),
-        *("sixteen-nodes", "stretched", "two-nodes", "two-nodes-witness"),
+        *("demo", "four-adapters", "four-nodes", "linux", "one-wire", "san-four-nodes"),
+        *("san-two-nodes", "sixteen-nodes", "stretched", "two-nodes", "two-nodes-witness"),
     )
     assert all(builtin(name).name == name for name in builtin_names())
     demo = builtin("demo")

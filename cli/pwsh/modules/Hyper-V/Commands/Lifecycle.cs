@@ -42,8 +42,9 @@ public sealed class GetVM : ComputerCmdlet
 
 [Cmdlet(VerbsCommon.New, "VM", DefaultParameterSetName = "No VHD", SupportsShouldProcess = true), OutputType(typeof(VirtualMachine))]
 [Help("Creates a VM that is off and not clustered.",
-    Description = "Its guest is idle. Without -Path it is created in the node's VirtualMachinePath, which is local storage by default.",
-    Examples = [@"New-VM web01 -MemoryStartupBytes 32MB -Path C:\ClusterStorage\Volume1 | Add-ClusterVirtualMachineRole"])]
+    Description = "Its guest is idle, unless -Guest is Linux. Without -Path it is created in the node's VirtualMachinePath, which is local storage by default.",
+    Examples = [@"New-VM web01 -MemoryStartupBytes 32MB -Path C:\ClusterStorage\Volume1 | Add-ClusterVirtualMachineRole",
+        "New-VM web02 -MemoryStartupBytes 256MB -Guest Linux | Start-VM"])]
 public sealed class NewVM : ComputerCmdlet
 {
     [Parameter(Position = 0, HelpMessage = "The VM's name, which must be unique in the cluster."), Alias("VMName"), ValidateNotNullOrEmpty]
@@ -73,6 +74,25 @@ public sealed class NewVM : ComputerCmdlet
     [Parameter(ParameterSetName = "Existing VHD", Mandatory = true, HelpMessage = "The path of a virtual disk that no VM has.")]
     public string VHDPath { get; set; }
 
+    [Parameter(HelpMessage = "hvlab only: Linux boots a real Linux under QEMU. Default: Synthetic."), ValidateSet("Synthetic", "Linux")]
+    public string Guest { get; set; }
+
+    [Parameter(HelpMessage = "hvlab only: a Linux guest's kernel. Default: the built-in image's."), ValidateNotNullOrEmpty]
+    public string KernelPath { get; set; }
+
+    [Parameter(HelpMessage = "hvlab only: a Linux guest's initramfs."), ValidateNotNullOrEmpty]
+    public string InitrdPath { get; set; }
+
+    [Parameter(HelpMessage = "hvlab only: additional kernel arguments.")]
+    public string KernelArguments { get; set; }
+
+    [Parameter(ParameterSetName = "No VHD", HelpMessage = "hvlab only: a raw image or fixed VHD to copy to a new disk of a Linux guest.")]
+    [ValidateNotNullOrEmpty]
+    public string DiskImagePath { get; set; }
+
+    [Parameter(HelpMessage = "hvlab only: start the boot loader on a Linux guest's disk, not a kernel.")]
+    public SwitchParameter BootFromDisk { get; set; }
+
     [Parameter(HelpMessage = "Run as a background job.")] public SwitchParameter AsJob { get; set; }
     [Parameter(HelpMessage = "Ask no questions.")] public SwitchParameter Force { get; set; }
     [Parameter, NoEffect] public BootDevice BootDevice { get; set; }
@@ -80,10 +100,11 @@ public sealed class NewVM : ComputerCmdlet
 
     protected override void Process() => ForEachComputer(computer =>
     {
-        if (ShouldProcess(Name, "New-VM")) Run(Name, operation => Create(operation, computer), isOutput: true);
+        var files = Array.ConvertAll(new[] { KernelPath, InitrdPath, DiskImagePath }, path => path == null ? null : Paths.OnMachine(SessionState, computer.Name, path));
+        if (ShouldProcess(Name, "New-VM")) Run(Name, operation => Create(operation, computer, files), isOutput: true);
     });
 
-    VirtualMachine Create(Operation operation, Computer computer)
+    VirtualMachine Create(Operation operation, Computer computer, string[] files)
     {
         var api = computer.Cluster;
         var folder = Path ?? new VMHost(computer).VirtualMachinePath;
@@ -94,6 +115,8 @@ public sealed class NewVM : ComputerCmdlet
         {
             name = Name, memory = MemoryStartupBytes, node = computer.Name, start = false, ha = false, volume, local = volume == null,
             @switch = SwitchName is "" ? null : SwitchName, attach = VHDPath == null ? null : new[] { vhd },
+            guest = Guest?.ToLowerInvariant(), kernel = files[0], initrd = files[1], disk_image = files[2], append = KernelArguments,
+            boot = BootFromDisk ? "disk" : null,
         }));
         if (NewVHDPath != null)
         {
