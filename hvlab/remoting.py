@@ -91,6 +91,8 @@ class CommandResult:
 class CommandFailed(LabError):
     """A command in a Linux VM exited with another code than 0. `result` has its output."""
 
+    definite = False
+
     def __init__(self, result: CommandResult) -> None:
         detail = f": {result.stderr.strip()}" if result.stderr.strip() else ""
         super().__init__(

@@ -7,19 +7,28 @@ import subprocess
 import sys
 from dataclasses import dataclass
 
-from agent.memory.io.dirty_tracker import probe_kernel
+from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.memory.io.mapping import probe_huge_pages
+from agent.vm.qemu.io.probe import probe_linux
 from cli.errors import CliError
 from cli.pwsh.io.install import REMEDY, find_pwsh
 from lab.containers import engine
 from lab.netns.namespaces import CLONE_NEWNET, missing_capabilities
 from lab.netns.rootless import CLONE_NEWNS, CLONE_NEWUSER
 from protocol.io.realtime import can_boost
+from protocol.linux_image.io.apt import WITHOUT_APT, apt_problem
+from protocol.linux_image.io.cache import find_image
+from protocol.linux_image.recipe import ImageError
 
 PROGRAMS = (
     ("openssl", "openssl", "migrations cannot be encrypted"),
     ("etcd", "etcd-server", "labs cannot use store: etcd or several coordinators"),
-    ("qemu-system-x86_64", "qemu-system-x86", "hvlab bench cannot compare with QEMU"),
+    (
+        "qemu-system-x86_64",
+        "qemu-system-x86",
+        "VMs cannot run Linux, and hvlab bench cannot compare with QEMU",
+    ),
+    ("ssh", "openssh-client", "hvlab vm ssh does not work"),
     ("gcc", "gcc", "hvlab bench cannot build QEMU's guests"),
     ("cpio", "cpio", "hvlab bench cannot build QEMU's Linux guest"),
     ("iperf3", "iperf3", "hvlab bench has no network baseline"),
@@ -63,14 +72,38 @@ def powershell_problem() -> str | None:
         return str(error)
 
 
+def check_linux_guests(has_tracking: bool) -> Check:
+    problem, _, remedy = (probe_linux(KERNEL if has_tracking else MAP) or "").partition(": ")
+    cost = "vm create --guest linux is refused, and Linux VMs cannot move to this machine"
+    return Check("Linux guests", problem or None, cost, remedy or "run hvlab on an x86-64 machine")
+
+
+def check_linux_image() -> Check:
+    """An image that is not built yet counts as missing, like a PowerShell not yet downloaded."""
+    cost = "the first Linux VM builds it, which needs a network"
+    problem: str | None = "not built"
+    remedy = "run hvlab image build"
+    try:
+        if find_image() is not None:
+            problem = None
+        elif lack := apt_problem():
+            problem, remedy = f"not built, and {lack}", WITHOUT_APT
+            cost = "Linux VMs need a kernel or a bootable disk image of your own"
+    except ImageError as error:
+        problem, _, remedy = error.message.rpartition(": ")
+        cost = "VMs cannot boot the built-in Linux"
+    return Check("Linux guest image", problem, cost, remedy)
+
+
 def check_machine() -> list[Check]:
     """Probe every feature. It forks, so call it before starting threads or an event loop."""
     capabilities = " and ".join(missing_capabilities())
     has_extra = all(map(importlib.util.find_spec, ("matplotlib", "qemu")))
+    tracking_problem = probe_kernel()
     return [
         Check(
             "kernel dirty page tracking",
-            probe_kernel(),
+            tracking_problem,
             "guests mark their own dirty pages, and post-copy falls back to pre-copy",
             "use Linux 6.7 or newer with 4 KiB pages, and allow userfaultfd",
         ),
@@ -110,6 +143,8 @@ def check_machine() -> list[Check]:
             "hvlab shell and WinRM download PowerShell on first use, which needs a network",
             f"run hvlab shell once, or {REMEDY}",
         ),
+        check_linux_guests(tracking_problem is None),
+        check_linux_image(),
         *(
             Check(
                 program,

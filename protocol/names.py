@@ -272,12 +272,20 @@ class LinuxGuest:
     - `initrd`: likewise; empty for the built-in image's if `kernel` is empty too, else for none.
     - `append`: additional kernel arguments.
     - `machine`: QEMU's machine type, which stays the same for the life of the VM.
+    - `disk_image`: the path of a file that is copied to its first disk before the first boot.
+    - `boot`: `kernel`, or `disk` to start the boot loader on its first disk.
     """
 
     kernel: str = ""
     initrd: str = ""
     append: str = ""
     machine: str = QEMU_MACHINE
+    disk_image: str = ""
+    boot: str = "kernel"
+
+    @property
+    def uses_builtin_image(self) -> bool:
+        return self.boot == "kernel" and not self.kernel
 
 
 @dataclass(frozen=True, slots=True)

@@ -162,8 +162,8 @@ def vm(row: Row) -> rich.table.Table:
         ["memory", format_size(row.get("memory_bytes"))],
         ["workload", text(row.get("workload"))],
         *(
-            [key, escape_controls(row[key])]
-            for key in ("kernel", "initrd", "append")
+            [key.replace("_", " "), escape_controls(row[key])]
+            for key in ("boot", "kernel", "initrd", "append", "disk_image")
             if row.get(key)
         ),
         ["compatible", "yes" if row.get("compatible") else "no"],

@@ -53,9 +53,7 @@ class _GuestFields:
         with ui.element().classes("hv-columns").bind_visibility_from(kind, "value", value="linux"):
             self._files = {key: text_field(label) for key, label in LINUX_FILES.items()}
         self._from_disk = check_field("Boot from the disk image")
-        note = hint(
-            "Leave these empty for the built-in Linux, or give absolute paths on the nodes."
-        )
+        note = hint("Leave empty for the built-in Linux, or give absolute paths on the nodes.")
         for element in (self._from_disk, note):
             element.bind_visibility_from(kind, "value", value="linux")
 

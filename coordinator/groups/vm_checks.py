@@ -101,14 +101,18 @@ def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
     if spec.workload != LINUX_WORKLOAD:
         message = "A Linux guest runs its own programs: leave out the workload."
         return Declined(422, "bad-guest", message)
-    for kind, path in (("kernel", guest.kernel), ("initrd", guest.initrd)):
+    if guest.boot == "disk" and (guest.kernel or guest.initrd or guest.append):
+        message = "A guest that boots from its disk takes no kernel, initrd or kernel arguments."
+        return Declined(422, "bad-guest", message)
+    paths = {"kernel": guest.kernel, "initrd": guest.initrd, "disk image": guest.disk_image}
+    for kind, path in paths.items():
         if path and not (path.startswith("/") and path.isprintable()):
             message = f"Invalid {kind} {path!r}: expected an absolute path on the nodes."
             return Declined(422, "bad-guest", message)
     if not guest.append.isprintable():
         message = f"Invalid kernel arguments {guest.append!r}: remove the control characters."
         return Declined(422, "bad-guest", message)
-    minimum = LINUX_BYTES_MIN if guest.kernel else LINUX_IMAGE_BYTES_MIN
+    minimum = LINUX_IMAGE_BYTES_MIN if guest.uses_builtin_image else LINUX_BYTES_MIN
     if spec.memory_bytes < minimum or spec.memory_bytes % DEVICE_STATE_BYTES:
         message = (
             f"This Linux guest cannot have {exact_size(spec.memory_bytes)} of memory: give it a "

@@ -102,10 +102,10 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
 
 
 def _guest(guest: LinuxGuest | None) -> Data:
+    names = ("kernel", "initrd", "append", "disk_image", "boot")
     if guest is None:
-        return {"guest": "synthetic", "kernel": None, "initrd": None, "append": None}
-    given = {"kernel": guest.kernel, "initrd": guest.initrd, "append": guest.append}
-    return {"guest": "linux", **{name: value or None for name, value in given.items()}}
+        return {"guest": "synthetic", **dict.fromkeys(names)}
+    return {"guest": "linux", **{name: getattr(guest, name) or None for name in names}}
 
 
 def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold) -> str:

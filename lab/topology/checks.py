@@ -10,10 +10,10 @@ from lab.topology.marked_yaml import KeyPath, did_you_mean
 from lab.topology.parts import COORDINATORS_MAX, WITNESS_KINDS, check_property
 from lab.topology.san import check_san
 from lab.topology.wires import check_paths, check_switches, check_wires
-from protocol.linux_image.recipe import MEMORY_BYTES_MIN
 from protocol.names import PAGE_BYTES
 from protocol.naming import name_key
 from protocol.units import exact_size, plural
+from protocol.workload import LINUX_IMAGE_BYTES_MIN
 
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
@@ -244,8 +244,8 @@ def _check_guest(topology: "Topology", name: str) -> Iterator[Problem]:
         yield (*place, key), f"{key} does not apply to VM {name!r}, which {reason}"
     if vm.boot == "disk" and not vm.disk_image:
         yield (*place, "boot"), f"VM {name!r} has nothing on its disk to boot: add disk_image"
-    if vm.needs_linux_image and vm.memory < MEMORY_BYTES_MIN:
-        minimum = exact_size(MEMORY_BYTES_MIN)
+    if vm.needs_linux_image and vm.memory < LINUX_IMAGE_BYTES_MIN:
+        minimum = exact_size(LINUX_IMAGE_BYTES_MIN)
         yield (*place, "memory"), f"VM {name!r} needs at least {minimum} for the built-in Linux"
     luns = topology.san.luns if topology.san else ()
     if (vm.disk or vm.disk_image) and not any(lun.use == "volume" for lun in luns):

@@ -21,8 +21,6 @@ EXTRA_LIBRARIES = ("libgcc_s.so.1",)
 
 MODULES = ("virtio_pci", "virtio-rng", "virtio_net", "virtio_blk", "button", "evdev")
 
-MEMORY_BYTES_MIN = 128 << 20
-
 READY_LINE = "hvlab: ready"
 """What the guest prints on its console once all its servers listen."""
 

@@ -23,6 +23,7 @@ from agent.vm.configuration import (
     format_configuration,
     is_provisioned,
 )
+from agent.vm.io.disk_image import copy_image
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
 from agent.vm.saved_state import state_folder
@@ -80,7 +81,7 @@ class VmStorage:
         self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec, boot: bool
     ) -> OpenDisks:
         if boot:
-            await self._provision(volumes, vm, spec)
+            await self._provision(volumes, vm, epoch, spec)
         opened: list[VirtualDisk] = []
         folder = spec.folder_of(vm)
         try:
@@ -96,13 +97,21 @@ class VmStorage:
             raise
         return OpenDisks(epoch, tuple(opened))
 
-    async def _provision(self, volumes: VhdFolder, vm: VmName, spec: VmSpec) -> None:
+    async def _provision(self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec) -> None:
         """Create the disks that the configuration does not list, then bring it up to date.
 
         A listed disk that has disappeared is not recreated.
         """
         text = await _read_configuration(volumes, vm, spec)
-        await _create_disks(volumes, disks_to_create(text, spec))
+        new_disks = disks_to_create(text, spec)
+        await _create_disks(volumes, new_disks)
+        if spec.guest and spec.guest.disk_image and text is None and new_disks:
+            first = new_disks[0]
+            disk = await volumes.open_vhd(first.volume, first.path, spec.folder_of(vm), epoch)
+            try:
+                await copy_image(spec.guest.disk_image, disk)
+            finally:
+                await disk.close()
         if spec.home and text != format_configuration(spec.folder_of(vm), spec):
             await _write_configuration(volumes, vm, spec)
 

@@ -48,6 +48,13 @@ class GuestKind(enum.Enum):
     LINUX = "linux"
 
 
+class BootSource(enum.Enum):
+    """The values of `--boot`."""
+
+    KERNEL = "kernel"
+    DISK = "disk"
+
+
 vm = typer.Typer(no_args_is_help=True, help="Create and manage virtual machines.")
 
 
@@ -71,6 +78,8 @@ def request_body(
     kernel: str | None = None,
     initrd: str | None = None,
     append: str | None = None,
+    disk_image: str | None = None,
+    boot: str | None = None,
 ) -> Data:
     """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
@@ -87,6 +96,8 @@ def request_body(
         raise UsageError("--disk-resource cannot be combined with --volume or --local")
     if guest != "linux" and any(value is not None for value in (kernel, initrd, append)):
         raise UsageError("--kernel, --initrd and --append need --guest linux")
+    if guest != "linux" and (disk_image or boot):
+        raise UsageError("--disk-image and --boot need --guest linux")
     if guest == "linux" and workload != "idle":
         raise UsageError("--workload is for synthetic guests: a Linux guest runs its own programs")
     body = {
@@ -95,6 +106,8 @@ def request_body(
         "kernel": kernel,
         "initrd": initrd,
         "append": append,
+        "disk_image": disk_image,
+        "boot": boot,
         "volume": volume,
         "disk_resource": disk_resource,
         "disks": sizes or None,
@@ -110,6 +123,12 @@ def request_body(
         "start": start,
     }
     return {key: value for key, value in body.items() if value is not None}
+
+
+async def _prepare_linux_image(session: Session) -> None:
+    """Build the image on first use. A node would too, but silently, and may have no network."""
+    if any(row.get("linux_guests") for row in await session.api.get("/nodes")):
+        await session.require_linux_image()
 
 
 async def report(session: Session, name: str, state: str | None, done: str) -> int:
@@ -172,6 +191,21 @@ def create(
     ] = None,
     append: Annotated[
         str | None, typer.Option(metavar="TEXT", help="More kernel arguments for a Linux guest.")
+    ] = None,
+    disk_image: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            resolve_path=True,
+            help="Copy this raw image or fixed VHD to a Linux guest's disk. --disk can make the "
+            "disk larger.",
+        ),
+    ] = None,
+    boot: Annotated[
+        BootSource | None,
+        typer.Option(
+            help="Boot a Linux guest from a kernel, or by its disk's boot loader. Default: kernel."
+        ),
     ] = None,
     seed: Annotated[
         int | None,
@@ -243,9 +277,13 @@ def create(
         kernel=None if kernel is None else str(kernel),
         initrd=None if initrd is None else str(initrd),
         append=append,
+        disk_image=None if disk_image is None else str(disk_image),
+        boot=None if boot is None else boot.value,
     )
 
     async def command(session: Session) -> int:
+        if guest is GuestKind.LINUX and not (kernel or api or boot is BootSource.DISK):
+            await _prepare_linux_image(session)
         await session.api.post("/vms", body)
         done = f"was created with {format_size(body['memory'])} of memory"
         return await report(session, name, None if off or no_wait else "Online", done)

@@ -17,6 +17,8 @@ class BootFiles(NamedTuple):
 
 def boot_files(guest: LinuxGuest) -> BootFiles:
     """Return the guest's files, building the built-in image if necessary. Raises ClusterError."""
+    if guest.boot == "disk":
+        return BootFiles(None, None)
     initrd = Path(guest.initrd) if guest.initrd else None
     if guest.kernel:
         return BootFiles(Path(guest.kernel), initrd)

@@ -1,5 +1,6 @@
 """Routes and handlers for VMs, their virtual disks and their storage moves."""
 
+import asyncio
 import secrets
 from dataclasses import replace
 from http import HTTPStatus
@@ -42,8 +43,11 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
+from protocol.errors import Refused
+from protocol.io.disk_image import inspect_image
 from protocol.names import (
     NO_VOLUME,
+    PAGE_BYTES,
     Fill,
     LinuxGuest,
     NodeName,
@@ -52,6 +56,7 @@ from protocol.names import (
     VmSpec,
     VolumeName,
 )
+from protocol.units import exact_size
 from protocol.workload import LINUX_WORKLOAD
 
 CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
@@ -79,6 +84,11 @@ class VmHandlers:
         body: requests.CreateBody = call.body
         if refusal := check_guest(body):
             return refusal
+        if body.disk_image:
+            try:
+                body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)
+            except Refused as refused:
+                return error(INVALID, "bad-disk-image", refused.message)
         created = await self._core.ask(create_vm_request(body), HTTPStatus.CREATED)
         return self._with_vm(created, body.name)
 
@@ -184,10 +194,34 @@ class VmHandlers:
 
 def check_guest(body: CreateBody) -> Reply | None:
     """Refuse the options of a Linux guest for a synthetic one, which would ignore them."""
-    if body.guest != "linux" and (body.kernel or body.initrd or body.append):
-        message = "The fields kernel, initrd and append are for Linux guests: set guest to linux."
+    given = (body.kernel, body.initrd, body.append, body.disk_image, body.boot == "disk")
+    if body.guest != "linux" and any(given):
+        message = (
+            "The fields kernel, initrd, append, disk_image and boot are for Linux guests: set "
+            "guest to linux."
+        )
         return error(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-guest", message)
     return None
+
+
+def _with_disk_for_image(body: CreateBody, path: str) -> CreateBody:
+    """Check the disk image, and add a disk of its size if the body has none. Raises `Refused`."""
+    if not (path.startswith("/") and path.isprintable()):
+        raise Refused(f"Invalid disk image {path!r}: expected an absolute path on the nodes.")
+    if body.attach or body.local:
+        raise Refused("A disk image needs a new disk on shared storage: omit attach and local.")
+    image = inspect_image(path)
+    if body.boot == "disk" and not image.is_bootable:
+        raise Refused(
+            f"The disk image {path} has no boot loader for a BIOS: boot it with a kernel instead."
+        )
+    if body.disks and body.disks[0] < image.size_bytes:
+        raise Refused(
+            f"The disk image {path} has {exact_size(image.size_bytes)}, which does not fit a disk "
+            f"of {exact_size(body.disks[0])}: give a larger size, or none."
+        )
+    size_bytes = image.size_bytes + -image.size_bytes % PAGE_BYTES
+    return body if body.disks else body.model_copy(update={"disks": [size_bytes]})
 
 
 def create_vm_request(body: CreateBody) -> CreateVm:
@@ -202,6 +236,7 @@ def create_vm_request(body: CreateBody) -> CreateVm:
     )
     if body.guest == "linux":
         guest = LinuxGuest(body.kernel or "", body.initrd or "", body.append or "")
+        guest = replace(guest, disk_image=body.disk_image or "", boot=body.boot)
         workload = LINUX_WORKLOAD if body.workload.name == "idle" else body.workload
         spec = replace(spec, guest=guest, workload=workload, fill=Fill.ZERO)
     node = None if body.node is None else NodeName(body.node)

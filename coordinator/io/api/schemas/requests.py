@@ -321,6 +321,14 @@ class CreateBody(Body):
     append: BootText | None = Field(
         None, description=f"more kernel arguments, at most {PATH_CHARS_MAX} characters"
     )
+    disk_image: BootText | None = Field(
+        None,
+        description="the absolute path of a raw image or fixed VHD, which is copied to a Linux "
+        "guest's first disk; without disks, it gets one of that size",
+    )
+    boot: Literal["kernel", "disk"] = Field(
+        "kernel", description="kernel, or disk to start the boot loader on its first disk"
+    )
 
 
 class MigrateBody(Body):

@@ -481,6 +481,8 @@ class Vm(Answered):
     kernel: str | None = Field(description="null for the built-in image's or a synthetic guest")
     initrd: str | None
     append: str | None = Field(description="additional kernel arguments")
+    disk_image: str | None = Field(description="the file from which its first disk was made")
+    boot: str | None = Field(description="kernel or disk; null for a synthetic guest")
     disks: list[VmDisk] = Field(description="virtual disks on shared volumes")
     home: str = Field(description="the volume that holds the VM's configuration; empty for none")
     folder: str = Field(description="the name of the VM's folder, which a rename does not change")

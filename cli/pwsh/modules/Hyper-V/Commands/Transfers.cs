@@ -100,6 +100,13 @@ public sealed class ImportVM : ComputerCmdlet
                 ["ha"] = false,
             };
             if (export.Str("switch") is { Length: > 0 } switchName) body["switch"] = switchName;
+            if (export["guest"] is JsonObject guest)
+            {
+                body.Remove("workload");
+                body["guest"] = "linux";
+                foreach (var (key, value) in guest)
+                    if (key != "machine" && value?.ToString() is { Length: > 0 }) body[key] = value.DeepClone();
+            }
             return body;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException or JsonException or InvalidOperationException)

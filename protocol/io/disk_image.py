@@ -1,0 +1,60 @@
+"""Inspects a disk image that a user wants as the content of a VM's disk."""
+
+import os
+import shlex
+import stat
+from dataclasses import dataclass
+
+from protocol.errors import Refused
+
+SECTOR_BYTES = 512
+
+_FORMATS = (
+    (0, b"QFI\xfb", "qcow2"),
+    (0, b"vhdxfile", "VHDX"),
+    (0, b"conectix", "dynamic VHD"),
+    (0, b"KDMV", "VMDK"),
+    (64, b"\x7f\x10\xda\xbe", "VDI"),
+)
+_COMPRESSIONS = ((b"\x1f\x8b\x08", "gzip"), (b"\xfd7zXZ\0", "xz"), (b"\x28\xb5\x2f\xfd", "zstd"))
+_BOOT_CODE_BYTES, _BOOT_SIGNATURE = 440, b"\x55\xaa"
+
+
+@dataclass(frozen=True, slots=True)
+class DiskImage:
+    """A raw image or a fixed VHD. `size_bytes` excludes a VHD's footer."""
+
+    size_bytes: int
+    is_bootable: bool
+    """Its first sector has a boot loader for a BIOS."""
+
+
+def inspect_image(path: str) -> DiskImage:
+    """Raises `Refused` if the file cannot be read, or is in another format."""
+    try:
+        fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)  # a FIFO would block
+        try:
+            found = os.fstat(fd)
+            if not stat.S_ISREG(found.st_mode) or not found.st_size:
+                raise Refused(f"The disk image {path} is empty or not a file: name a raw image.")
+            head = os.pread(fd, SECTOR_BYTES, 0)
+            tail = os.pread(fd, SECTOR_BYTES, max(0, found.st_size - SECTOR_BYTES))
+        finally:
+            os.close(fd)
+    except OSError as error:
+        raise Refused(
+            f"Cannot read the disk image {path} ({error.strerror}): the coordinator and the nodes "
+            "must all find it there."
+        ) from None
+    for offset, magic, name in _FORMATS:
+        if head.startswith(magic, offset):
+            raise Refused(
+                f"The disk image {path} is a {name} file: convert it with "
+                f"qemu-img convert -O raw {shlex.quote(path)} disk.raw"
+            )
+    for magic, name in _COMPRESSIONS:
+        if head.startswith(magic):
+            raise Refused(f"The disk image {path} is compressed with {name}: unpack it first.")
+    footer_bytes = SECTOR_BYTES if tail.startswith(b"conectix") else 0
+    is_bootable = head[-2:] == _BOOT_SIGNATURE and any(head[:_BOOT_CODE_BYTES])
+    return DiskImage(found.st_size - footer_bytes, is_bootable)
