@@ -171,6 +171,11 @@ class SwitchLink:
         self._received = self._acknowledged = 0
         self._retry_at = self._renew_at = 0.0
 
+    @property
+    def is_attached(self) -> bool:
+        """Whether the switch has admitted the guest."""
+        return self._is_confirmed
+
     def close(self) -> None:
         self._disconnect()
         self._ours.close()

@@ -1,0 +1,41 @@
+"""The messages and addresses of the VM switch."""
+
+import pytest
+
+from protocol.errors import BadFrame
+from protocol.vm_switch import (
+    Attach,
+    Data,
+    Detach,
+    MessageReader,
+    Renew,
+    Unread,
+    Watch,
+    encode,
+    guest_address,
+    service_endpoints,
+)
+
+
+def test_messages_survive_any_split_of_the_stream():
+    messages = [
+        *(Attach("10.0.1.254", "wëb", "node1", 3, 12.5, True), Data(b""), Data(b"\0\xff")),
+        *(Renew(13.0, 2), Unread(b"x"), Detach(2), Watch("10.0.1.254")),
+    ]
+    reader, stream = MessageReader(), b"".join(map(encode, messages))
+    assert [one for byte in stream for one in reader.feed(bytes((byte,)))] == messages
+
+
+@pytest.mark.parametrize(
+    "data", [b"GET / HTTP/1.1", b"\x04\x00\x02{}", b"\x04\x00\x01[", b'\x04\x00\x0f{"received":""}']
+)
+def test_invalid_message_is_a_bad_frame(data):
+    with pytest.raises(BadFrame):
+        list(MessageReader().feed(data))
+
+
+def test_ports_are_forwarded_only_on_loopback():
+    assert service_endpoints("127.9.101.254")["ssh"] == "127.9.101.254:8022"
+    assert service_endpoints("10.0.1.254")["ssh"] == "10.0.1.254:22"
+    assert str(guest_address("127.9.101.254")) == "10.127.101.254"
+    assert str(guest_address("10.0.1.254")) == "10.0.1.254"
