@@ -2,6 +2,7 @@
 
 import argparse
 import ipaddress
+import json
 import os
 import sys
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 
 if TYPE_CHECKING:
     from agent.migration.io.source import Source
+    from agent.network.io.switch_link import VmSwitchConfig
 
 
 def parse_args() -> argparse.Namespace:
@@ -163,6 +165,12 @@ def _add_lab_options(parser: argparse.ArgumentParser) -> None:
         help="relay that forwards client traffic to VMs in this subnet; repeat for each network",
     )
     parser.add_argument(
+        "--vm-switch",
+        type=_parse_vm_switch,
+        metavar="JSON",
+        help="how Linux guests reach the lab's VM switch; without it they have no network",
+    )
+    parser.add_argument(
         "--clock", type=Path, metavar="FILE", help="clock file that sets this node's drift"
     )
 
@@ -215,6 +223,16 @@ def _parse_portal(text: str, addresses: dict[str, str]) -> tuple[str, str, int]:
         raise ValueError(f"portal {text!r} is on a network that no --network option defines")
     ipaddress.ip_address(host)
     return addresses[network], host, _parse_port(port)
+
+
+def _parse_vm_switch(text: str) -> "VmSwitchConfig":
+    from agent.network.io.switch_link import VmSwitchConfig
+
+    try:
+        return VmSwitchConfig.from_json(json.loads(text))
+    except (ValueError, KeyError, TypeError):
+        message = "expected a JSON object with node, socket, command and tunnels"
+        raise argparse.ArgumentTypeError(message) from None
 
 
 def _parse_vm_relay(text: str) -> tuple[str, str, int]:

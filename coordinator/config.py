@@ -25,6 +25,9 @@ class Network:
     vms: str = ""
     """The subnet for VM addresses, if it differs from `subnet`."""
 
+    linux_vms: str = ""
+    """The subnet for the addresses of Linux VMs; empty if no VM switch serves this network."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CoordinatorConfig:

@@ -32,6 +32,7 @@ from agent.migration.postcopy.events import PostcopyAction
 from agent.migration.reconnect_events import AwaitSource, Reconnect
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.network.io.proxy_adapter import TunnelConfig
+from agent.network.io.switch_link import VmSwitchConfig
 from agent.storage.events import DiskAction
 from agent.validation.actions import RunMeasurement
 from agent.validation.io.runner import MeasurementRunner
@@ -79,6 +80,7 @@ class Driver:
         memory_bytes: int = 0,
         credentials: Credentials | None = None,
         tunnels: Sequence[TunnelConfig] = (),
+        vm_switch: VmSwitchConfig | None = None,
         auth: Authenticator = NO_SECRET,
     ) -> None:
         self._state = state
@@ -103,6 +105,7 @@ class Driver:
             self._spawn,
             kept=self._image_cache,
             tunnels=tunnels,
+            vm_switch=vm_switch,
         )
         self._source = source(self._vms, addresses, self._feed, self._spawn, credentials, auth)
         self._target = Target(self._vms, self._storage, self._feed, self._spawn, credentials, auth)

@@ -108,6 +108,7 @@ async def _run_node(
         memory_bytes=args.memory_bytes,
         credentials=credentials,
         tunnels=_build_tunnels(args.vms, addresses),
+        vm_switch=args.vm_switch,
         auth=auth,
     )
     beats, migrations = await driver.listen(

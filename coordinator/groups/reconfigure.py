@@ -95,7 +95,7 @@ def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
         return None
     if refusal := vm_checks.check_spec(state, new.spec):
         return refusal
-    if new.spec.address and size < SERVICE_BYTES_MIN:
+    if new.spec.workload.name == "service" and size < SERVICE_BYTES_MIN:
         message = f"The service workload needs a VM of at least {exact_size(SERVICE_BYTES_MIN)}."
         return Declined(422, "bad-memory", message)
     # A VM that is off has its memory set aside on its owner.
@@ -112,7 +112,7 @@ def _check_memory(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
 def _check_switch(state: CoreState, old: VmRow, new: VmRow) -> Declined | None:
     if new.spec.switch == old.spec.switch:
         return None
-    if new.spec.address and not new.spec.switch:
+    if new.spec.workload.name == "service" and not new.spec.switch:
         return Declined(422, "no-address", f"{NEEDS_ADDRESS}, so the VM must keep a switch.")
     if (node := requirements.pinned_node(state, new)) is not None:
         return capabilities.check(state, node, new.name, new.spec)

@@ -1,4 +1,4 @@
-"""Allocates IP addresses to VMs that serve clients."""
+"""Allocates IP addresses to VMs that serve clients: service workloads and Linux guests."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -26,6 +26,8 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
 
     The highest free address is used, because nodes are numbered from the bottom.
     """
+    if spec.guest is not None:
+        return _with_linux_address(state, spec)
     if spec.workload.name != "service":
         return spec
     if not spec.switch:
@@ -48,7 +50,21 @@ def with_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
             "--fabric netns."
         )
         return Declined(409, "no-address", message)
-    reserved = {*map(str, taken), *state.neighbours.addresses}
+    return _with_free_address(state, spec, network, subnet)
+
+
+def _with_linux_address(state: CoreState, spec: VmSpec) -> VmSpec | Declined:
+    """Give a Linux VM an address, if a VM switch serves a client network. It runs without, too."""
+    for network in current_networks(state):
+        if network.role == CLIENT_ROLE and network.linux_vms:
+            return _with_free_address(state, spec, network, IPv4Network(network.linux_vms))
+    return replace(spec, address="")
+
+
+def _with_free_address(
+    state: CoreState, spec: VmSpec, network: Network, subnet: IPv4Network
+) -> VmSpec | Declined:
+    reserved = {*map(str, _node_addresses(state, network)), *state.neighbours.addresses}
     of_vms = state.cache.vm_index.by_address.keys()
     free = next(
         (one for one in _descending(subnet) if one not in of_vms and one not in reserved), None

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from itertools import pairwise
 
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
+from agent.vm.qemu.io.probe import probe_linux
 from lab.clients.ssh import wait_for_ssh
 from lab.demo.checks import Check, evaluate
 from lab.demo.driver import Data, DemoDriver
@@ -26,8 +27,6 @@ STATE_COMMAND = "echo \"shell $$ remembers $word, up $(cut -d' ' -f1 /proc/uptim
 
 def prepare(note: Callable[[str], None]) -> None:
     """Check the machine and build the guest image if needed. Raises LabError."""
-    from agent.vm.qemu.io.probe import probe_linux
-
     if problem := probe_linux(MAP if probe_kernel() else KERNEL):
         raise LabError(f"this machine cannot run Linux guests: {problem}")
     try:

@@ -31,6 +31,7 @@ from typing import Any, NoReturn
 from agent.memory.io.dirty_tracker import DirtyMap
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.io.proxy_adapter import TunnelConfig
+from agent.network.io.switch_link import VmSwitchConfig
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.io.control_block import ControlBlock, LeasePage
 from agent.vm.io.worker import EXIT_FAILED, SharedResources, Worker, WorkerConfig
@@ -329,7 +330,10 @@ def _parse_config(config: dict[str, Any]) -> WorkerConfig:
             **{**processor, "maker": Maker(processor["maker"]), "features": features}
         )
     tunnel = TunnelConfig(**config["cable"]) if config["cable"] else None
-    return WorkerConfig(**{**config, "spec": VmSpec(**fields), "cable": tunnel})
+    switch = config["vm_switch"] and VmSwitchConfig.from_json(config["vm_switch"])
+    return WorkerConfig(
+        **{**config, "spec": VmSpec(**fields), "cable": tunnel, "vm_switch": switch}
+    )
 
 
 def _die_with_parent(parent_pid: int) -> None:

@@ -23,6 +23,7 @@ from agent.memory.io.dirty_tracker import KERNEL
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.image_cache import ImageCache, hash_image
 from agent.network.io.proxy_adapter import TunnelConfig, find_tunnel
+from agent.network.io.switch_link import VmSwitchConfig
 from agent.vm.io.control_block import LeasePage, WorkerState
 from agent.vm.io.disk_attachment import DiskAttachment
 from agent.vm.io.files import VmStorage
@@ -59,9 +60,10 @@ class VmManager:
         *,
         kept: ImageCache | None = None,
         tunnels: Sequence[TunnelConfig] = (),
+        vm_switch: VmSwitchConfig | None = None,
     ) -> None:
         self._image_cache = ImageCache() if kept is None else kept
-        self._tunnels = tunnels
+        self._tunnels, self._vm_switch = tunnels, vm_switch
         self._fork_server = fork_server
         self._lease = lease
         self._tracker = tracker
@@ -129,6 +131,8 @@ class VmManager:
                     may_miss=not (boot or is_saved) and self._tracker == KERNEL,
                     cable=find_tunnel(self._tunnels, vm.spec.address),
                     is_incoming=not (boot or is_saved),
+                    name=name,
+                    vm_switch=None if vm.spec.guest is None else self._vm_switch,
                 ),
                 epoch=epoch,
                 holds=vm.holds,

@@ -19,6 +19,7 @@ from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.uffd_write_protect import track_writes, track_writes_and_missing
 from agent.network.io.adapter import Adapter
 from agent.network.io.proxy_adapter import ProxiedAdapter, TunnelConfig
+from agent.network.io.switch_link import VmSwitchConfig
 from agent.storage.vdisk.io.device import DiskDevice
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.holds import may_run
@@ -53,6 +54,7 @@ class WorkerConfig:
     - `may_miss`: the guest may have to run before all its pages have arrived (post-copy).
     - `cable`: the proxy tunnel for its clients, on fabrics without movable interfaces.
     - `is_incoming`: the memory is still to arrive from another node.
+    - `name`, `vm_switch`: the VM's name, and where a Linux guest's adapter and console connect.
     """
 
     spec: VmSpec
@@ -62,6 +64,8 @@ class WorkerConfig:
     may_miss: bool = False
     cable: TunnelConfig | None = None
     is_incoming: bool = False
+    name: str = ""
+    vm_switch: VmSwitchConfig | None = None
 
 
 @dataclass(frozen=True, slots=True)

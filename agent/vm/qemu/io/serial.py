@@ -1,37 +1,24 @@
 """The guest's serial console."""
 
-import contextlib
-import select
 import socket
-from collections.abc import Mapping
 
-from agent.vm.qemu.io.device import Device, DeviceContext
+from agent.network.io.switch_link import SwitchStarter
+from agent.vm.qemu.io.device import DeviceContext
+from agent.vm.qemu.io.linked_device import LinkedDevice
 
-_RECEIVE_BYTES = 65536
 
-
-class SerialPort(Device):
-    """Reads the guest's first serial port."""
+class SerialPort(LinkedDevice):
+    """The first serial port. Its link is a UNIX socket, which network faults do not affect."""
 
     def __init__(self, context: DeviceContext) -> None:
-        self._context = context
-        self._ours, self._theirs = socket.socketpair()
-        self._ours.setblocking(False)
+        switch, has_address = context.config.vm_switch, bool(context.config.spec.address)
+        connect = SwitchStarter(switch).connect if switch is not None and has_address else None
+        super().__init__(context, socket.SOCK_STREAM, connect, context.console.feed)
 
     def arguments(self) -> list[str]:
-        chardev = f"socket,id=serial,fd={self._theirs.fileno()}"
-        return ["-chardev", chardev, "-serial", "chardev:serial"]
+        return ["-chardev", f"socket,id=serial,fd={self.qemu_fd}", "-serial", "chardev:serial"]
 
-    def child_fds(self) -> list[int]:
-        return [self._theirs.fileno()]
-
-    def on_spawned(self) -> None:
-        self._theirs.close()
-
-    def watched(self) -> Mapping[int, int]:
-        return {self._ours.fileno(): select.POLLIN}
-
-    def service(self, ready: Mapping[int, int]) -> None:
-        if self._ours.fileno() in ready:
-            with contextlib.suppress(BlockingIOError, ConnectionError):
-                self._context.console.feed(self._ours.recv(_RECEIVE_BYTES))
+    def quiesce(self) -> bool:
+        """Do not wait: what a stopped QEMU still reads is in the UART, whose state is saved."""
+        self._link.quiesce()
+        return True

@@ -504,6 +504,9 @@ class Vm(Answered):
         description="the address at which clients reach the guest; empty if it serves none"
     )
     proxied: bool = Field(description="clients' TCP connections terminate at the lab's relay")
+    ports: dict[str, str] = Field(
+        description="ADDRESS:PORT of a Linux guest's ssh, http and redis; otherwise empty"
+    )
     shared_storage: bool = Field(description="the VM's files are available to other nodes")
     fill: str
     seed: int

@@ -85,7 +85,9 @@ def frame(source, destination, text):
 
 @pytest.fixture
 async def rig(tmp_path):
-    network = GuestNetwork(name="lan", subnet=SUBNET, address="10.0.1.5", behind="127.0.0.1", port=0)
+    network = GuestNetwork(
+        name="lan", subnet=SUBNET, address="10.0.1.5", behind="127.0.0.1", port=0
+    )
     switch = VmSwitch([network], lambda: "")
     rig = Rig(tmp_path, *await switch.open(socket_path(tmp_path)))
     yield rig

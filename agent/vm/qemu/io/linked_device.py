@@ -1,0 +1,40 @@
+"""The base of the devices that are connected to the lab's VM switch."""
+
+import socket
+from collections.abc import Callable, Mapping
+
+from agent.network.io.switch_link import GuestIdentity, SwitchLink
+from agent.vm.qemu.io.device import Device, DeviceContext
+
+
+class LinkedDevice(Device):
+    """A device whose host side is a `SwitchLink`. Without `connect`, it is unplugged."""
+
+    def __init__(
+        self,
+        context: DeviceContext,
+        kind: socket.SocketKind,
+        connect: Callable[[], socket.socket] | None,
+        on_output: Callable[[bytes], None] = lambda _: None,
+    ) -> None:
+        config = context.config
+        node = "" if config.vm_switch is None else config.vm_switch.node
+        guest = GuestIdentity(config.spec.address, config.name, node, config.boot)
+        self._link = SwitchLink(kind, guest, context, connect, on_output)
+        self.qemu_fd = self._link.qemu_end.fileno()
+        """It stays open here too, so that input which QEMU has not read can be taken back."""
+
+    def child_fds(self) -> list[int]:
+        return [self.qemu_fd]
+
+    def watched(self) -> Mapping[int, int]:
+        return self._link.watched()
+
+    def service(self, ready: Mapping[int, int]) -> None:
+        self._link.service(ready)
+
+    def on_stopped(self) -> None:
+        self._link.detach()
+
+    def resume(self) -> None:
+        self._link.resume()
