@@ -5,9 +5,9 @@ from typing import Annotated
 
 import typer
 
+from cli.errors import NoLinuxImage
 from cli.session import Json, examples
 from lab.commands.labs import print_json
-from lab.errors import NoLinuxImage
 from protocol.linux_image.io.cache import LinuxImage, build_image, image_folder, read_image
 from protocol.linux_image.recipe import PACKAGES, ImageError
 

@@ -282,7 +282,7 @@ def create(
     )
 
     async def command(session: Session) -> int:
-        if guest is GuestKind.LINUX and not (kernel or api or boot is BootSource.DISK):
+        if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):
             await _prepare_linux_image(session)
         await session.api.post("/vms", body)
         done = f"was created with {format_size(body['memory'])} of memory"
