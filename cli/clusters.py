@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
+from cli.cluster_status import get_summary
 from cli.errors import Inconclusive, RequestRefused
 from cli.session import Data, Session
 
@@ -23,7 +24,7 @@ async def form(
 
     Without `nodes`, use all free nodes. Without `mode`, the coordinator chooses the quorum mode.
     """
-    members = list(nodes) or (await session.api.get("/status"))["available"]
+    members = list(nodes) or (await get_summary(session.api))["available"]
     body: Data = {"name": name, "nodes": members} | ({"mode": mode} if mode else {})
     await session.api.post("/clusters", {**body, "force": True} if force else body)
     return session.for_cluster(name)
@@ -124,7 +125,7 @@ async def _wait_until_free(session: Session, nodes: set[str]) -> None:
     """Wait until `nodes` are free. Each first starts a new incarnation outside any cluster."""
     deadline = session.now() + FREE_TIMEOUT_S
     first = session.for_cluster("").api
-    while missing := nodes - set((await first.get("/status"))["available"]):
+    while missing := nodes - set((await get_summary(first))["available"]):
         if session.now() >= deadline:
             names = ", ".join(sorted(missing))
             raise Inconclusive(

@@ -172,13 +172,13 @@ async def wait_for_node(
     )
 
 
-async def get_during_outage(session: Session, url_path: str, since: float) -> Any:
+async def get_during_outage(session: Session, url_path: str, since: float, **query: str) -> Any:
     """GET `url_path`, or return None if no coordinator answers.
 
     Raises NoApi once OUTAGE_TIMEOUT_S have passed since `since`.
     """
     try:
-        return await session.api.get(url_path)
+        return await session.api.get(url_path, **query)
     except NoApi:
         if session.now() >= since + OUTAGE_TIMEOUT_S:
             raise

@@ -1,7 +1,10 @@
 """ "Did you mean" suggestions for unknown names."""
 
 import difflib
+from bisect import bisect_left
 from collections.abc import Iterable
+
+COMPARED_MAX = 200
 
 
 def closest_match(name: str, known: Iterable[str]) -> str | None:
@@ -10,9 +13,16 @@ def closest_match(name: str, known: Iterable[str]) -> str | None:
     Returns None if nothing is close or there is a tie: node9 is as close to node1 as to node2.
     """
     by_lower = {one.lower(): one for one in known}
-    near = difflib.get_close_matches(name.lower(), by_lower, n=2)
+    near = difflib.get_close_matches(name.lower(), _candidates(name.lower(), by_lower), n=2)
     ratios = {difflib.SequenceMatcher(None, one, name.lower()).ratio() for one in near}
     return by_lower[near[0]] if near and len(ratios) == len(near) else None
+
+
+def _candidates(name: str, known: Iterable[str]) -> list[str]:
+    """Return all of a few names, or of many those that sort near `name`: comparing is slow."""
+    ordered = sorted(known)
+    start = max(0, min(bisect_left(ordered, name) - COMPARED_MAX // 2, len(ordered) - COMPARED_MAX))
+    return ordered[start : start + COMPARED_MAX]
 
 
 def unknown_name_message(kind: str, name: str, known: Iterable[str], fallback_hint: str) -> str:

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import typer
 
+from cli.cluster_status import get_readable_status
 from cli.commands import clusters, service
 from cli.errors import EXIT_OK, UsageError
 from cli.render import cluster as views
@@ -35,7 +36,7 @@ def show(ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl
     """Show the cluster and all its properties, with their defaults and ranges."""
 
     async def command(session: Session) -> int:
-        status = await session.api.get("/status")
+        status = await get_readable_status(session.api)
         rows = await get_properties(session)
         facts = {key: status.get(key) for key in ("cluster", "cluster_id", "leader", "term")}
         data = {**facts, "properties": {row["name"]: row["value"] for row in rows}}

@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from cli import clusters
+from cli.cluster_status import get_summary
 from cli.confirmation import confirm
 from cli.errors import EXIT_OK
 from cli.render import cluster as views
@@ -18,7 +19,7 @@ def list_all(
 
     async def command(session: Session) -> int:
         rows: list[Data] = await session.api.get("/clusters")
-        free = (await session.api.get("/status"))["available"]
+        free = (await get_summary(session.api))["available"]
         session.show({"clusters": rows, "free": free}, lambda: views.clusters(rows, free))
         return EXIT_OK
 

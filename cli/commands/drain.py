@@ -56,24 +56,29 @@ async def drain_node(session: Session, node: str, options: Data | None = None) -
     forecast = await try_estimate(session, node)
     if forecast is not None and forecast["vms"] and not session.options.as_json:
         session.stderr.print(*forecasts.drain(forecast), sep="\n")
-    before: list[Data] = await session.api.get("/vms")
+    before: list[Data] = await session.api.get("/vms", node=node)
     node = resolve(node, (vm["node"] for vm in before if vm.get("node")))
     initial = vms_on(before, node)
     known = {row["attempt"] for row in await session.api.get("/attempts")}
     await session.api.post(path("nodes", node, "pause"), {"drain": True, **(options or {})})
     since = began = session.now()
+    seen: dict[int, Data] = {}
     with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
         while True:
             # Read the nodes first: if they report that the drain is over, the VM rows read
             # afterwards are final.
-            rows = await get_during_outage(session, "/nodes", since)
-            vms = await get_during_outage(session, "/vms", since)
+            rows = await get_during_outage(session, "/nodes", since, name=node)
+            vms = await get_during_outage(session, "/vms", since, node=node)
             attempts = await get_during_outage(session, "/attempts", since)
             if rows is not None and vms is not None and attempts is not None:
                 since = session.now()
-                drain_attempts = [
-                    row for row in attempts if row["source"] == node and row["attempt"] not in known
-                ]
+                # The list has only the newest attempts, and a drain may need more than that.
+                seen |= {
+                    row["attempt"]: row
+                    for row in attempts
+                    if row["source"] == node and row["attempt"] not in known
+                }
+                drain_attempts = [seen[number] for number in sorted(seen, reverse=True)]
                 bars.update(row for row in drain_attempts if row["outcome"] != "refused")
                 left = vms_on(vms, node)
                 if drain_is_over(left, rows, node):
@@ -82,6 +87,8 @@ async def drain_node(session: Session, node: str, options: Data | None = None) -
     reason = next((row.get("drain_reason") for row in rows if row["name"] == node), "")
     if reason and not session.options.as_json:
         session.stderr.print(reason, markup=False, highlight=False, soft_wrap=True)
+    if set(initial) - {vm["name"] for vm in vms}:  # one that has left may be offline too
+        vms = await session.api.get("/vms", state="Offline")
     offline = [vm["name"] for vm in vms if vm["name"] in initial and vm["state"] == "Offline"]
     took: Data = {"taken_offline": offline} if offline else {}
     took |= {"predicted": forecast, "took_s": session.now() - began}

@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from cli.errors import EXIT_OK
+from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
 from cli.session import (
@@ -43,9 +44,19 @@ group = typer.Typer(
 )
 
 
-@group.command("list", epilog=examples("hvlab group list", "hvlab group list --json"))
+@group.command(
+    "list",
+    epilog=examples(
+        "hvlab group list", "hvlab group list --state Failed", "hvlab group list --json"
+    ),
+)
 def list_all(
     ctx: typer.Context,
+    pattern: Pattern = None,
+    on_node: OnNode = None,
+    state: InState = None,
+    limit: Limit = None,
+    after: After = None,
     core: WithCore = False,
     as_json: Json = False,
     lab: Lab = None,
@@ -54,9 +65,9 @@ def list_all(
     """List the groups of all VMs."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/groups", all="true" if core else None)
-        session.show(rows, lambda: [cluster.groups(rows)] if rows else ["There are no groups."])
-        return EXIT_OK
+        return await Listing("/groups", "groups", cluster.groups).show(
+            session, limit=limit, core=core, name=pattern, node=on_node, state=state, after=after
+        )
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

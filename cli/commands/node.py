@@ -5,10 +5,12 @@ from typing import Annotated
 import typer
 
 from cli import clusters
+from cli.cluster_status import get_summary
 from cli.commands.drain import Node, drain_node, resume
 from cli.commands.service import IgnorePersistentState, start_body
 from cli.confirmation import confirm
 from cli.errors import EXIT_OK, RequestRefused, UsageError
+from cli.listing import After, InState, Limit, Listing, Pattern
 from cli.paths import path
 from cli.render import cluster, quorum
 from cli.session import (
@@ -33,16 +35,26 @@ node = typer.Typer(
 )
 
 
-@node.command("list", epilog=examples("hvlab node list", "hvlab node list --json"))
+@node.command(
+    "list",
+    epilog=examples("hvlab node list", "hvlab node list --state Down", "hvlab node list --json"),
+)
 def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    pattern: Pattern = None,
+    state: InState = None,
+    limit: Limit = None,
+    after: After = None,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
     """List all nodes of the cluster."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/nodes")
-        session.show(rows, lambda: [cluster.nodes(rows)] if rows else ["There are no nodes."])
-        return EXIT_OK
+        return await Listing("/nodes", "nodes", cluster.nodes).show(
+            session, limit=limit, name=pattern, state=state, after=after
+        )
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
@@ -139,7 +151,7 @@ async def stop_or_start(
 
 
 async def _is_cluster_stopped(session: Session) -> bool:
-    return bool((await session.api.get("/status")).get("state") == "Stopped")
+    return bool((await get_summary(session.api)).get("state") == "Stopped")
 
 
 @node.command(epilog=examples("hvlab node stop node1"))

@@ -6,6 +6,7 @@ import typer
 
 from cli.commands.groups import WithCore
 from cli.errors import EXIT_FAILED, EXIT_OK
+from cli.listing import InState, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
 from cli.session import ApiUrl, CommonOptions, Json, Lab, NoWait, Session, examples, get_runner
@@ -21,9 +22,28 @@ LIST_SETTINGS = ("PossibleOwners",)
 resource = typer.Typer(no_args_is_help=True, help="Manage the resources that make up groups.")
 
 
-@resource.command("list", epilog=examples("hvlab resource list", "hvlab resource list --json"))
+@resource.command(
+    "list",
+    epilog=examples(
+        "hvlab resource list", "hvlab resource list --group sql01", "hvlab resource list --json"
+    ),
+)
 def list_all(
     ctx: typer.Context,
+    pattern: Pattern = None,
+    on_node: OnNode = None,
+    state: InState = None,
+    group: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Only those of this group.")
+    ] = None,
+    limit: Annotated[
+        int | None,
+        typer.Option(metavar="N", min=1, help="Those of at most this many groups. Default: all."),
+    ] = None,
+    after: Annotated[
+        str | None,
+        typer.Option(metavar="GROUP", help="Continue a list that ended with this group."),
+    ] = None,
     core: WithCore = False,
     as_json: Json = False,
     lab: Lab = None,
@@ -32,10 +52,16 @@ def list_all(
     """List the resources of all VMs."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/resources", all="true" if core else None)
-        output = [cluster.resources(rows)] if rows else ["There are no resources."]
-        session.show(rows, lambda: output)
-        return EXIT_OK
+        return await Listing("/resources", "resources", cluster.resources, key="group").show(
+            session,
+            limit=limit,
+            core=core,
+            name=pattern,
+            node=on_node,
+            state=state,
+            group=group,
+            after=after,
+        )
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

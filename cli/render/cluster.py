@@ -12,6 +12,8 @@ from protocol.units import exact_size, format_size
 UNLIMITED = 2**32 - 1
 """The value that Windows uses for "no limit" and for "use the resource type's default"."""
 
+NAMES_IN_CELL_MAX = 16
+
 
 def format_setting(setting: Any) -> str:
     """Format a setting, marking UNLIMITED as "(none)"."""
@@ -75,12 +77,16 @@ def nodes(rows: Iterable[Row]) -> rich.table.Table:
             text(row["votes"]),
             f"{format_size(row.get('memory_free_bytes'))} of "
             f"{format_size(row.get('memory_bytes'))}",
-            text(row.get("vms")),
+            _names_or_count(row.get("vms") or []),
         ]
         for row in rows
     ]
     headings = ("name", ">id", "state", ">weight", ">votes", ">memory free", "VMs")
     return table("Nodes", headings, cells)
+
+
+def _names_or_count(vms: list[str]) -> str:
+    return text(vms) if len(vms) <= NAMES_IN_CELL_MAX else f"{len(vms)} VMs"
 
 
 def node(row: Row) -> Renderables:

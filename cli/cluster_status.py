@@ -1,0 +1,40 @@
+"""Fetches the cluster's status without listing more VMs than a reader can take in."""
+
+from http import HTTPStatus
+
+from cli.errors import RequestRefused
+from cli.session import Api, Data
+
+LISTED_VMS_MAX, LISTED_NODES_MAX = 40, 16
+"""With more VMs or nodes than this, people get the summary."""
+
+
+async def get_summary(api: Api) -> Data:
+    """Return the status summary, or the whole status from a coordinator that has no summary.
+
+    Both have the fields about the cluster, its quorum and its leader.
+    """
+    try:
+        found: Data = await api.get("/status/summary")
+    except RequestRefused as exc:
+        if exc.status != HTTPStatus.NOT_FOUND:
+            raise
+        found = await api.get("/status")
+    return found
+
+
+async def get_readable_status(api: Api) -> Data:
+    """Return the whole status of a small cluster, and the summary of a large one."""
+    found = await get_summary(api)
+    if is_summary(found) and _is_small(found):
+        found = await api.get("/status")
+    return found
+
+
+def is_summary(status: Data) -> bool:
+    return "problems" in status
+
+
+def _is_small(summary: Data) -> bool:
+    vms, nodes = sum(summary["vms"].values()), len(summary["nodes"])
+    return bool(vms <= LISTED_VMS_MAX and nodes <= LISTED_NODES_MAX)
