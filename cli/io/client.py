@@ -7,8 +7,8 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Self
 
-from cli.errors import CliError, NoApi
-from cli.io.http import Http
+from cli.errors import CliError, NoApi, TlsFailed
+from cli.io.http import Http, redact
 from cli.paths import path as path_of
 from cli.sse import ServerEvent
 
@@ -30,6 +30,14 @@ VIEW_PENDING_TIMEOUT_FACTOR = 8
 
 LEADER_PROBE_TIMEOUT_S = 1.0
 """Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
+
+REJECTED_PROBE_TIMEOUT_S = 2.0
+ACCESS_ERRORS = ("store-access-denied", "invalid-token", "tls-required")
+
+
+def is_downgrade(url: str, leader_url: str) -> bool:
+    """Return whether following `url` to the leader would send the token without encryption."""
+    return url.lower().startswith("https:") and not leader_url.lower().startswith("https:")
 
 
 class Client:
@@ -110,6 +118,8 @@ class Client:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
         if error.code == VIEW_PENDING:
             return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
+        if isinstance(error, TlsFailed) and len(self._urls) == 1:
+            return 0.0
         is_unavailable = (
             isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES
         )
@@ -129,6 +139,30 @@ class Client:
                 self._leader_is_first = True
                 return
 
+    async def rejected_elsewhere(self) -> list[dict[str, Any]]:
+        """Return the authentication failures of every coordinator but the current one.
+
+        The leader does not know them: coordinators talk only to etcd, never to each other.
+        """
+
+        async def ask(url: str) -> list[dict[str, Any]]:
+            try:
+                async with asyncio.timeout(REJECTED_PROBE_TIMEOUT_S):
+                    status = await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
+            except TimeoutError:
+                return []
+            except CliError as exc:
+                if not (isinstance(exc, TlsFailed) or exc.code in ACCESS_ERRORS):
+                    return []
+                reason = str(exc).rstrip(".")
+                return [
+                    {"peer": "coordinator", "address": redact(url), "reason": reason, "count": 1}
+                ]
+            return [{**row, "coordinator": redact(url)} for row in status.get("rejected", ())]
+
+        answers = await asyncio.gather(*map(ask, list(self._urls)[1:]))
+        return [row for rows in answers for row in rows]
+
     async def _reported_leader_url(self) -> str:
         """Return the leader's URL as reported by the current coordinator, or else the current
         URL.
@@ -137,7 +171,13 @@ class Client:
             status = await self._http.request(self.url, "GET", STATUS, None, None)
         except CliError:
             return self.url
-        return str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
+        leader = str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
+        if is_downgrade(self.url, leader):
+            raise NoApi(
+                f"the leader's API at {redact(leader)} does not use TLS, so the request was not "
+                "sent to it: start that coordinator with --api-cert"
+            )
+        return leader
 
     async def events(self, after: int) -> AsyncIterator[ServerEvent]:
         """Stream events. After a disconnect or a gap, resume from the last event received.
