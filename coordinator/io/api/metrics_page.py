@@ -43,11 +43,11 @@ class MetricsPage:
         async with self._lock:
             await self._count_events()
         encoder, content_type = choose_encoder(",".join(request.headers.getall(hdrs.ACCEPT, ())))
-        pieces = await self._encode(lambda metric: encoder(_Metrics(metric)).removesuffix(END))
+        pieces = await self.encode(lambda metric: encoder(_Metrics(metric)).removesuffix(END))
         body = b"".join((*pieces, encoder(_Metrics())))
         return web.Response(body=body, headers={hdrs.CONTENT_TYPE: content_type})
 
-    async def _encode(self, encode: Callable[[Metric], bytes]) -> list[bytes]:
+    async def encode(self, encode: Callable[[Metric], bytes]) -> list[bytes]:
         """Encode all metrics, a few samples at a time."""
         pacer, pieces = self._stream.pacer, []
         snapshot = await pacer.caught_up()

@@ -1,0 +1,146 @@
+"""The incrementally updated status equals one that is built from scratch."""
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from coordinator.follower_core import FollowerCore
+from coordinator.groups.groups import vm_state
+from coordinator.leadership.leading import Phase
+from coordinator.status.snapshot import StatusSnapshot
+from coordinator.status.vm_table import ALL, VmTable
+from coordinator.store.group_rows import GroupRow, group_key
+from coordinator.store.rows import CLUSTER, attempt_key, vm_key
+from lab.simulation.runners.seeds import LONG_SEED_COUNT, SeedRunner
+from protocol.names import ResourceState
+from tests.coordinator.driver import config
+from tests.coordinator.stage import Stage
+from tests.coordinator.status.large import StagedApi
+
+
+def parts(snapshot):
+    return snapshot.status, snapshot.summary, snapshot.vms, snapshot.saved
+
+
+def check(snapshot):
+    """Compare with a new table and with the rows themselves. Return the VM states seen."""
+    state, phase = snapshot.state, Phase.LEADING if snapshot.leads else Phase.IDLE
+    assert parts(snapshot) == parts(StatusSnapshot(state, phase, snapshot.active, VmTable()))
+    assert list(snapshot.vms) == [snapshot.vm(name) for name in sorted(state.cache.vms)]
+    states = {name: vm_state(state, row) for name, row in sorted(state.cache.vms.items())}
+    for wanted in ResourceState:
+        assert list(snapshot.table.names(wanted)) == [n for n in states if states[n] is wanted]
+    return set(states.values())
+
+
+def change_something(stage, random):
+    state, cache = stage.state, stage.state.cache
+    name, node = f"vm{random.randrange(12)}", random.choice("abc")
+    row, agent = cache.vms.get(name), state.agents.by_node(node)
+    match random.randrange(13):
+        case 0 | 1:
+            stage.vm(name, node, random.choice((1, 1, 2)), epoch=random.randint(1, 2))
+        case 2:
+            stage.put(vm_key(name), None)
+        case 3 if row:
+            field, value = random.choice(
+                (
+                    *(("on", not row.on), ("live", not row.live), ("notes", str(random.random()))),
+                    *(("clustered", not row.clustered), ("failed", "it crashed")),
+                    ("waiting", "no memory"),
+                )
+            )
+            stage.put(vm_key(name), replace(row, **{field: value}).data())
+        case 4:
+            moving = GroupRow(name, move_to=node).data()
+            stage.put(group_key(name), random.choice((None, moving)))
+        case 5 if row and (owner := state.agents.by_node(row.owner)):
+            owner.on_vm_stopped(name, row.epoch)
+        case 6 if row and (owner := state.agents.by_node(row.owner)):
+            owner.on_vm_started(name, row.epoch)
+        case 7:
+            stage.cut(node) if agent else stage.connect(node, random.choice((1, 1, 2)))
+        case 8:
+            state.now += random.random() * cache.timing.grant_s
+            for heard in filter(lambda _: random.random() < 0.7, state.agents):
+                heard.heard_at = state.now
+        case 9 if agent:
+            agent.view, agent.no_lease_since = 1, random.choice((None, None, state.now))
+        case 10:
+            state.is_split = random.random() < 0.2
+            cluster = replace(cache.cluster, stopped=random.random() < 0.2, id=random.choice("xy"))
+            stage.put(CLUSTER, cluster.data())
+        case 11 if row:
+            stage.attempt(random.randint(1, 2), name, target=row.owner)
+        case 12:
+            stage.put(attempt_key(random.randint(1, 2)), None)
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_random_changes(seed):
+    random, stage, table, seen = Random(seed), Stage(), VmTable(), set()
+    for _ in range(600):
+        change_something(stage, random)
+        snapshot = StatusSnapshot(stage.state, Phase.LEADING, {}, table)
+        if random.random() < 0.3:
+            seen |= check(snapshot)
+        elif random.random() < 0.3:
+            snapshot.catch_up(1)  # a reader that was interrupted
+
+    assert len(seen) >= 5
+
+
+@pytest.mark.parametrize("seed", range(LONG_SEED_COUNT, LONG_SEED_COUNT + 2))
+def test_leader_and_follower_in_a_simulation_with_faults(seed):
+    runner, follower, seen = SeedRunner(seed), FollowerCore(config("follower")), set()
+    cluster, known = runner.cluster, {}
+    cluster.start()
+    runner.operators.start()
+    runner.chaos.start()
+    for _ in range(120):
+        cluster.run(0.37)
+        for coordinator in cluster.coordinators.values():
+            if coordinator.process is not None:
+                seen |= check(coordinator.process.core.snapshot(lazy=True))
+        prefixes = ("cluster", "view", "node/", "vm/", "group/")
+        rows = {row.key: row for prefix in prefixes for row in cluster.store.range(prefix)}
+        newest = max(row.revision for row in rows.values())
+        for key, row in {**known, **rows}.items():
+            if key not in rows:
+                follower.apply_row(replace(row, value=None, revision=newest))
+            elif row != known.get(key):
+                follower.apply_row(row)
+        known, restarted = rows, FollowerCore(config("follower"))
+        restarted.reset(tuple(rows.values()))
+        now = cluster.world.now
+        assert parts(follower.snapshot(now)) == parts(restarted.snapshot(now))
+
+    assert ResourceState.ONLINE in seen
+
+
+def test_a_reader_that_is_far_behind_catches_up_in_steps():
+    api = StagedApi(250)
+
+    assert [api.snapshot().catch_up(100) for _ in range(3)] == [False, False, True]
+    assert len(api.snapshot().table.names(ALL)) == 250
+
+
+def test_summary_counts_all_problems_and_lists_the_worst():
+    api = StagedApi(60)
+    for number in range(30):
+        api.stage.vm(f"vm{number:04}", "b", live=False)
+    api.stage.vm("vm0040", "c", live=False, waiting="no memory")
+    api.stage.vm("vm0050", "c", live=False, failed="it crashed")
+    api.stage.vm("vm0051", "c", live=False, on=False)
+
+    summary = api.snapshot().summary
+
+    assert summary["vms"] == {"Online": 27, "Offline": 2, "Failed": 1, "OnlinePending": 30}
+    assert (summary["problem_count"], len(summary["problems"])) == (32, 20)
+    assert [(one["name"], one["reason"]) for one in summary["problems"][:3]] == [
+        ("vm0050", "it crashed"),
+        ("vm0040", "no memory"),
+        ("vm0000", ""),
+    ]
+    assert summary["nodes"][1]["vms"] == {"Online": 13, "OnlinePending": 30}
