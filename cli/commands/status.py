@@ -6,8 +6,10 @@ from typing import Annotated
 
 import typer
 
+from cli.cluster_status import get_readable_status, is_summary
 from cli.errors import EXIT_OK, CliError, Interrupted, UsageError, error_json
 from cli.render import tables
+from cli.render.summary import summary
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -27,16 +29,18 @@ WATCH_INTERVAL_S = 1.0
 WATCH_INTERVAL_MIN_S = 0.05
 
 
-async def fetch_status(session: Session) -> Data:
+async def fetch_status(session: Session, whole: bool) -> Data:
     """Return the status, with the authentication failures that other coordinators have seen."""
-    data: Data = await session.api.get("/status")
+    api, is_whole = session.api, whole or session.options.as_json
+    data: Data = await (api.get("/status") if is_whole else get_readable_status(api))
     if elsewhere := await session.api.rejected_elsewhere():
         data["rejected"] = [*data.get("rejected", ()), *elsewhere]
     return data
 
 
 def render(data: Data) -> Renderables:
-    return [*tables.status(data), *map(rejection_line, data.get("rejected", ()))]
+    parts = summary(data) if is_summary(data) and data["cluster"] else tables.status(data)
+    return [*parts, *map(rejection_line, data.get("rejected", ()))]
 
 
 def rejection_line(row: Data) -> str:
@@ -47,15 +51,15 @@ def rejection_line(row: Data) -> str:
     )
 
 
-async def show_status(session: Session) -> int:
-    data = await fetch_status(session)
+async def show_status(whole: bool, session: Session) -> int:
+    data = await fetch_status(session, whole)
     session.show(data, lambda: render(data))
     return EXIT_OK
 
 
-async def watch_status(interval_s: float, session: Session) -> int:
+async def watch_status(interval_s: float, whole: bool, session: Session) -> int:
     """Show the status until Ctrl-C. During an outage, keep the last one and mark it as stale."""
-    data, seen_at = await fetch_status(session), session.wall_time()
+    data, seen_at = await fetch_status(session, whole), session.wall_time()
     error: CliError | None = None
     with session.live_view() as update:
         while True:
@@ -67,7 +71,7 @@ async def watch_status(interval_s: float, session: Session) -> int:
                 update(error_json(error), [warning, *render(data)], "Ctrl-C quits.")
             await session.sleep(interval_s)
             try:
-                data, seen_at, error = await fetch_status(session), session.wall_time(), None
+                data, seen_at, error = await fetch_status(session, whole), session.wall_time(), None
             except CliError as exc:
                 error = exc
 
@@ -97,18 +101,25 @@ def status(
         str | None,
         typer.Option(metavar="TIME", help="Time between updates. Implies --watch. Default: 1s."),
     ] = None,
+    whole: Annotated[
+        bool, typer.Option("--all", "-a", help="List every node and VM, even in a large cluster.")
+    ] = False,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
 ) -> None:
-    """Show the cluster's quorum, nodes, networks and groups."""
+    """Show the cluster's quorum, nodes, networks and groups.
+
+    With more than 40 VMs or 16 nodes, show counts and what needs attention. --json is always
+    complete.
+    """
     options = CommonOptions(as_json, lab, api)
     if not watch and interval is None:
-        get_runner(ctx).run(options, show_status)
+        get_runner(ctx).run(options, partial(show_status, whole))
         return
     interval_s = WATCH_INTERVAL_S if interval is None else parse_interval(interval)
     with contextlib.suppress(Interrupted):  # the normal way to end a watch
-        get_runner(ctx).run(options, partial(watch_status, interval_s))
+        get_runner(ctx).run(options, partial(watch_status, interval_s, whole))
 
 
 def add_to(app: typer.Typer) -> None:

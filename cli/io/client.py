@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Self
 
-from cli.errors import CliError, NoApi, TlsFailed
+from cli.errors import CliError, NoApi, RequestRefused, TlsFailed
 from cli.io.http import Http, redact
 from cli.paths import path as path_of
 from cli.sse import ServerEvent
@@ -18,7 +18,7 @@ RETRY_TIMEOUT_S = 3.0
 """How long to retry while a coordinator may be restarting."""
 
 RETRY_INTERVAL_S = 0.1
-MISDIRECTED = 421
+NOT_FOUND, MISDIRECTED = 404, 421
 RETRYABLE_STATUSES = (MISDIRECTED, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
@@ -125,13 +125,22 @@ class Client:
         )
         return self.timeout_s if is_unavailable else 0.0
 
+    async def _summary(self, url: str) -> Any:
+        """Return a coordinator's status without its VMs, or with them if it is too old for that."""
+        try:
+            return await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
+        except RequestRefused as exc:
+            if exc.status != NOT_FOUND:
+                raise
+        return await self._http.request(url, "GET", STATUS, None, None)
+
     async def _find_leader(self) -> None:
         """Move the leader's URL to the front, if there is a leader."""
         self._leader_is_first = False
         for url in tuple(self._urls):
             try:
                 async with asyncio.timeout(LEADER_PROBE_TIMEOUT_S):
-                    status = await self._http.request(url, "GET", STATUS, None, None)
+                    status = await self._summary(url)
             except (CliError, TimeoutError):
                 continue
             if status.get("leader") and not status.get("leader_api"):
@@ -168,7 +177,7 @@ class Client:
         URL.
         """
         try:
-            status = await self._http.request(self.url, "GET", STATUS, None, None)
+            status = await self._summary(self.url)
         except CliError:
             return self.url
         leader = str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
@@ -184,12 +193,12 @@ class Client:
 
         If the log now ends before that event, yield the gap and resume from the log's end.
         """
-        last = after
+        last, url_path = after, f"{self._prefix}/events"
         loop = asyncio.get_running_loop()
         last_event_at = loop.time()
         while True:
             try:
-                async for event in self._http.events(self.url, f"{self._prefix}/events", last):
+                async for event in self._http.events(self.url, url_path, last, state="none"):
                     last_event_at = loop.time()
                     if event.event == "gap":
                         end = json.loads(event.data or "{}").get("after", last)

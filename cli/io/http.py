@@ -66,13 +66,17 @@ class Http:
                 ) from exc
         return _parse_response(base, status, answer)
 
-    async def events(self, base: str, path: str, after: int) -> AsyncIterator[ServerEvent]:
+    async def events(
+        self, base: str, path: str, after: int, **query: str
+    ) -> AsyncIterator[ServerEvent]:
         """Stream the events after index `after`. Raises NoApi if the connection is lost."""
         reader = EventReader()
         headers = _token_header() | {"Accept": "text/event-stream", "Last-Event-ID": str(after)}
         async with self._connect(base, STREAM_IDLE_TIMEOUT_S) as exchange:
             try:
-                status = await exchange.send("GET", path, {"after": str(after)}, headers, b"")
+                status = await exchange.send(
+                    "GET", path, {"after": str(after), **query}, headers, b""
+                )
                 if status != 200:
                     _parse_response(base, status, await exchange.read_body())
                 async for chunk in exchange.chunks():

@@ -7,6 +7,7 @@ import rich.box
 import rich.markup
 import rich.table
 
+from cli.render.long_table import LongTable
 from cli.session import Renderables
 from protocol.names import PAGE_BYTES
 from protocol.naming import escape_controls
@@ -26,9 +27,15 @@ Row = Mapping[str, Any]
 ROLES: Mapping[Any, str] = {0: "none", 1: "cluster", 3: "cluster and client"}
 """The network roles of Windows Server 2008 R2."""
 
+LAID_OUT_ROWS_MAX = 1000
+"""Rich needs about a second for this many rows."""
+
 
 def table(title: str, headings: Sequence[str], rows: Iterable[Sequence[str]]) -> rich.table.Table:
     """Build a table. A heading that starts with `>` right-aligns its column."""
+    rows = list(rows)
+    if len(rows) > LAID_OUT_ROWS_MAX:
+        return LongTable(title, headings, rows)
     result = rich.table.Table(
         title=title, title_justify="left", box=rich.box.SIMPLE_HEAD, padding=(0, 1, 0, 0)
     )

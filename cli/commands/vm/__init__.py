@@ -10,6 +10,7 @@ import typer
 from cli.commands.vm import disks as disk_commands
 from cli.commands.vm import roles, save, settings, storage, transfer
 from cli.errors import EXIT_OK, RequestRefused, UsageError
+from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import tables
 from cli.session import (
@@ -201,16 +202,32 @@ def create(
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-@vm.command("list", epilog=examples("hvlab vm list", "hvlab vm list --json"))
+@vm.command(
+    "list",
+    epilog=examples(
+        "hvlab vm list",
+        "hvlab vm list --node node1 --state Failed",
+        "hvlab vm list 'web*' --limit 50",
+        "hvlab vm list --json",
+    ),
+)
 def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    pattern: Pattern = None,
+    on_node: OnNode = None,
+    state: InState = None,
+    limit: Limit = None,
+    after: After = None,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
     """List all VMs."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/vms")
-        session.show(rows, lambda: [tables.vms(rows)] if rows else ["There are no VMs."])
-        return EXIT_OK
+        return await Listing("/vms", "VMs", tables.vms).show(
+            session, limit=limit, name=pattern, node=on_node, state=state, after=after
+        )
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

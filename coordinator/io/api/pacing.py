@@ -29,6 +29,10 @@ class EncodedJson:
 
     pieces: Sequence[str]
 
+    def with_field(self, key: str, value: Any) -> "EncodedJson":
+        """Add a field to an object from `Pacer.encode`."""
+        return EncodedJson([*self.pieces[:-1], f",{to_json(key)}:{to_json(value)}", "}"])
+
 
 class JsonArray:
     """Encodes an array a few items at a time."""

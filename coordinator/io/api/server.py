@@ -149,6 +149,8 @@ def _with_rejections(route: Route, rejected: Rejections) -> Route:
         reply = await route.handle(call)
         if reply.status != HTTPStatus.OK:
             return reply
+        if isinstance(reply.data, EncodedJson):
+            return Reply(reply.status, reply.data.with_field("rejected", rejected()))
         return Reply(reply.status, {**reply.data, "rejected": rejected()})
 
     return replace(route, handle=handle)

@@ -105,10 +105,9 @@ def test_leader_and_follower_in_a_simulation_with_faults(seed):
                 seen |= check(coordinator.process.core.snapshot(lazy=True))
         prefixes = ("cluster", "view", "node/", "vm/", "group/")
         rows = {row.key: row for prefix in prefixes for row in cluster.store.range(prefix)}
-        newest = max(row.revision for row in rows.values())
         for key, row in {**known, **rows}.items():
             if key not in rows:
-                follower.apply_row(replace(row, value=None, revision=newest))
+                follower.apply_row(replace(row, value=None))
             elif row != known.get(key):
                 follower.apply_row(row)
         known, restarted = rows, FollowerCore(config("follower"))
