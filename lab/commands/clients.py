@@ -1,17 +1,20 @@
-"""`hvlab client`: send requests to a VM that runs the `service` workload, and report the gaps."""
+"""The commands that connect to a VM: `hvlab client`, `hvlab vm ssh` and `hvlab vm console`."""
 
 import asyncio
 import os
 from collections.abc import Callable, Sequence
 from enum import StrEnum
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
+from cli.commands.vm import Name
+from cli.commands.vm import vm as vm_group
 from cli.errors import EXIT_FAILED, EXIT_OK
 from cli.io.client import Client as Api
 from cli.io.runner import run
-from cli.session import Json, examples
+from cli.session import Json, Lab, examples
 from lab.clients.access import VmAccess, find_access
 from lab.commands.labs import LabName, enter_lab, find_api, print_json, progress_printer
 from lab.errors import LabError
@@ -183,7 +186,56 @@ def summary_lines(result: Data) -> list[str]:
     return lines + [f"Error: {error}." for error in errors[:MAX_ERRORS_SHOWN]]
 
 
+def _cluster(ctx: typer.Context) -> str:
+    return str(ctx.find_root().params.get("cluster") or "")
+
+
+def ssh(
+    ctx: typer.Context,
+    name: Name,
+    command: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[-- COMMAND]",
+            help="Run this instead of a shell. A single word is a command line for the guest's "
+            "shell; several words are passed unchanged.",
+        ),
+    ] = None,
+    user: Annotated[str, typer.Option(help="User to log in as.")] = "root",
+    tty: Annotated[
+        bool, typer.Option("--tty", "-t", help="Give COMMAND a terminal, as top or vi need.")
+    ] = False,
+    timeout: Annotated[
+        float, typer.Option(min=0.1, metavar="SECONDS", help="How long to wait for the boot.")
+    ] = 120.0,
+    lab: Lab = None,
+) -> None:
+    """Log in to a Linux VM by ssh, with the lab's key. Waits until the guest has booted.
+
+    The session survives live migrations. The exit code is that of COMMAND, or 255 if the
+    connection is lost.
+    """
+    from lab.clients.ssh import wait_for_ssh
+
+    note = partial(typer.echo, err=True)
+    target = run(wait_for_ssh(enter_lab(lab), find_api(lab), name, timeout, note, _cluster(ctx)))
+    exec_in_namespace(target.namespace, target.argv(*command or (), user=user, tty=tty))
+
+
+def console(ctx: typer.Context, name: Name, lab: Lab = None) -> None:
+    """Connect to a Linux VM's serial console, and follow the VM from node to node.
+
+    Recent output is shown first. Ctrl-] disconnects. With piped input, the command ends when the
+    input has ended and the guest is silent.
+    """
+    from lab.clients.terminal import attach_terminal
+
+    run(attach_terminal(enter_lab(lab), find_api(lab), name, _cluster(ctx)))
+
+
 def add_to(app: typer.Typer) -> None:
+    vm_group.command(epilog=examples("hvlab vm ssh web01", "hvlab vm ssh web01 -- uname -a"))(ssh)
+    vm_group.command(epilog=examples("hvlab vm console web01"))(console)
     app.command(
         epilog=examples(
             "hvlab client web01 --connections 100 --seconds 30",
