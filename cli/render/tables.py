@@ -189,6 +189,7 @@ def vm(row: Row) -> rich.table.Table:
         ["switch", text(row.get("switch"))],
         *([["notes", escape_controls(row["notes"])]] if row.get("notes") else []),
         *([["address", text(row["address"])]] if row.get("address") else []),
+        *([name, endpoint] for name, endpoint in row.get("ports", {}).items()),
         *([["clients", "proxied"]] if row.get("proxied") else []),
         ["guest steps", format_count(row.get("steps"))],
         ["dirty rate", _dirty_rate(row)],
