@@ -7,14 +7,14 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from cli.errors import Inconclusive, NoLinuxImage, RequestRefused, UnknownFabric
+from cli.errors import Inconclusive, NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
 from lab.deploy.supervisor import start_lab, stop_lab
-from lab.errors import LabError
+from lab.errors import LabError, UnknownFabric
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
 from lab.home import PROVISIONING, Home, LabRecord, find_record, locked, witness_path

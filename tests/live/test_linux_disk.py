@@ -46,7 +46,7 @@ def linux_lab():
 
 @pytest.fixture
 def lab(linux_lab, story):
-    story(*linux_lab.logs.glob("*.log"))
+    story.append(linux_lab.logs)
     return linux_lab
 
 
@@ -84,7 +84,6 @@ def numbers(text):
 
 
 @needs_program("redis-benchmark", "redis-tools")
-@pytest.mark.timeout(600 + 30 * MIGRATIONS)
 async def test_migrations_and_a_failover_lose_no_connection_and_no_synced_write(lab, tmp_path):
     assert "ext4" in (await lab.ssh(VM, "grep /data /proc/mounts", within_s=WITHIN_S)).stdout
     redis, acks, record = (await lab.vm(VM)).ports["redis"], tmp_path / "acks", tmp_path / "record"
