@@ -19,6 +19,7 @@ from agent.vm.io.control_block import LeasePage
 from agent.vm.io.files import VmStorage
 from agent.vm.io.fork_server import ForkServer
 from agent.vm.io.registry import VmManager
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.migration_options import MigrationOptions
 from protocol.names import (
     AttemptId,
@@ -71,6 +72,7 @@ class Machine:
         kept_bytes: int = 0,
         node_bytes: int = 4 << 30,
         more: dict[NetworkName, str] | None = None,
+        auth: Authenticator = NO_SECRET,
     ) -> None:
         self.warm = ForkServer.fork()
         self.lease = LeasePage.create()
@@ -87,8 +89,8 @@ class Machine:
             self.warm, self.lease, tracker, self.storage, self.feed, self.spawn, kept=self.kept
         )
         self.credentials = Credentials()
-        self.source = Source(self.vms, addresses, self.feed, self.spawn, self.credentials)
-        self.target = Target(self.vms, self.storage, self.feed, self.spawn, self.credentials)
+        self.source = Source(self.vms, addresses, self.feed, self.spawn, self.credentials, auth)
+        self.target = Target(self.vms, self.storage, self.feed, self.spawn, self.credentials, auth)
         self.target.listen(addresses, 0)
         self.accepting = asyncio.create_task(self.target.accept())
 

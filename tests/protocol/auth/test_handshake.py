@@ -1,0 +1,89 @@
+"""The handshake admits only holders of the secret, and a frame is valid in exactly one place."""
+
+import os
+
+import pytest
+
+from protocol.auth.failures import Problem
+from protocol.auth.handshake import Acceptor, Initiator, Rejected, Service
+from protocol.auth.secret import ClusterSecret
+from protocol.codec import encode_frame
+from protocol.errors import BadFrame
+from protocol.framing import FrameReader
+from protocol.messages import AuthProof, Echo
+
+SECRET = ClusterSecret("a" * 32)
+FRAME = encode_frame(Echo(1))
+
+
+def initiator(secret=SECRET, service=Service.CONTROL):
+    return Initiator(secret, service, "node1", os.urandom(16))
+
+
+def acceptor(hello):
+    return Acceptor(SECRET, Service.CONTROL, hello, os.urandom(16))
+
+
+def sessions():
+    client = initiator()
+    server = acceptor(client.hello)
+    proof, session = client.finish(server.challenge)
+    return session, server.finish(proof)
+
+
+def problem_of(call, *args):
+    with pytest.raises(Rejected) as caught:
+        call(*args)
+    return caught.value.problem
+
+
+def test_frames_pass_in_both_directions_however_they_are_sliced():
+    for sender, receiver in (sessions(), reversed(sessions())):
+        data = b"".join(sender.seal(encode_frame(Echo(number))) for number in range(3))
+        reader = FrameReader(session=receiver)
+
+        got = [message for byte in data for message in reader.feed(bytes([byte]))]
+
+        assert got == [Echo(0), Echo(1), Echo(2)]
+
+
+def test_another_secret_or_service_is_refused_before_the_acceptor_answers():
+    assert problem_of(acceptor, initiator(ClusterSecret("b" * 32)).hello) is Problem.WRONG_SECRET
+    assert problem_of(acceptor, initiator(service=Service.VOLUME).hello) is Problem.WRONG_SECRET
+    assert problem_of(acceptor, Echo(1)) is Problem.PEER_LACKS_SECRET
+
+
+def test_a_replayed_or_reflected_proof_is_refused():
+    client = initiator()
+    first = acceptor(client.hello)
+    proof, _ = client.finish(first.challenge)
+    second = acceptor(client.hello)
+
+    assert problem_of(second.finish, proof) is Problem.BAD_PROOF
+    assert problem_of(second.finish, AuthProof(second.challenge.proof)) is Problem.BAD_PROOF
+    assert problem_of(initiator().finish, first.challenge) is Problem.BAD_PROOF
+    assert problem_of(client.finish, client.hello) is Problem.BAD_PROOF
+
+
+@pytest.mark.parametrize(
+    "fault", ["replayed", "skipped", "reflected", "other connection", "altered", "other payload"]
+)
+def test_a_frame_out_of_place_is_refused(fault):
+    client, server = sessions()
+    sealed, payload = client.seal(FRAME, [b"da", b"ta"]), b"data"
+    match fault:
+        case "replayed":
+            server.verify(sealed, [payload])
+        case "skipped":
+            sealed = client.seal(FRAME, [payload])
+        case "reflected":
+            server = client
+        case "other connection":
+            _, server = sessions()
+        case "altered":
+            sealed = encode_frame(Echo(2)) + sealed[len(FRAME) :]
+        case "other payload":
+            payload = b"date"
+
+    with pytest.raises(BadFrame, match="authentication"):
+        server.verify(sealed, [payload])
