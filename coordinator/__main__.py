@@ -24,6 +24,8 @@ from coordinator.io.program import Settings, run
 from coordinator.store.io import sqlite_backup
 from coordinator.store.io.etcd import check_prefix
 from coordinator.store.io.etcd_gateway import check_endpoint
+from protocol.auth.io.secret_file import add_secret_option, create_secret_file, read_secret
+from protocol.auth.secret import ClusterSecret
 from protocol.errors import ClusterError
 from protocol.io.log_stream import lossy
 from protocol.io.tls import server_context
@@ -140,6 +142,8 @@ def build_parser() -> argparse.ArgumentParser:
         metavar="N",
         help="file descriptor to which a line is written when ready",
     )
+    add_secret_option(arg_parser)
+    add("--create-secret", action="store_true", help="create the --secret-file if it is missing")
     _add_tls_options(arg_parser)
     return arg_parser
 
@@ -220,7 +224,21 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         cluster_prefix=options.cluster_prefix,
         node_folders=tuple(options.node_folder),
         tokens=load_tokens(options.token_file, options.read_only_token_file, os.environ),
+        cluster_secret=_load_secret(options.secret_file, options.create_secret),
     )
+
+
+def _load_secret(path: Path | None, may_create: bool) -> ClusterSecret | None:
+    if path is None:
+        if may_create:
+            raise ValueError("--create-secret requires --secret-file")
+        return None
+    if may_create:
+        try:
+            create_secret_file(path)
+        except OSError as exc:
+            raise ValueError(f"cannot create the secret file {path}: {exc.strerror}") from exc
+    return read_secret(path)
 
 
 def _api_tls(options: argparse.Namespace) -> ssl.SSLContext | None:

@@ -27,6 +27,7 @@ COMMAND_MODULES = {
     "lab.commands.networks": ("network",),
     "lab.commands.inventory": ("inventory",),
     "lab.commands.token": ("token",),
+    "lab.commands.secret": ("secret",),
     "lab.commands.topologies": ("topology",),
     "lab.commands.simulations": ("sim",),
     "lab.commands.demo": ("demo",),

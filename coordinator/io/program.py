@@ -36,7 +36,9 @@ from coordinator.multicluster.io.slot import StandaloneDriver
 from coordinator.store.io.etcd import EtcdStore
 from coordinator.store.io.etcd_gateway import NO_CREDENTIALS, AccessDenied, Credentials
 from coordinator.store.io.sqlite import STORE, SqliteStore
-from protocol.auth.io.authenticator import FailureLog
+from protocol.auth.io import authenticator as cluster_auth
+from protocol.auth.io.authenticator import NO_SECRET_WARNING, FailureLog
+from protocol.auth.secret import ClusterSecret
 from protocol.errors import Refused, StoreError
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links
@@ -85,6 +87,9 @@ class Settings:
     tokens: Tokens | None = None
     """None leaves the API open to everyone who can reach it."""
 
+    cluster_secret: ClusterSecret | None = None
+    """None accepts any agent."""
+
 
 async def run(settings: Settings) -> None:
     """Lead or follow until SIGTERM or SIGINT. A failed start changes no row."""
@@ -113,8 +118,9 @@ async def run(settings: Settings) -> None:
         for signal_number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(signal_number, slots.stop)
         control = []
+        agent_auth = cluster_auth.Authenticator(settings.cluster_secret, settings.leader, failures)
         for host, port in settings.listen:
-            server = await serve_links(host, port, slots.serve)
+            server = await serve_links(host, port, slots.serve, auth=agent_auth)
             await stack.enter_async_context(server)
             control.append(format_address(server.host, server.port))
         first = slots.first
@@ -130,6 +136,8 @@ async def run(settings: Settings) -> None:
         stack.push_async_callback(close)
         if authenticator is None:
             structlog.get_logger(part="program").warning("api-open", api=api, reason=OPEN_API)
+        if settings.cluster_secret is None:
+            structlog.get_logger(part="auth").warning("no-cluster-secret", reason=NO_SECRET_WARNING)
         if settings.ready_fd is not None:
             _report_ready(settings.ready_fd, control, api)
         structlog.get_logger(part="program").info("ready", control=control, api=api)

@@ -15,7 +15,7 @@ from typing import Any
 from lab.deploy import etcd
 from lab.deploy import san as san_launching
 from lab.deploy.relay import RELAY, relay_argv, relay_record
-from lab.deploy.tokens import token_options
+from lab.deploy.tokens import ensure_cluster_secret, secret_path, token_options
 from lab.errors import StartFailed
 from lab.fabric.layout import Layout
 from lab.faults.clock_control import create_clock
@@ -202,6 +202,7 @@ class Launch:
         if self.topology.quorum.witness is not None and witness_lun(self.topology) is None:
             witness = self.record.witness_path(self.topology.quorum.witness.name)
             witness.mkdir(0o700, parents=True, exist_ok=True)
+        ensure_cluster_secret(self.folder)
         relay = self._start_relay()
         urls = await self._start_etcd() if self.topology.store == "etcd" else ()
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
@@ -342,6 +343,7 @@ class Launch:
         argv = self.programs.coordinator_argv(
             self.topology, name, state_dir, wanted, api, urls, self.layout.vms
         )
+        argv = self._with_secret(argv)
         started = self._spawn(name, argv)
         record = CoordinatorRecord(
             name=name,
@@ -376,7 +378,9 @@ class Launch:
             urls,
             self.layout.vms,
         )
-        return dataclasses.replace(record, control=control, argv=restart_argv, ready=reported)
+        return dataclasses.replace(
+            record, control=control, argv=self._with_secret(restart_argv), ready=reported
+        )
 
     def _control_endpoints(self, coordinator: CoordinatorRecord) -> dict[str, str]:
         """Return the ADDR:PORT at which agents reach the coordinator, by network."""
@@ -394,6 +398,7 @@ class Launch:
         argv = self.programs.agent_argv(
             self.topology, self.layout, node, state_dir, control, storage
         )
+        argv = self._with_secret(argv)
         if (rate := self.topology.nodes[node].clock) is not None:
             argv = (*argv, "--clock", str(create_clock(self.folder, node, rate)))
         started = self._spawn(node, argv)
@@ -407,6 +412,9 @@ class Launch:
             ready={},
         )
         return record, started
+
+    def _with_secret(self, argv: tuple[str, ...]) -> tuple[str, ...]:
+        return (*argv, "--secret-file", str(secret_path(self.folder)))
 
     def _spawn(
         self, name: str, argv: tuple[str, ...], *, reports_ready: bool = True

@@ -16,11 +16,14 @@ from lab.bench.cluster.synthetic import SyntheticNode, run_synthetic_agents
 from lab.cluster import ANY_PORT, Cluster
 from lab.deploy.launch import Programs
 from lab.deploy.supervisor import start_lab, stop_lab
+from lab.deploy.tokens import secret_path
 from lab.home import Home, LabRecord
 from lab.polling import until
 from lab.process.procfs import descendants
 from lab.recording.worker_probe import cpu_s, pss_bytes
 from lab.topology.topology import Topology, parse_topology
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
+from protocol.auth.io.secret_file import read_secret
 from protocol.io.clock import boottime
 from protocol.names import NetworkName, NodeName
 from protocol.units import plural
@@ -139,7 +142,9 @@ async def large_cluster(
             control[hosts[host]] = (host, int(port))
         others = synthetic_nodes(record, size.synthetic)
         api = Client(record.api, timeout_s=30.0)
-        async with run_synthetic_agents(others, control, NODE_BYTES):
+        secret = read_secret(secret_path(record.state_dir))
+        auth = Authenticator(secret, "synthetic", NO_SECRET.failures)
+        async with run_synthetic_agents(others, control, NODE_BYTES, auth):
             names = [node.name for node in record.nodes] + [str(place.node) for place in others]
             await _form(api, names, note)
             yield Cluster(record, api)

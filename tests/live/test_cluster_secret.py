@@ -1,0 +1,135 @@
+"""A lab's cluster secret: private, enforced, and visible in the status when a node lacks it."""
+
+import contextlib
+import socket
+import stat
+import subprocess
+import time
+
+import pytest
+
+from cli.errors import EXIT_OK, EXIT_USAGE
+from lab.deploy.tokens import secret_path
+from protocol.codec import encode
+from protocol.messages import Echo
+from tests.live.cli import ROOT, WITHIN_S, Cli
+
+TOPOLOGY = """\
+name: secret
+networks: {one: {subnet: 10.0.1.0/24}, two: {subnet: 10.0.2.0/24}}
+nodes: {node1: {memory: 64MiB}, node2: {memory: 64MiB}}
+"""
+
+
+@pytest.fixture(scope="module")
+def cli(tmp_path_factory):
+    made = Cli(tmp_path_factory.mktemp("secret"), TOPOLOGY)
+    try:
+        code, _, err = made.run("up", str(made.topology))
+        assert code == EXIT_OK, err
+        yield made
+    finally:
+        made.data("down", "--all", apart=True)
+
+
+def until(find):
+    give_up_at = time.monotonic() + WITHIN_S
+    while not (found := find()):
+        assert time.monotonic() < give_up_at
+    return found
+
+
+def lines_with(path, *words):
+    return [line for line in path.read_text().splitlines() if all(one in line for one in words)]
+
+
+def agent_argv(cli, name, folder, *options):
+    record = cli.home.lab("secret")
+    return [
+        *record.node("node1").argv[:3],
+        *("--node", name, "--state-dir", str(folder / name), "--memory-bytes", "4096"),
+        *("--network", f"one={record.node('node1').addresses['one']}"),
+        *("--heartbeat-port", "0", "--migration-port", "0"),
+        *("--coordinator", record.coordinators[0].control[0], *options),
+    ]
+
+
+@contextlib.contextmanager
+def agent(cli, name, folder, *options):
+    log = folder / f"{name}.log"
+    argv = agent_argv(cli, name, folder, *options)
+    with (
+        log.open("w") as out,
+        subprocess.Popen(argv, cwd=ROOT, env=cli.env, stdout=out, stderr=out) as process,
+    ):
+        try:
+            yield log
+        finally:
+            process.terminate()
+
+
+def test_the_secret_is_private_and_in_no_other_file(cli):
+    record = cli.home.lab("secret")
+    path = secret_path(record.state_dir)
+    value = path.read_bytes().strip()
+
+    files = [one for one in record.state_dir.rglob("*") if one.is_file()]
+
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    assert [one for one in files if value in one.read_bytes()] == [path]
+    for name in ("coordinator", "node1"):
+        assert lines_with(record.log_path(name), "no-cluster-secret") == []
+
+
+def test_an_agent_rejects_a_datagram_without_the_secret(cli):
+    record = cli.home.lab("secret")
+    node = record.node("node2")
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.sendto(encode(Echo(1)), (node.addresses["one"], node.ready["heartbeat_port"]))
+
+        assert until(lambda: lines_with(record.log_path("node2"), "it has no cluster secret"))
+        with pytest.raises(BlockingIOError):
+            sock.recv(100, socket.MSG_DONTWAIT)
+
+
+def test_agents_with_another_secret_or_none_are_logged_once_and_listed(cli, tmp_path):
+    other, record = tmp_path / "other.secret", cli.home.lab("secret")
+    assert cli.data("secret", "create", str(other)) == {"file": str(other)}
+    assert "already exists" in cli.call("secret", "create", str(other))[2]
+
+    def repeated():
+        rows = cli.data("status")["rejected"]
+        return len(rows) == 2 and all(row["count"] >= 3 for row in rows) and rows
+
+    with (
+        agent(cli, "bare", tmp_path) as bare_log,
+        agent(cli, "wrong", tmp_path, "--secret-file", str(other)) as wrong_log,
+    ):
+        bare, wrong = until(repeated)
+        shown = cli.call("status")[1]
+
+    assert (bare["peer"], wrong["peer"]) == ("bare", "wrong")
+    assert "it has no cluster secret" in bare["reason"]
+    assert "secret differs" in wrong["reason"]
+    assert "secret differs" in shown
+    assert len(lines_with(bare_log, "no-cluster-secret")) == 1
+    for row, log in ((bare, bare_log), (wrong, wrong_log)):
+        theirs = lines_with(record.log_path("coordinator"), f"peer={row['peer']} ")
+        ours = lines_with(log, "authentication-failed")
+        assert 1 <= len(theirs) < row["count"]
+        assert 1 <= len(ours) < row["count"]
+    assert [node["name"] for node in cli.data("status")["nodes"]] == ["node1", "node2"]
+
+
+def test_a_secret_file_that_others_can_read_is_a_usage_error(cli, tmp_path):
+    path = tmp_path / "open.secret"
+    path.write_text("a" * 32)
+    path.chmod(0o644)
+    env = {**cli.env, "HVLAB_SECRET_FILE": str(path)}
+
+    done = subprocess.run(
+        agent_argv(cli, "open", tmp_path), cwd=ROOT, env=env, capture_output=True, text=True
+    )
+
+    assert done.returncode == EXIT_USAGE
+    assert "chmod 600" in done.stderr
