@@ -1,6 +1,7 @@
 """Compare direct and redirected I/O on a shared volume, interleaved.
 
-As in a lab, target, owner and client are separate processes. This process is the client.
+As in a lab, target, owner and client are separate processes, and redirected I/O is authenticated.
+This process is the client.
 """
 
 import asyncio
@@ -33,6 +34,9 @@ from hvlab._root import child_environment
 from lab.bench.storage import initiators
 from lab.bench.storage.initiators import PairedResult
 from lab.bench.tgtd import TARGET
+from lab.deploy.tokens import ensure_cluster_secret
+from protocol.auth.io.authenticator import NO_SECRET, Authenticator
+from protocol.auth.io.secret_file import read_secret
 from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_prefix
 from protocol.names import ClusterId, Epoch, Incarnation, VmName, VolumeName
 
@@ -70,7 +74,11 @@ async def _disk(port: int, me: Incarnation, formats: bool = False) -> AsyncItera
         await luns.close()
 
 
-async def serve_volume(port: int) -> None:
+def _authenticator(secret_file: Path) -> Authenticator:
+    return Authenticator(read_secret(secret_file), "benchmark", NO_SECRET.failures)
+
+
+async def serve_volume(port: int, auth: Authenticator) -> None:
     """Serve the volume as its owner until standard input closes."""
     loop = asyncio.get_running_loop()
     async with _disk(port, OWNER, formats=True) as lun:
@@ -80,7 +88,7 @@ async def serve_volume(port: int) -> None:
         ownership.start(VOLUME)
         if not await ownership.wait_owned():
             raise RuntimeError("the volume cannot be mounted")
-        server = VolumeServer(lambda _: ownership)
+        server = VolumeServer(lambda _: ownership, auth)
         print(json.dumps({"port": await server.listen(["127.0.0.1"], 0), "disk": lun.disk}))
         sys.stdout.flush()
         await loop.run_in_executor(None, sys.stdin.read)
@@ -115,12 +123,14 @@ class Client:
 
 
 @asynccontextmanager
-async def _client(target_port: int, owner_port: int, disk: DiskId) -> AsyncIterator[Client]:
+async def _client(
+    target_port: int, owner_port: int, disk: DiskId, auth: Authenticator
+) -> AsyncIterator[Client]:
     async with _disk(target_port, CLIENT) as lun:
         use = ClientDriver(
             CLIENT,
             lambda: lun,
-            lambda place, feed: RemoteLink(CLUSTER, disk, CLIENT, place, feed),
+            lambda place, feed: RemoteLink(CLUSTER, disk, CLIENT, place, feed, auth),
             lambda _: None,
             lambda access, reason: None,
         )
@@ -166,7 +176,12 @@ async def _measure_fill(file: VhdFile) -> float:
 
 
 async def _rounds(
-    target_port: int, owner_port: int, disk: DiskId, rounds: int, note: Callable[[str], None]
+    target_port: int,
+    owner_port: int,
+    disk: DiskId,
+    auth: Authenticator,
+    rounds: int,
+    note: Callable[[str], None],
 ) -> list[PairedResult]:
     reads = PairedResult(
         "1 MiB sequential reads of a VHD, redirected beside direct", GOAL_REDIRECTED
@@ -175,7 +190,7 @@ async def _rounds(
         "1 MiB sequential writes of a VHD, redirected beside direct", GOAL_REDIRECTED
     )
     first = PairedResult("first writes of a VHD beside later ones, direct", GOAL_FIRST)
-    async with _client(target_port, owner_port, disk) as client:
+    async with _client(target_port, owner_port, disk, auth) as client:
         for index in range(rounds):
             note(f"redirected, round {index + 1}")
             file = await client.open_new_disk()
@@ -195,7 +210,10 @@ def compare_redirected(rounds: int, note: Callable[[str], None]) -> list[PairedR
     """Compare redirected ("ours") with direct ("theirs") I/O, and first writes with overwrites."""
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         with initiators.run_san(Path(folder), LUN_BYTES) as place:
-            argv = [sys.executable, "-m", "lab.bench.storage.redirected", str(place.port)]
+            secret_file = ensure_cluster_secret(Path(folder))
+            auth = _authenticator(secret_file)
+            argv = [sys.executable, "-m", "lab.bench.storage.redirected"]
+            argv += [str(place.port), str(secret_file)]
             owner = subprocess.Popen(
                 argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
             )
@@ -204,7 +222,7 @@ def compare_redirected(rounds: int, note: Callable[[str], None]) -> list[PairedR
             try:
                 reported = json.loads(owner.stdout.readline())
                 work = _rounds(
-                    place.port, int(reported["port"]), DiskId(reported["disk"]), rounds, note
+                    place.port, int(reported["port"]), DiskId(reported["disk"]), auth, rounds, note
                 )
                 return uvloop.run(work)
             finally:
@@ -214,4 +232,4 @@ def compare_redirected(rounds: int, note: Callable[[str], None]) -> list[PairedR
 
 
 if __name__ == "__main__":
-    uvloop.run(serve_volume(int(sys.argv[1])))
+    uvloop.run(serve_volume(int(sys.argv[1]), _authenticator(Path(sys.argv[2]))))
