@@ -288,12 +288,13 @@ def _parse_network(text: str) -> Network:
             case {"subnet": str(subnet), "role": int(role), "metric": int(metric), **rest}:
                 ipaddress.ip_network(subnet)
                 flags = [rest.pop(flag, False) for flag in ("gateway", "auto_metric")]
-                vms = str(rest.pop("vms", ""))
-                ipaddress.ip_network(vms or subnet)
+                vms = [str(rest.pop(key, "")) for key in ("vms", "linux_vms")]
+                for one in filter(None, vms):
+                    ipaddress.ip_network(one)
                 is_valid = not rest and all(isinstance(flag, bool) for flag in flags)
                 if name and role in ROLES and metric >= 0 and is_valid:
                     gateway, auto = map(bool, flags)
-                    return Network(NetworkName(name), subnet, role, metric, gateway, auto, vms)
+                    return Network(NetworkName(name), subnet, role, metric, gateway, auto, *vms)
     except ValueError:
         pass  # invalid JSON and an invalid subnet get the same error, below
     raise argparse.ArgumentTypeError(

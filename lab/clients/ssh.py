@@ -17,6 +17,7 @@ from lab.home import LabRecord
 from lab.netns.namespaces import run_in_namespace
 from lab.vmswitch.config import NAME as VM_SWITCH
 from lab.vmswitch.ssh_key import INSTALL_SSH, ensure_key
+from protocol.vm_switch import service_endpoints
 
 BOOT_TIMEOUT_S = 120.0
 PROBE_INTERVAL_S = 0.25
@@ -96,7 +97,7 @@ async def wait_for_ssh(
     check_reachable(row := await api.get(path("vms", vm)))
     if shutil.which("ssh") is None:
         raise LabError(f"ssh is not installed: {INSTALL_SSH}")
-    address, _, port = row["ports"]["ssh"].rpartition(":")
+    address, _, port = service_endpoints(row["address"])["ssh"].rpartition(":")
     namespace = (await find_access(record, url, vm, cluster)).host
     target = SshTarget(address, int(port), ensure_key(record.state_dir), namespace)
     loop = asyncio.get_running_loop()

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.deploy import etcd
+from lab.deploy import etcd, vm_switch
 from lab.deploy import san as san_launching
 from lab.deploy.relay import RELAY, relay_argv, relay_record
 from lab.deploy.tokens import ensure_cluster_secret, secret_path, token_options
@@ -34,6 +34,7 @@ from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.installation import agent_options
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
+from lab.vmswitch.config import GuestNetwork, write_networks
 
 ROLE_NUMBERS = {"None": 0, "Cluster": 1, "ClusterAndClient": 3}
 
@@ -108,14 +109,15 @@ class Programs:
         vms: Mapping[str, "relay_plan.VmNetwork"] | None = None,
         *,
         token_files: bool = True,
+        guests: Mapping[str, GuestNetwork] | None = None,
     ) -> tuple[str, ...]:
         """Return the command line of a coordinator, and create the lab's token files if missing.
 
         `etcd` lists the store's endpoints; if empty, the store is a file in `state_dir`. `vms`
-        gives, by network, the VM subnet where it differs from the hosts'. Containers pass
-        `token_files=False` and take their token from the environment.
+        gives, by network, the VM subnet where it differs from the hosts', and `guests` that of
+        Linux VMs. Containers pass `token_files=False` and take their token from the environment.
         """
-        metrics = topology.metrics()
+        metrics, guests = topology.metrics(), guests or {}
         networks = {
             name: {
                 "subnet": str(network.subnet),
@@ -124,6 +126,7 @@ class Programs:
                 "gateway": network.gateway,
                 "auto_metric": network.metric is None,
                 **({"vms": vms[name].subnet} if vms and name in vms else {}),
+                **({"linux_vms": guests[name].subnet} if name in guests else {}),
             }
             for name, network in topology.networks.items()
         }
@@ -203,6 +206,7 @@ class Launch:
             witness = self.record.witness_path(self.topology.quorum.witness.name)
             witness.mkdir(0o700, parents=True, exist_ok=True)
         ensure_cluster_secret(self.folder)
+        write_networks(self.folder, self.layout.guests.values())
         relay = self._start_relay()
         urls = await self._start_etcd() if self.topology.store == "etcd" else ()
         chap = san_launching.write_chap(self.topology, self.folder / "chap.json")
@@ -341,7 +345,14 @@ class Launch:
         wanted = tuple(f"{host}:{ports.control}" for host in hosts)
         api = f"{self.layout.api_addresses[name]}:{ports.api}"
         argv = self.programs.coordinator_argv(
-            self.topology, name, state_dir, wanted, api, urls, self.layout.vms
+            self.topology,
+            name,
+            state_dir,
+            wanted,
+            api,
+            urls,
+            self.layout.vms,
+            guests=self.layout.guests,
         )
         argv = self._with_secret(argv)
         started = self._spawn(name, argv)
@@ -377,6 +388,7 @@ class Launch:
             api.removeprefix("http://").rstrip("/"),
             urls,
             self.layout.vms,
+            guests=self.layout.guests,
         )
         return dataclasses.replace(
             record, control=control, argv=self._with_secret(restart_argv), ready=reported
@@ -399,6 +411,7 @@ class Launch:
             self.topology, self.layout, node, state_dir, control, storage
         )
         argv = self._with_secret(argv)
+        argv = (*argv, *vm_switch.agent_options(self.layout, node, self.folder))
         if (rate := self.topology.nodes[node].clock) is not None:
             argv = (*argv, "--clock", str(create_clock(self.folder, node, rate)))
         started = self._spawn(node, argv)
