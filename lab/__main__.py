@@ -28,6 +28,7 @@ COMMAND_MODULES = {
     "lab.commands.image": ("image",),
     "lab.commands.inventory": ("inventory",),
     "lab.commands.token": ("token",),
+    "lab.commands.secret": ("secret",),
     "lab.commands.topologies": ("topology",),
     "lab.commands.simulations": ("sim",),
     "lab.commands.demo": ("demo",),
