@@ -24,6 +24,7 @@ from agent.forecast import sampling
 from agent.membership.authority import check_authority, leader_timeout_s
 from agent.membership.heartbeat import Heartbeats
 from agent.membership.lease import NO_LEASE
+from agent.membership.pong_delta import as_delta
 from agent.membership.restart_wait import RestartWait, evicted_record, is_brand_new
 from agent.membership.timeout import FreezeAwareTimeout
 from agent.membership.views import Verdict, Views
@@ -128,6 +129,7 @@ class AgentCore:
         self._quorum_grace = FreezeAwareTimeout(now)
         self._is_connected = False
         self._reported_witness: WitnessStatus | None = None
+        self._last_pong: Pong | None = None
         self._published_lease_s = NO_LEASE
         self._has_ended = False
 
@@ -489,7 +491,7 @@ class AgentCore:
 
     def _pong(self, seq: int, now: float) -> Pong:
         lease_s = max(0.0, self.heartbeats.lease_end_s - now)
-        return Pong(
+        pong = Pong(
             self._cluster_id(),
             self.record.highest_term,
             self.incarnation,
@@ -501,6 +503,8 @@ class AgentCore:
             self.witness_voter.status(now),
             self.vms.cached_images,
         )
+        previous, self._last_pong = self._last_pong, pong
+        return as_delta(pong, previous)
 
     def _view_acked(self) -> ViewAcked:
         view = self.views.adopted

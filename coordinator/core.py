@@ -498,6 +498,8 @@ class CoordinatorCore:
         state = self._context.state
         if pong.term != state.term or not hello_checks.is_witness_plausible(state, pong.witness):
             return
+        if not agent.can_apply(pong):
+            return
         if agent.on_pong(pong, state.now):
             self._context.membership_dirty = True
         self._resign_if_stale(agent)
@@ -505,7 +507,7 @@ class CoordinatorCore:
             return
         if state.is_split:
             self._quorum.check_leases(self._context)
-        self._registration.on_vm_reports(agent, pong.vms)
+        self._registration.verify_vm_reports(agent)
 
     def _on_hello(self, link: LinkId, hello: Hello) -> None:
         context, state = self._context, self._context.state

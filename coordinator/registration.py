@@ -1,7 +1,5 @@
 """Agent registration: accept or reject a Hello, and route the messages of accepted agents."""
 
-from collections.abc import Iterable
-
 from coordinator.actions import Send
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
@@ -11,8 +9,10 @@ from coordinator.leadership import hello_checks
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.on_commit import CommitHooks
 from coordinator.storage.disks.reconciler import DiskReconciler
+from coordinator.store.changes import ChangeCursor
 from coordinator.txn.context import CoreContext, LogEvents
 from protocol.messages import (
+    ACCEPTS_DELTA,
     AttemptAbandoned,
     CommitRequest,
     Ended,
@@ -26,14 +26,13 @@ from protocol.messages import (
     TransferReport,
     ViewAcked,
     VmNotSaved,
-    VmReport,
     VmRestored,
     VmStarted,
     VmStopped,
     Welcome,
     WritesForecast,
 )
-from protocol.names import ViewNumber
+from protocol.names import NodeName, ViewNumber, VmName
 
 
 class Registration:
@@ -52,6 +51,9 @@ class Registration:
         self._reconciler = reconciler
         self._orchestrator = orchestrator
         self._hooks = hooks
+        self._row_changes: ChangeCursor[str] = ChangeCursor()
+        self._matched_on: dict[VmName, NodeName] = {}
+        """For each VM, the node whose report was found to match its row."""
 
     def rejection_reason(self, hello: Hello, leads: bool) -> str:
         """Return the reason to reject a Hello, or an empty string.
@@ -83,27 +85,47 @@ class Registration:
         self._context.actions.append(Send(link, message))
         self._context.close_link(link, reason)
 
-    def on_vm_reports(self, agent: Agent, reports: Iterable[VmReport]) -> None:
-        """Pass the VM reports that differ from the rows to the reconciler."""
+    def verify_vm_reports(self, agent: Agent) -> None:
+        """Pass the agent's VM reports that differ from the rows to the reconciler.
+
+        A report that matches is not compared again until its epoch or its row changes.
+        """
+        self._forget_outdated_matches()
         vms = self._context.state.cache.vms
-        for report in reports:
-            row = vms.get(report.vm)
-            if (
-                row is None
-                or row.epoch != report.epoch
-                or row.owner_incarnation != agent.incarnation
-                or not row.live
+        for vm in sorted(agent.unverified):
+            row, report = vms.get(vm), agent.vms.get(vm)
+            if report is None:
+                agent.unverified.remove(vm)
+            elif (
+                row is not None
+                and row.live
+                and (row.epoch, row.owner_incarnation) == (report.epoch, agent.incarnation)
             ):
+                agent.unverified.remove(vm)
+                self._matched_on[vm] = agent.node
+            else:
                 self._reconciler.on_report(agent, report)
+
+    def _forget_outdated_matches(self) -> None:
+        state = self._context.state
+        keys = self._row_changes.take(state.cache.changes)
+        if keys is None:
+            changed = list(self._matched_on)
+        else:
+            changed = [VmName(key.removeprefix("vm/")) for key in keys if key.startswith("vm/")]
+        for vm in changed:
+            if (agent := state.agents.by_node(self._matched_on.pop(vm, None))) is not None:
+                agent.unverified.add(vm)
 
     def ping(self, seq: int) -> None:
         """Ping all welcomed agents, and resend the newest view to those that have not acked it."""
         context, state = self._context, self._context.state
-        ping, row = Ping(context.cluster, state.term, seq), state.cache.view
+        row = state.cache.view
         for agent in state.agents:
             if not agent.welcomed:
                 continue
-            context.send(agent, ping)
+            flags = 0 if agent.pong_seq is None else ACCEPTS_DELTA
+            context.send(agent, Ping(context.cluster, state.term, seq | flags))
             if row is not None and agent.acked < row.view.number:
                 self._hooks.propose_to(agent)
 

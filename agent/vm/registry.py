@@ -4,7 +4,7 @@ Orders that name a stale epoch are rejected here.
 """
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from agent.actions import Action, CreateVm, DestroyVm, Log, SetHolds
 from agent.events import (
@@ -53,6 +53,16 @@ class VmRecord:
 
     saving: SavePhase | None = None
     """The phase of the save in progress, if any."""
+
+    _last_report: tuple[object, VmReport] | None = field(default=None, compare=False, repr=False)
+
+    def report(self, has_lease: bool) -> VmReport:
+        """Return its report: the same object while it is unchanged, which is cheap to compare."""
+        holds = self.holds if has_lease else with_hold(self.holds, Hold.LEASE)
+        values = self.epoch, self.running, holds, self.steps, self.dirty_bytes_per_s
+        if self._last_report is None or self._last_report[0] != values:
+            self._last_report = values, VmReport(self.vm, *values)
+        return self._last_report[1]
 
 
 @dataclass(frozen=True, slots=True)
@@ -339,14 +349,7 @@ class VmRegistry:
     def reports(self, has_lease: bool) -> tuple[VmReport, ...]:
         """Report the VMs that this node owns, which excludes incoming migrations."""
         return tuple(
-            VmReport(
-                record.vm,
-                record.epoch,
-                record.running,
-                record.holds if has_lease else with_hold(record.holds, Hold.LEASE),
-                record.steps,
-                record.dirty_bytes_per_s,
-            )
-            for _, record in sorted(self.vms.items())
+            record.report(has_lease)
+            for record in map(self.vms.__getitem__, sorted(self.vms))
             if record.phase is not Phase.RESERVED
         )

@@ -79,6 +79,15 @@ class Agent:
     vm_changes: ChangeLog[VmName] = field(default_factory=ChangeLog)
     """The log that all agents share, `Agents.vm_changes`."""
 
+    unverified: set[VmName] = field(default_factory=set)
+    """The VMs whose reports are new or were not found to match their rows."""
+
+    pong_seq: int | None = None
+    """The last Pong that was applied, on which a delta builds. None if a full one is needed."""
+
+    _stopped_reports: dict[VmName, VmReport] = field(default_factory=dict)
+    """Reports that a stop removed from `vms`, although they were in the last Pong."""
+
     @property
     def node(self) -> NodeName:
         return self.hello.node
@@ -115,24 +124,48 @@ class Agent:
     def on_vm_stopped(self, vm: VmName, epoch: Epoch) -> None:
         report = self.vms.get(vm)
         if report is not None and report.epoch <= epoch:
-            del self.vms[vm]
+            self._stopped_reports[vm] = self.vms.pop(vm)
             self.vm_changes.record(vm)
 
+    def can_apply(self, pong: Pong) -> bool:
+        """Return False for a delta to a Pong that was lost or ignored, and request a full one."""
+        if pong.delta is not None and pong.delta.base_seq != self.pong_seq:
+            self.pong_seq = None
+            return False
+        return True
+
+    def _apply_vm_reports(self, pong: Pong) -> None:
+        reports = {report.vm: report for report in pong.vms}
+        if pong.delta is None:
+            removed = [vm for vm in self.vms if vm not in reports]
+        else:
+            reports, removed = self._stopped_reports | reports, list(pong.delta.removed_vms)
+        self._stopped_reports.clear()
+        for vm in removed:
+            reports.pop(vm, None)
+            if self.vms.pop(vm, None) is not None:
+                self.vm_changes.record(vm)
+        for vm, report in reports.items():
+            before = self.vms.get(vm)
+            if before != report:
+                self.vms[vm] = report
+                self.vm_changes.record(vm)
+            if before is None or before.epoch != report.epoch:
+                self.unverified.add(vm)
+
     def on_pong(self, pong: Pong, now: float) -> bool:
-        """Apply a Pong.
+        """Apply a Pong that passed `can_apply`.
 
         Return whether it is the first or changes routes, witness or lease state.
         """
         first = not self.has_reported
         self.has_reported = True
-        self.heard_at = now
-        before, self.vms = self.vms, {report.vm: report for report in pong.vms}
-        for vm in {**before, **self.vms}:
-            if before.get(vm) != self.vms.get(vm):
-                self.vm_changes.record(vm)
+        self.heard_at, self.pong_seq = now, pong.seq
+        self._apply_vm_reports(pong)
         had_lease = self.no_lease_since is None
         self.lease_s = pong.lease_s
-        self.cached_images = {image.vm: image.memory_bytes for image in pong.cached_images}
+        if pong.delta is None or pong.delta.images_changed:
+            self.cached_images = {image.vm: image.memory_bytes for image in pong.cached_images}
         if pong.view and not self.view:
             self.no_lease_since = None  # it could not have had a lease without a view
         self.view = pong.view
@@ -141,7 +174,7 @@ class Agent:
             self.no_lease_since = None
         elif self.no_lease_since is None:
             self.no_lease_since = now
-        if pong.routes == self.routes:
+        if (pong.delta is not None and not pong.delta.routes_changed) or pong.routes == self.routes:
             return witness_changed or first or had_lease is not (self.no_lease_since is None)
         self.routes = pong.routes
         self.peer_networks = {}
@@ -174,7 +207,7 @@ class Agents:
         attempts = {report.attempt: report for report in hello.attempts}
         earlier = self._by_node.get(hello.node)
         self._by_link.pop(link, None)
-        agent = Agent(link, hello, now, vms, attempts, witness=hello.witness)
+        agent = Agent(link, hello, now, vms, attempts, witness=hello.witness, unverified=set(vms))
         agent.installation, agent.vm_changes = hello.installation, self.vm_changes
         self._by_link[link] = self._by_node[hello.node] = agent
         self._by_node = dict(sorted(self._by_node.items()))

@@ -163,8 +163,6 @@ def awaits_best_node(state: CoreState, vm: VmRow, stays: bool) -> bool:
     rows = requirements.rows_for(state, vm.spec)
     if not any(row is not None and requirements.is_recovering(state, row) for row in rows):
         return False
-    if not any(requirements.is_reconnecting(state, node, vm.spec) for node in state.cache.nodes):
-        return False
     node = choose_node(state, vm, stays, soon=True)
     return node is not None and not requirements.has_access(state, node, vm.spec)
 

@@ -1,6 +1,6 @@
 """VM placement: filter the nodes, then pick the one with the fewest groups, as 2008 R2 does."""
 
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import replace
 from itertools import chain
 
@@ -110,7 +110,7 @@ class Candidates:
         self._classes = group.names("AntiAffinityClassNames")
 
     def among(self, nodes: Iterable[NodeName]) -> Iterator[NodeName]:
-        """Yield the eligible nodes in the order of `nodes`, which must list the whole cluster."""
+        """Yield the eligible nodes in the order of `nodes`, which must list all alternatives."""
         conflicting, has_conflict_free = [], False
         for node in filter(self._fits, nodes):
             if _has_affinity_conflict(self._state, node, self._group.name, self._classes):
@@ -179,10 +179,11 @@ def best_node(
     already_on: NodeName | None = None,
     group: GroupRow = NO_GROUP,
     soon: bool = False,
+    allows: Callable[[NodeName], bool] | None = None,
 ) -> NodeName | None:
     """Return the first eligible preferred owner, else the eligible node with the fewest groups.
 
-    Ties are broken by node list order.
+    Ties are broken by node list order. `allows` is a further condition, checked on demand.
     """
     ownership, preferred = state.cache.ownership, set(group.preferred)
 
@@ -192,7 +193,8 @@ def best_node(
         return len(ownership.owned_by(node).groups) - (node == already_on)
 
     candidates = Candidates(state, memory_bytes, group, avoid, already_on, soon)
-    return next(candidates.among(sorted(node_list(state, group), key=rank)), None)
+    ranked = sorted(node_list(state, group), key=rank)
+    return next(candidates.among(filter(allows, ranked)), None)
 
 
 def next_node(

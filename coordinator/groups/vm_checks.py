@@ -6,7 +6,7 @@ from coordinator.preconditions import (
     unknown_node,
 )
 from coordinator.requests import CreateVm, Declined
-from coordinator.storage.vm import files
+from coordinator.storage.vm import files, requirements
 from coordinator.txn.state import CoreState
 from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
 from protocol.naming import VM_NAME_HINT, is_vm_name, same_name, spellings
@@ -86,11 +86,16 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
     if body.node is None:
-        excluded = files.nodes_without_access(state, body.spec) | switches.nodes_without_switch(
-            state, body.spec
+
+        def allows(node: NodeName) -> bool:
+            has_switch = switches.has_switch(state, node, body.spec)
+            return has_switch and requirements.has_access(state, node, body.spec)
+
+        return (
+            best_node(state, size, allows=allows)
+            or switches.check_anywhere(state, body.vm, body.spec)
+            or no_node_with_memory(state, size)
         )
-        refusal = switches.check_anywhere(state, body.vm, body.spec)
-        return best_node(state, size, excluded) or refusal or no_node_with_memory(state, size)
     if refusal := check_accepts_vms(state, body.node):
         return refusal
     if refusal := switches.check(state, body.node, body.vm, body.spec):

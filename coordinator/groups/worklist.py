@@ -14,8 +14,8 @@ from protocol.names import NodeName, VmName
 class Worklist:
     def __init__(self) -> None:
         self._unsettled: set[VmName] = set()
-        self._rows: ChangeCursor[str] = ChangeCursor()
-        self._reports: ChangeCursor[VmName] = ChangeCursor()
+        self._row_changes: ChangeCursor[str] = ChangeCursor()
+        self._report_changes: ChangeCursor[VmName] = ChangeCursor()
         self._cluster: object = None
         self._nodes: dict[NodeName, tuple[Agent | None, object]] = {}
 
@@ -28,8 +28,8 @@ class Worklist:
     def due(self, state: CoreState) -> set[VmName]:
         """Return the VMs that are not settled or have changed, including deleted ones."""
         cache, unsettled = state.cache, self._unsettled
-        keys = self._rows.take(cache.changes)
-        reported = self._reports.take(state.agents.vm_changes)
+        keys = self._row_changes.take(cache.changes)
+        reported = self._report_changes.take(state.agents.vm_changes)
         cluster = cache.cluster and (cache.cluster.stopped, cache.cluster.keeps_offline)
         if keys is None or reported is None or cluster != self._cluster:
             unsettled.update(cache.vms)

@@ -4,9 +4,10 @@ from dataclasses import dataclass
 
 from coordinator.connectivity.agents import Agent
 from coordinator.eventlog import entries
+from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.quorum.arbitration import holders, vote_configs
-from coordinator.store import database
 from coordinator.store.cache import StoreCache
+from coordinator.store.changes import ChangeCursor
 from coordinator.store.rows import COUNTER
 from coordinator.store.validation_row import VALIDATIONS
 from coordinator.txn.context import CoreContext, LogEvents
@@ -27,8 +28,7 @@ class Fingerprint:
     """A fingerprint of the rows that matter in a copy. Equal fingerprints mean equal rows."""
 
     votes: int
-    revision: int
-    rows: int
+    changes: int
 
 
 @dataclass(slots=True)
@@ -46,6 +46,9 @@ class DbReplicator:
     def __init__(self) -> None:
         self._sent: _SentCopy | None = None
         self._failed = False
+        self._encoder = DatabaseEncoder()
+        self._row_changes: ChangeCursor[str] = ChangeCursor()
+        self._change_count = 0
 
     def reset(self) -> None:
         """Forget the last copy after a loss of leadership."""
@@ -57,7 +60,7 @@ class DbReplicator:
         holder = disk_witness_holder(state)
         if holder is None:
             return
-        fingerprint, sent = compute_fingerprint(state.cache), self._sent
+        fingerprint, sent = self._fingerprint(state.cache), self._sent
         if sent is not None and sent.to == holder.incarnation:
             since_s = state.now - sent.at
             if fingerprint == sent.fingerprint and (sent.stored or since_s < RETRY_INTERVAL_S):
@@ -66,12 +69,23 @@ class DbReplicator:
                 return
         self._send(context, holder, fingerprint)
 
+    def _fingerprint(self, cache: StoreCache) -> Fingerprint:
+        """Count changes, except to attempts, validations and the counter, which grant no rights."""
+        keys = self._row_changes.take(cache.changes)
+        if keys is None or not all(
+            key.startswith((COUNTER, "attempt/", VALIDATIONS)) for key in keys
+        ):
+            self._change_count += 1
+        return Fingerprint(
+            0 if cache.view is None else cache.view.view.votes.index, self._change_count
+        )
+
     def _send(self, context: CoreContext, holder: Agent, fingerprint: Fingerprint) -> None:
         state = context.state
-        revision = database.latest_revision(state.cache)
+        content, revision = self._encoder.encode(state.cache), self._encoder.revision
         self._sent = _SentCopy(holder.incarnation, fingerprint, revision, state.now)
         try:
-            pieces = split_content(database.serialize(state.cache))
+            pieces = split_content(content)
         except ValueError as error:
             self._fail(context, holder, str(error))
             return
@@ -115,14 +129,3 @@ def disk_witness_holder(state: CoreState) -> Agent | None:
             if agent is not None and agent.welcomed:
                 return agent
     return None
-
-
-def compute_fingerprint(cache: StoreCache) -> Fingerprint:
-    """Fingerprint the rows, except attempts, validations and the counter, which grant no rights."""
-    revisions = [
-        revision
-        for key, revision in cache.revisions.items()
-        if key != COUNTER and not key.startswith(("attempt/", VALIDATIONS))
-    ]
-    votes = 0 if cache.view is None else cache.view.view.votes.index
-    return Fingerprint(votes, max(revisions, default=0), len(revisions))

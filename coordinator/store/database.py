@@ -5,6 +5,7 @@ only the parsed rows are written to the store.
 """
 
 import zlib
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -12,14 +13,14 @@ import msgpack  # type: ignore[import-untyped]
 
 from coordinator.store.cache import PREFIXES, StoreCache
 from coordinator.store.disk_rows import disk_key, disk_tombstone_key
-from coordinator.store.group_rows import group_key
+from coordinator.store.group_rows import GroupRow
 from coordinator.store.import_row import IMPORT
 from coordinator.store.interface import check_key, pack
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.queue_rows import queued_key
-from coordinator.store.rows import CLUSTER, COUNTER, VIEW, attempt_key, node_key, vm_key
-from coordinator.store.tombstones import cluster_tombstone_key, deleted_key, evicted_key
-from protocol.names import ClusterId, Term
+from coordinator.store.rows import CLUSTER, COUNTER, VIEW, VmRow, attempt_key, node_key
+from coordinator.store.tombstones import DeletedRow, cluster_tombstone_key, evicted_key
+from protocol.names import ClusterId, Term, VmName
 
 FORMAT = 1
 ROWS_BYTES_MAX = 32 * 1024 * 1024
@@ -46,13 +47,21 @@ class Snapshot:
     cache: StoreCache
 
 
-def latest_revision(cache: StoreCache) -> int:
-    """Return the highest revision of any cached row."""
-    return max(cache.revisions.values(), default=0)
+def vm_tables(cache: StoreCache) -> dict[str, Mapping[VmName, VmRow | GroupRow | DeletedRow]]:
+    """Return the tables that grow with the number of VMs, by the first part of their keys."""
+    return {"vm": cache.vms, "group": cache.groups, "deleted": cache.deleted}
 
 
 def export_rows(cache: StoreCache) -> Rows:
     """Return the rows that belong in a database copy. The import marker is not among them."""
+    rows = export_cluster_rows(cache)
+    for kind, table in vm_tables(cache).items():
+        rows |= {f"{kind}/{row.name}": row.data() for row in table.values()}
+    return rows
+
+
+def export_cluster_rows(cache: StoreCache) -> Rows:
+    """Return those of `export_rows` that are not in the `vm_tables`."""
     rows: Rows = {COUNTER: cache.counter.data()}
     if cache.cluster is not None:
         rows[CLUSTER] = cache.cluster.data()
@@ -66,9 +75,6 @@ def export_rows(cache: StoreCache) -> Rows:
         cluster_tombstone_key(tombstone.id): tombstone.data()
         for tombstone in cache.gone_clusters.values()
     }
-    rows |= {vm_key(vm.name): vm.data() for vm in cache.vms.values()}
-    rows |= {group_key(group.name): group.data() for group in cache.groups.values()}
-    rows |= {deleted_key(tombstone.name): tombstone.data() for tombstone in cache.deleted.values()}
     rows |= {network_key(network.name): network.data() for network in cache.networks.values()}
     rows |= {disk_key(disk.id): disk.data() for disk in cache.disks.values()}
     rows |= {
@@ -83,12 +89,8 @@ def export_rows(cache: StoreCache) -> Rows:
     return rows
 
 
-def serialize(cache: StoreCache) -> bytes:
-    return zlib.compress(msgpack.packb([FORMAT, sorted(export_rows(cache).items())]), 1)
-
-
 def deserialize(content: bytes, term: Term, revision: int) -> Snapshot:
-    """Parse the output of `serialize`. Raises `InvalidDatabase` for anything else."""
+    """Parse the output of `DatabaseEncoder.encode`. Raises `InvalidDatabase` for anything else."""
     rows = _decode_rows(content)
     cache = StoreCache()
     for key, value in rows.items():

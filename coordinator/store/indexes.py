@@ -5,6 +5,7 @@
 
 from collections.abc import Callable, Hashable, Iterable, KeysView
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Generic, TypeVar
 
 from coordinator.store.move_rows import OrphanedFilesRow
@@ -63,27 +64,66 @@ def top_key(path: str) -> str:
     return name_key(path.partition("/")[0])
 
 
+# The key functions have names because the exploration pickles the cache.
+
+
+def _name(row: VmRow | DeletedRow) -> tuple[str]:
+    return (name_key(row.name),)
+
+
+def _folder(vm: VmRow) -> tuple[str]:
+    return (name_key(vm.folder),)
+
+
+def _address(vm: VmRow) -> tuple[str, ...]:
+    return (vm.spec.address,) if vm.spec.address else ()
+
+
 def _disk_tops(vm: VmRow) -> list[str]:
     return [top_key(disk.path) for spec in file_locations(vm) for disk in spec.disks]
 
 
+def _volumes_if_live(vm: VmRow) -> tuple[str, ...]:
+    return vm.spec.volumes if vm.live else ()
+
+
+def _volumes_if_unplaced(vm: VmRow) -> tuple[str, ...]:
+    return vm.spec.volumes if vm.on and not vm.live else ()
+
+
+def _clustered_if_live(vm: VmRow) -> tuple[bool, ...]:
+    return (vm.clustered,) if vm.live else ()
+
+
+def _destination(vm: VmRow) -> tuple[str, ...]:
+    return (vm.move.volume,) if vm.move is not None and vm.is_moving_storage else ()
+
+
+def _top(vhd: DetachedVhdRow) -> tuple[str]:
+    return (top_key(vhd.path),)
+
+
+def _disk(vhd: DetachedVhdRow) -> tuple[str]:
+    return (vhd.disk,)
+
+
+def _subject(orphans: OrphanedFilesRow) -> tuple[str]:
+    return (name_key(orphans.subject),)
+
+
 class VmIndexes(TableIndexes[VmRow]):
     def __init__(self) -> None:
-        self.by_name = Index[str, VmRow](lambda vm: (name_key(vm.name),))
-        self.by_folder = Index[str, VmRow](lambda vm: (name_key(vm.folder),))
-        self.by_address = Index[str, VmRow](lambda vm: filter(None, [vm.spec.address]))
-        self.by_disk_top = Index[str, VmRow](_disk_tops)
+        self.by_name: Index[str, VmRow] = Index(_name)
+        self.by_folder = Index(_folder)
+        self.by_address = Index(_address)
+        self.by_disk_top = Index(_disk_tops)
         """By the `top_key` of each virtual disk in their `file_locations`."""
 
-        self.by_volume = Index[str, VmRow](lambda vm: vm.spec.volumes)
-        self.live_by_volume = Index[str, VmRow](lambda vm: vm.spec.volumes if vm.live else ())
-        self.unplaced_by_volume = Index[str, VmRow](
-            lambda vm: vm.spec.volumes if vm.on and not vm.live else ()
-        )
-        self.live_by_clustered = Index[bool, VmRow](lambda vm: (vm.clustered,) if vm.live else ())
-        self.moving_by_volume = Index[str, VmRow](
-            lambda vm: (vm.move.volume,) if vm.move and vm.is_moving_storage else ()
-        )
+        self.by_volume: Index[str, VmRow] = Index(attrgetter("spec.volumes"))
+        self.live_by_volume = Index(_volumes_if_live)
+        self.unplaced_by_volume = Index(_volumes_if_unplaced)
+        self.live_by_clustered = Index(_clustered_if_live)
+        self.moving_by_volume = Index(_destination)
         """VMs with an unclosed storage migration, by its destination."""
 
     def moving_storage(self) -> list[VmRow]:
@@ -93,20 +133,20 @@ class VmIndexes(TableIndexes[VmRow]):
 
 class DeletedIndexes(TableIndexes[DeletedRow]):
     def __init__(self) -> None:
-        self.by_name = Index[str, DeletedRow](lambda row: (name_key(row.name),))
-        self.by_disk = Index[str, DeletedRow](lambda row: row.files)
+        self.by_name: Index[str, DeletedRow] = Index(_name)
+        self.by_disk: Index[str, DeletedRow] = Index(attrgetter("files"))
         """By the disks from which their files must still be removed."""
 
 
 class DetachedIndexes(TableIndexes[DetachedVhdRow]):
     def __init__(self) -> None:
-        self.by_top = Index[str, DetachedVhdRow](lambda row: (top_key(row.path),))
-        self.by_disk = Index[str, DetachedVhdRow](lambda row: (row.disk,))
+        self.by_top = Index(_top)
+        self.by_disk = Index(_disk)
 
 
 class OrphanIndexes(TableIndexes[OrphanedFilesRow]):
     def __init__(self) -> None:
-        self.by_subject = Index[str, OrphanedFilesRow](lambda row: (name_key(row.subject),))
+        self.by_subject = Index(_subject)
 
 
 @dataclass(slots=True)

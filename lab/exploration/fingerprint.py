@@ -52,6 +52,10 @@ IGNORED_FIELDS = {
     # Configuration, history and text for people.
     *("config", "_records", "history", "by", "text", "reason"),
     *("asked_at", "joined_at", "ended_at"),
+    # What only saves work: change logs, memos, and the bases of delta reports.
+    *("changes", "vm_changes", "_row_changes", "_change_count", "_encoder", "_memos"),
+    *("reported_links", "_worklist", "_idle_guests", "_swept_at", "unverified", "_matched_on"),
+    *("pong_seq", "base_seq", "_last_pong", "_last_report"),
 }
 
 

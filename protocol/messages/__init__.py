@@ -36,6 +36,7 @@ from protocol.messages.migration import (
     StreamHello,
 )
 from protocol.messages.orders import (
+    ACCEPTS_DELTA,
     Arbitrate,
     Decided,
     DropState,
@@ -71,6 +72,7 @@ from protocol.messages.reports import (
     Ended,
     Hello,
     Pong,
+    PongDelta,
     Progress,
     Reserved,
     RoundRecord,
@@ -262,6 +264,7 @@ Message = (
 )
 
 __all__ = [
+    "ACCEPTS_DELTA",
     "Abandoned",
     "AgentQuery",
     "AgentReply",
@@ -343,6 +346,7 @@ __all__ = [
     "PathEstimate",
     "Ping",
     "Pong",
+    "PongDelta",
     "PostcopyHello",
     "PostcopyMessage",
     "Progress",

@@ -48,6 +48,14 @@ class ProposeView:
     view: View
 
 
+ACCEPTS_DELTA = 1 << 48
+"""A flag in `Ping.seq`: the leader has the agent's last `Pong`, so the next may be a delta.
+
+It is not a field of its own, because agents of 0.1.0 would reject that. They echo the flag and
+send a full report.
+"""
+
+
 @dataclass(frozen=True, slots=True)
 class Ping:
     """A leadership check. A leader resigns if no quorum answers within one lease period."""

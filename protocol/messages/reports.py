@@ -1,6 +1,6 @@
 """Control link messages from an agent to the coordinator."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar
 
 from protocol.installation import DEFAULT_INSTALLATION, Installation
@@ -114,6 +114,20 @@ class Hello:
 
 
 @dataclass(frozen=True, slots=True)
+class PongDelta:
+    """Marks a `Pong` that has only what changed since the one that answered ping `base_seq`.
+
+    Its `vms` are the new and changed reports. Its `routes` and `cached_images` are complete if
+    the flags here say that they changed, and empty otherwise.
+    """
+
+    base_seq: int
+    removed_vms: tuple[VmName, ...] = ()
+    routes_changed: bool = False
+    images_changed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Pong:
     """The reply to ping `seq` in `term`, with a status report. `lease_s` is the time left."""
 
@@ -127,6 +141,7 @@ class Pong:
     vms: tuple[VmReport, ...]
     witness: WitnessStatus | None = None
     cached_images: tuple[CachedImage, ...] = ()
+    delta: PongDelta | None = field(default=None, metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)

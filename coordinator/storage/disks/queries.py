@@ -166,24 +166,35 @@ def awaits_grants(state: CoreState, row: DiskRow) -> bool:
     return False
 
 
+def is_candidate(state: CoreState, row: DiskRow, node: NodeName | None) -> bool:
+    """Return whether the node is a possible owner of the disk.
+
+    It must have acknowledged the committed view, because an owner preempts the reservation of any
+    node outside the view that it knows.
+    """
+    agent, view = state.agents.by_node(node), state.committed_view
+    if agent is None or not agent.welcomed or view is None or agent.acked < view.number:
+        return False
+    node_row = state.cache.nodes.get(agent.node)
+    return (
+        node_row is not None
+        and not node_row.stopped
+        and state.may_own(agent.node, agent.incarnation)
+        and has_direct_access(agent, row)
+    )
+
+
 def candidates(
     state: CoreState, row: DiskRow, avoid: Iterable[NodeName] = ()
 ) -> list[tuple[int, int, NodeName]]:
     """Return the possible owners, best first: Up before Paused, then fewest disks owned, then
     lowest node id.
-
-    A candidate must have acknowledged the committed view, because an owner preempts the reservation
-    of any node outside the view that it knows.
     """
     excluded, found = set(avoid), []
-    for agent in members(state):
-        if state.committed_view is None or agent.acked < state.committed_view.number:
+    for agent in state.agents:
+        if agent.node in excluded or not is_candidate(state, row, agent.node):
             continue
-        node = state.cache.nodes.get(agent.node)
-        if node is None or agent.node in excluded or node.stopped:
-            continue
-        if not state.may_own(agent.node, agent.incarnation) or not has_direct_access(agent, row):
-            continue
+        node = state.cache.nodes[agent.node]
         paused = state.node_state(agent.node) is NodeState.PAUSED
         owned = [r for r in owned_by(state, agent.incarnation) if r.id != row.id]
         found.append((1000 * paused + len(owned), node.id, agent.node))

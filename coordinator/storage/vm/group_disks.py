@@ -82,6 +82,10 @@ def move_target(state: CoreState, row: DiskRow) -> NodeName | None:
     """Return the node that an online disk should move to, or None if it should stay."""
     if row.state is not DiskState.ONLINE or not fencing.may_move(state, row):
         return None
+    vm = vm_of(state, row)
+    is_with_vm = vm is None or (vm.owner == row.owner and open_attempt(state, vm) is None)
+    if is_with_vm and queries.is_candidate(state, row, row.owner):
+        return None  # the usual case, which needs no look at the other nodes
     candidates = [node for _, _, node in queries.candidates(state, row)]
     wanted = choose_owner(state, row, candidates)
     return None if wanted == row.owner else wanted
@@ -97,8 +101,7 @@ def stranded_vm(state: CoreState, row: DiskRow, excluded: Container[NodeName]) -
     is_owner = row.is_served and row.owner_incarnation == vm.owner_incarnation
     if is_owner or not fencing.may_move(state, row):
         return None
-    eligible = {node for _, _, node in queries.candidates(state, row)}
-    return None if vm.owner in eligible and vm.owner not in excluded else vm
+    return None if queries.is_candidate(state, row, vm.owner) and vm.owner not in excluded else vm
 
 
 def is_unused(state: CoreState, row: DiskRow) -> bool:
@@ -217,7 +220,7 @@ def _can_hand_over(state: CoreState, row: DiskRow, attempt: AttemptRow) -> bool:
         return False
     if row.owner_incarnation != attempt.source_incarnation:
         return False
-    return any(node == attempt.target for _, _, node in queries.candidates(state, row))
+    return queries.is_candidate(state, row, attempt.target)
 
 
 def _release_put(row: DiskRow, to: NodeName | None) -> tuple[str, dict[str, object]]:

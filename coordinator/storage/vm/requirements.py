@@ -135,7 +135,7 @@ def has_access(state: CoreState, node: NodeName, spec: VmSpec) -> bool:
 
 def _has_disk_access(state: CoreState, node: NodeName, row: DiskRow | None) -> bool:
     if row is not None and group_disks.is_dedicated(row):
-        return any(candidate == node for _, _, candidate in queries.candidates(state, row))
+        return queries.is_candidate(state, row, node)
     agent = state.agents.by_node(node)
     access = None if row is None else queries.volume_status_of(agent, row.id)
     if row is None or agent is None or access is None or access.epoch != row.epoch:

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.requests import (
     Accepted,
     AddSharedVolume,
@@ -208,7 +209,7 @@ def test_detached_disk_survives_its_vm_and_a_database_copy(world):
     assert paths(world) == ["sql01/disk2.vhd", "sql01/disk3.vhd"]
     accept(world, DeleteVm(SQL))
     assert removals(world) == {(SQL, ("sql01/disk1.vhd",), False)}
-    copy = database.deserialize(database.serialize(cache_of(world)), 1, 1)
+    copy = database.deserialize(DatabaseEncoder().encode(cache_of(world)), 1, 1)
     assert [vhd.path for vhd in copy.cache.detached_vhds.values()] == ["sql01/disk1.vhd"]
 
     create(world)

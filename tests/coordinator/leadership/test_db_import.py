@@ -5,6 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from coordinator.actions import Transact
+from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.leadership.db_import import import_plans
 from coordinator.requests import Declined, FormCluster
 from coordinator.store import database
@@ -109,7 +110,7 @@ def test_answers_that_are_lost_change_nothing() -> None:
 
 def snapshot(world: World) -> Snapshot:
     cache = world.core._context.state.cache
-    return database.deserialize(database.serialize(cache), Term(3), 7)
+    return database.deserialize(DatabaseEncoder().encode(cache), Term(3), 7)
 
 
 def test_what_the_copy_has_not_goes() -> None:

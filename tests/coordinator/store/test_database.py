@@ -9,9 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.requests import DeleteVm, EvictNode, SetWeight
 from coordinator.store import database
-from coordinator.store.database import InvalidDatabase, deserialize, export_rows, serialize
+from coordinator.store.database import InvalidDatabase, deserialize, export_rows
 from protocol.names import Term, VmName
 from tests.coordinator.driver import World, formed, with_vm
 from tests.coordinator.ground import MOVE, C
@@ -28,7 +29,7 @@ def full() -> World:
 
 
 BOOK = full().core._context.state.cache
-CONTENT = serialize(BOOK)
+CONTENT = DatabaseEncoder().encode(BOOK)
 
 
 def spoiled(key: str, value: Any) -> bytes:
@@ -105,7 +106,7 @@ def test_a_damaged_byte_never_gives_another_database(at: int, flip: int) -> None
 
 def test_records_of_old_migrations_are_left_to_the_store(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database, "CLOSED_MAX", 0)
-    found = deserialize(serialize(BOOK), Term(3), 9)
+    found = deserialize(DatabaseEncoder().encode(BOOK), Term(3), 9)
 
     assert found.cache.attempts == {}
     assert found.cache.counter.attempts == 1, "its id is not given out again"
@@ -121,5 +122,5 @@ def test_deleted_and_evicted_rows_are_part_of_it() -> None:
 
     assert "evicted/c" in rows
     assert "vm/gone" not in rows
-    found = deserialize(serialize(world.core._context.state.cache), Term(3), 9)
+    found = deserialize(DatabaseEncoder().encode(world.core._context.state.cache), Term(3), 9)
     assert export_rows(found.cache) == rows
