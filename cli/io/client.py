@@ -7,8 +7,8 @@ from collections import deque
 from collections.abc import AsyncIterator
 from typing import Any, Self
 
-from cli.errors import CliError, NoApi
-from cli.io.http import Http
+from cli.errors import CliError, NoApi, RequestRefused, TlsFailed
+from cli.io.http import Http, redact
 from cli.paths import path as path_of
 from cli.sse import ServerEvent
 
@@ -18,7 +18,7 @@ RETRY_TIMEOUT_S = 3.0
 """How long to retry while a coordinator may be restarting."""
 
 RETRY_INTERVAL_S = 0.1
-MISDIRECTED = 421
+NOT_FOUND, MISDIRECTED = 404, 421
 RETRYABLE_STATUSES = (MISDIRECTED, 503)
 """Statuses that mean nothing was done: another coordinator is the leader, or there is none yet."""
 
@@ -30,6 +30,14 @@ VIEW_PENDING_TIMEOUT_FACTOR = 8
 
 LEADER_PROBE_TIMEOUT_S = 1.0
 """Timeout for asking one of several coordinators whether it leads. A frozen one never answers."""
+
+REJECTED_PROBE_TIMEOUT_S = 2.0
+ACCESS_ERRORS = ("store-access-denied", "invalid-token", "tls-required")
+
+
+def is_downgrade(url: str, leader_url: str) -> bool:
+    """Return whether following `url` to the leader would send the token without encryption."""
+    return url.lower().startswith("https:") and not leader_url.lower().startswith("https:")
 
 
 class Client:
@@ -110,10 +118,21 @@ class Client:
         """Return how long to retry after `error`: 0 unless it is transient and had no effect."""
         if error.code == VIEW_PENDING:
             return VIEW_PENDING_TIMEOUT_FACTOR * self.timeout_s
+        if isinstance(error, TlsFailed) and len(self._urls) == 1:
+            return 0.0
         is_unavailable = (
             isinstance(error, NoApi) or getattr(error, "status", None) in RETRYABLE_STATUSES
         )
         return self.timeout_s if is_unavailable else 0.0
+
+    async def _summary(self, url: str) -> Any:
+        """Return a coordinator's status without its VMs, or with them if it is too old for that."""
+        try:
+            return await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
+        except RequestRefused as exc:
+            if exc.status != NOT_FOUND:
+                raise
+        return await self._http.request(url, "GET", STATUS, None, None)
 
     async def _find_leader(self) -> None:
         """Move the leader's URL to the front, if there is a leader."""
@@ -121,7 +140,7 @@ class Client:
         for url in tuple(self._urls):
             try:
                 async with asyncio.timeout(LEADER_PROBE_TIMEOUT_S):
-                    status = await self._http.request(url, "GET", STATUS, None, None)
+                    status = await self._summary(url)
             except (CliError, TimeoutError):
                 continue
             if status.get("leader") and not status.get("leader_api"):
@@ -129,27 +148,57 @@ class Client:
                 self._leader_is_first = True
                 return
 
+    async def rejected_elsewhere(self) -> list[dict[str, Any]]:
+        """Return the authentication failures of every coordinator but the current one.
+
+        The leader does not know them: coordinators talk only to etcd, never to each other.
+        """
+
+        async def ask(url: str) -> list[dict[str, Any]]:
+            try:
+                async with asyncio.timeout(REJECTED_PROBE_TIMEOUT_S):
+                    status = await self._http.request(url, "GET", f"{STATUS}/summary", None, None)
+            except TimeoutError:
+                return []
+            except CliError as exc:
+                if not (isinstance(exc, TlsFailed) or exc.code in ACCESS_ERRORS):
+                    return []
+                reason = str(exc).rstrip(".")
+                return [
+                    {"peer": "coordinator", "address": redact(url), "reason": reason, "count": 1}
+                ]
+            return [{**row, "coordinator": redact(url)} for row in status.get("rejected", ())]
+
+        answers = await asyncio.gather(*map(ask, list(self._urls)[1:]))
+        return [row for rows in answers for row in rows]
+
     async def _reported_leader_url(self) -> str:
         """Return the leader's URL as reported by the current coordinator, or else the current
         URL.
         """
         try:
-            status = await self._http.request(self.url, "GET", STATUS, None, None)
+            status = await self._summary(self.url)
         except CliError:
             return self.url
-        return str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
+        leader = str(status.get("leader_api") or self.url).rstrip("/").removesuffix(PREFIX)
+        if is_downgrade(self.url, leader):
+            raise NoApi(
+                f"the leader's API at {redact(leader)} does not use TLS, so the request was not "
+                "sent to it: start that coordinator with --api-cert"
+            )
+        return leader
 
     async def events(self, after: int) -> AsyncIterator[ServerEvent]:
         """Stream events. After a disconnect or a gap, resume from the last event received.
 
         If the log now ends before that event, yield the gap and resume from the log's end.
         """
-        last = after
+        last, url_path = after, f"{self._prefix}/events"
         loop = asyncio.get_running_loop()
         last_event_at = loop.time()
         while True:
             try:
-                async for event in self._http.events(self.url, f"{self._prefix}/events", last):
+                async for event in self._http.events(self.url, url_path, last, state="none"):
                     last_event_at = loop.time()
                     if event.event == "gap":
                         end = json.loads(event.data or "{}").get("after", last)

@@ -8,8 +8,8 @@ not come from another origin, and must have a JSON body or none.
 import asyncio
 import functools
 import ipaddress
-import json
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
@@ -22,12 +22,17 @@ from coordinator.io.api.docs_page import docs_page
 from coordinator.io.api.event_stream import SUBSCRIBERS_MAX, EventStream
 from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.openapi import document
+from coordinator.io.api.pacing import EncodedJson, to_json
 from coordinator.io.api.route import BASE, REQUIRE_QUORUM, Call, Reply, Route, error
 from coordinator.io.api.schemas import requests
 from coordinator.io.api.validation_errors import describe_error
+from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.errors import StoreError, StoreIndefinite
 
 BODY_BYTES_MAX = 64 * 1024
+WHOLE_BODY_BYTES_MAX = 256 * 1024
+"""A longer response is written in pieces, so that other work runs in between."""
+
 RESOURCE_CHARS_MAX = len("Virtual Machine Configuration ") + requests.NAME_CHARS_MAX
 
 HEADERS = {
@@ -54,6 +59,9 @@ class RequestRejected(Exception):
 ClusterLookup = Callable[[str], tuple[Mapping[str, Route], EventStream] | None]
 """Looks up a cluster's routes (by operation id) and event stream; None for an unknown cluster."""
 
+Rejections = Callable[[], list[dict[str, Any]]]
+"""Returns this process's recent authentication failures, which belong to no one cluster."""
+
 
 def application(
     routes: Collection[Route],
@@ -61,21 +69,24 @@ def application(
     allowed_names: Collection[str] = (),
     clusters: ClusterLookup = lambda name: None,
     authenticator: Authenticator | None = None,
+    rejected: Rejections = list,
 ) -> web.Application:
     """Build the application.
 
     `allowed_names` are the host names accepted in the Host header. Each route is also served under
     /clusters/NAME for the cluster that `clusters` returns. Without an `authenticator`, the API is
-    open to everyone.
+    open to everyone. The status includes what `rejected` returns.
     """
     app = web.Application(
         client_max_size=BODY_BYTES_MAX,
         middlewares=[_error_middleware(allowed_names, authenticator)],
     )
     for route in routes:
-        app.router.add_route(route.method, BASE + route.path, _handler(route))
         app.router.add_route(
-            route.method, CLUSTER_BASE + route.path, _cluster_handler(route, clusters)
+            route.method, BASE + route.path, _handler(_with_rejections(route, rejected))
+        )
+        app.router.add_route(
+            route.method, CLUSTER_BASE + route.path, _cluster_handler(route, clusters, rejected)
         )
 
     @functools.cache
@@ -113,12 +124,44 @@ def application(
     return app
 
 
+def unavailable_application(
+    cause: Callable[[], StoreError],
+    allowed_names: Collection[str],
+    authenticator: Authenticator | None,
+) -> web.Application:
+    """Build an application that answers every request with why the store cannot be opened."""
+
+    async def refuse(request: web.Request) -> web.Response:
+        code = "store-access-denied" if isinstance(cause(), AccessDenied) else "store-unavailable"
+        message = f"The coordinator is waiting for its store: {cause()}."
+        return _json_response(error(HTTPStatus.SERVICE_UNAVAILABLE, code, message))
+
+    app = web.Application(middlewares=[_error_middleware(allowed_names, authenticator)])
+    app.router.add_route("*", "/{path:.*}", refuse)
+    return app
+
+
+def _with_rejections(route: Route, rejected: Rejections) -> Route:
+    if route.path not in ("/status", "/status/summary"):
+        return route
+
+    async def handle(call: Call) -> Reply:
+        reply = await route.handle(call)
+        if reply.status != HTTPStatus.OK:
+            return reply
+        if isinstance(reply.data, EncodedJson):
+            return Reply(reply.status, reply.data.with_field("rejected", rejected()))
+        return Reply(reply.status, {**reply.data, "rejected": rejected()})
+
+    return replace(route, handle=handle)
+
+
 async def _serve_events(request: web.Request, stream: EventStream) -> web.StreamResponse:
     query = _validate(requests.FeedQuery, dict(request.query))
     if stream.is_full:
         message = f"The limit of {SUBSCRIBERS_MAX} event subscribers is reached: close one of them."
         raise RequestRejected(HTTPStatus.SERVICE_UNAVAILABLE, "too-many-subscribers", message)
-    return await stream.serve(request, query.after)
+    return await stream.serve(request, query.after, query.state)
 
 
 def _find_cluster(
@@ -134,11 +177,11 @@ def _find_cluster(
 
 
 def _cluster_handler(
-    route: Route, clusters: ClusterLookup
+    route: Route, clusters: ClusterLookup, rejected: Rejections
 ) -> Callable[[web.Request], Awaitable[web.Response]]:
     async def handle(request: web.Request) -> web.Response:
         table, _ = _find_cluster(request, clusters)
-        return await _handler(table[route.name])(request)
+        return await _handler(_with_rejections(table[route.name], rejected))(request)
 
     return handle
 
@@ -290,5 +333,16 @@ def _http_error_reply(request: web.Request, exc: web.HTTPException) -> Reply:
 
 
 def _json_response(reply: Reply) -> web.Response:
-    text = json.dumps(reply.data, separators=(",", ":"))
-    return web.Response(text=text, status=reply.status, content_type="application/json")
+    pieces = reply.data.pieces if isinstance(reply.data, EncodedJson) else [to_json(reply.data)]
+    size = sum(map(len, pieces))  # in bytes too: the JSON is ASCII
+    if size <= WHOLE_BODY_BYTES_MAX or len(pieces) == 1:
+        text = "".join(pieces)
+        return web.Response(text=text, status=reply.status, content_type="application/json")
+
+    async def body() -> AsyncIterator[bytes]:
+        for piece in pieces:
+            yield piece.encode()
+            await asyncio.sleep(0)
+
+    headers = {hdrs.CONTENT_LENGTH: str(size), hdrs.CONTENT_TYPE: "application/json; charset=utf-8"}
+    return web.Response(body=body(), status=reply.status, headers=headers)
