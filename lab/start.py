@@ -14,4 +14,7 @@ def main() -> None:
     gc.set_threshold(GC_THRESHOLD)
     from lab.__main__ import main as run
 
-    run()
+    try:
+        run()
+    finally:
+        gc.freeze()  # or the interpreter's exit scans them all several times

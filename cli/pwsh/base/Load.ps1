@@ -3,8 +3,4 @@ param([string]$Module)
 $ErrorActionPreference = 'Stop'
 
 if (-not ('Hvlab.Modules' -as [type])) { & "$PSScriptRoot/LoadBase.ps1" }
-$assembly = [Hvlab.Modules]::AssemblyPath($Module)
-if (-not [IO.File]::Exists($assembly)) {
-    & "$PSScriptRoot/Compile.ps1" $Module $assembly ([Hvlab.Modules].Assembly.Location)
-}
-[Hvlab.Modules]::Prepare($assembly, $ExecutionContext)
+[Hvlab.Modules]::Prepare($Module, "$PSScriptRoot/Compile.ps1", $ExecutionContext)

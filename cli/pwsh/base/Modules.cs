@@ -10,7 +10,7 @@ public static class Modules
     public static string Cache => Path.GetDirectoryName(Path.GetDirectoryName(typeof(Modules).Assembly.Location));
 
     /// <summary>Where the assembly of these sources belongs. The path changes with the base, and so with pwsh.</summary>
-    public static string AssemblyPath(string folder)
+    static string AssemblyPath(string folder)
     {
         var files = Directory.GetFiles(folder, "*.cs", SearchOption.AllDirectories);
         Array.Sort(files, StringComparer.Ordinal);
@@ -20,9 +20,26 @@ public static class Modules
         return Path.Combine(Cache, $"{name}-{hash:x16}", name + ".dll");
     }
 
-    /// <summary>Check that the module may be imported, write its help, and return the path.</summary>
-    public static string Prepare(string assembly, EngineIntrinsics engine)
+    /// <summary>Load a module's assembly, if it is compiled. This imports nothing.</summary>
+    internal static void Preload(string name)
     {
+        var folder = Path.Combine(Environment.GetEnvironmentVariable("PSModulePath").Split(':')[0], name);
+        try
+        {
+            Assembly.LoadFrom(AssemblyPath(folder));
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException or BadImageFormatException)
+        {
+            // The import compiles the module, or reports the error.
+        }
+    }
+
+    /// <summary>Compile the module if needed, check that it may be imported, write its help, and return its assembly.</summary>
+    public static string Prepare(string folder, string compiler, EngineIntrinsics engine)
+    {
+        var assembly = AssemblyPath(folder);
+        if (!File.Exists(assembly))
+            ScriptBlock.Create("& $args[0] $args[1] $args[2] $args[3]").Invoke(compiler, folder, assembly, typeof(Modules).Assembly.Location);
         // A failed auto-load would hide the reason, so then the cmdlet reports the missing feature itself.
         if (Path.GetFileName(assembly) == "FailoverClusters.dll" && Node.IsChosen && !Internals.IsAutoLoading(engine))
             RequireFeature();

@@ -11,6 +11,8 @@ static class Program
     {
         AssemblyLoadContext.Default.SetProfileOptimizationRoot(System.IO.Path.GetDirectoryName(typeof(Program).Assembly.Location));
         AssemblyLoadContext.Default.StartProfileOptimization("startup.profile");
+        // That thread cannot find a module's assembly by name, and most scripts need this one.
+        new System.Threading.Thread(() => Modules.Preload("FailoverClusters")) { IsBackground = true }.Start();
     }
 
     public static int Run(Request request)
