@@ -167,27 +167,37 @@ async def _form(api: Client, names: Sequence[str], note: Callable[[str], None]) 
     await until("not all nodes came up", all_up, UP_TIMEOUT_S)
 
 
+def vm_name(number: int) -> str:
+    return f"vm{number:04}"
+
+
+async def create_vms(cluster: Cluster, numbers: range, *, on_any_node: bool = False) -> None:
+    """Create idle VMs round-robin on the real agents. Each has memory but needs no process.
+
+    With `on_any_node` the coordinator places them.
+    """
+    nodes, waiting = cluster.lab.nodes, iter(numbers)
+
+    async def create_in_turn() -> None:
+        for number in waiting:
+            node = None if on_any_node else nodes[number % len(nodes)].name
+            body = {"name": vm_name(number), "memory": VM_BYTES, "node": node}
+            await cluster.api.post("/vms", {**body, "workload": "idle", "fill": "zero"})
+
+    await asyncio.gather(*(create_in_turn() for _ in range(CREATES_AT_ONCE)))
+
+
 async def create_idle_vms(
     cluster: Cluster, count: int, note: Callable[[str], None], *, on_any_node: bool = False
 ) -> None:
-    """Create idle VMs round-robin on the real agents. Each has memory but needs no process.
-
-    With `on_any_node` the coordinator places them, which saves it the lookup of a name.
-    """
+    """Create `count` VMs as `create_vms` does, and wait until all are Online."""
     note(f"creating {count} VMs")
-    nodes, semaphore = cluster.lab.nodes, asyncio.Semaphore(CREATES_AT_ONCE)
-
-    async def create(number: int) -> None:
-        node = None if on_any_node else nodes[number % len(nodes)].name
-        body = {"name": f"vm{number:04}", "memory": VM_BYTES, "node": node}
-        async with semaphore:
-            await cluster.api.post("/vms", {**body, "workload": "idle", "fill": "zero"})
 
     async def all_online() -> bool | None:
         await asyncio.sleep(POLL_INTERVAL_S)
         return True if await _online(cluster) == count else None
 
-    await asyncio.gather(*(create(number) for number in range(count)))
+    await create_vms(cluster, range(count), on_any_node=on_any_node)
     await until("not all VMs came online", all_online, ONLINE_TIMEOUT_S)
 
 
