@@ -223,7 +223,7 @@ async def _fail_over(cluster: Cluster, wanted: int) -> Failover:
     victim = min(counts, key=lambda node: abs(counts[node] - wanted))
 
     async def is_down() -> bool | None:
-        return (await cluster.api.get(f"/nodes/{victim}"))["state"] == "Down" or None
+        return (await cluster.node(victim))["state"] == "Down" or None
 
     began_s = boottime()
     await kill_node(cluster.lab, victim)
