@@ -101,10 +101,12 @@ def running_on(lab: LabRecord, vm: str) -> list[str]:
 
 
 def pss_bytes(process: Process) -> int:
-    """Return the proportional set size of a process."""
-    text = Path(f"/proc/{process.pid}/smaps_rollup").read_text(encoding="ascii")
-    line = next(line for line in text.splitlines() if line.startswith("Pss:"))
-    return int(line.split()[1]) * 1024
+    """Return the proportional set size of a process, or 0 if it has exited."""
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        text = Path(f"/proc/{process.pid}/smaps_rollup").read_text(encoding="ascii")
+        line = next(line for line in text.splitlines() if line.startswith("Pss:"))
+        return int(line.split()[1]) * 1024
+    return 0
 
 
 def cpu_s(process: Process) -> float:
