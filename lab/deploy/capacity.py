@@ -1,28 +1,19 @@
-"""Check that this machine can carry a lab before it starts."""
+"""Check that this machine has the processors for a lab."""
 
 import contextlib
 import os
 from pathlib import Path
 
-from lab.errors import LabError
-from lab.fabric.layout import relayed_networks
-from lab.process.procfs import machine_memory_bytes
-from lab.topology.checks import check_machine
-from lab.topology.heartbeat_load import check_heartbeat_load
+from lab.relay.plan import relayed_networks
+from lab.topology.heartbeat_load import Overload, check_heartbeat_load
 from lab.topology.topology import Topology
 
 CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
 
 
-def require_capacity(topology: Topology, fabric: str) -> str | None:
-    """Raise LabError if the lab cannot run here. Return a warning if it may not."""
-    if refusal := check_machine(topology, machine_memory_bytes()):
-        raise LabError(refusal)
+def find_overload(topology: Topology, fabric: str) -> Overload | None:
     relayed = relayed_networks(topology) if fabric == "loopback" else ()
-    overload = check_heartbeat_load(topology, usable_processors(), relayed)
-    if overload is not None and overload.is_fatal:
-        raise LabError(overload.message)
-    return None if overload is None else overload.message
+    return check_heartbeat_load(topology, usable_processors(), relayed)
 
 
 def usable_processors(quota_file: Path = CPU_QUOTA) -> float:

@@ -12,6 +12,7 @@ from pathlib import Path
 from cli.errors import CliError
 from cli.io.client import Client
 from lab.deploy import supervisor
+from lab.deploy.capacity import find_overload
 from lab.deploy.differences import differences
 from lab.deploy.form_cluster import Note, create_vms, form
 from lab.deploy.form_disks import add_disks
@@ -60,6 +61,8 @@ async def resume(
             raise already_running(topology.name)
         stored = _check_unchanged(topology, fabric, folder, record)
         on_checked()
+        if overload := find_overload(topology, fabric):
+            note(f"{topology.name}: {overload.message}")  # no refusal: its data must stay reachable
         if record is not None and is_live:
             record = await _restart_exited(record, note)
         else:

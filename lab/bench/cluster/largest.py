@@ -194,7 +194,6 @@ async def _soak(cluster: Cluster, size: Size) -> Soak:
             row = await cluster.wait_ended(attempt, TIMEOUT_S, POLL_INTERVAL_S)
             outcomes[row["outcome"] == "completed"] += 1
             await asyncio.sleep(MIGRATION_PAUSE_S)
-        await cluster.api.delete(f"/vms/{name}")
 
     async def peak_memory_bytes() -> int:
         peak = 0
