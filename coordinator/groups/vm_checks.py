@@ -6,7 +6,7 @@ from coordinator.preconditions import (
     unknown_node,
 )
 from coordinator.requests import CreateVm, Declined
-from coordinator.storage.vm import files
+from coordinator.storage.vm import files, requirements
 from coordinator.txn.state import CoreState
 from protocol.names import (
     DEVICE_STATE_BYTES,
@@ -126,11 +126,16 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
     if body.node is None:
-        excluded = files.nodes_without_access(state, body.spec) | capabilities.unsuitable_nodes(
-            state, body.spec
+
+        def allows(node: NodeName) -> bool:
+            can_run = capabilities.check(state, node, body.vm, body.spec) is None
+            return can_run and requirements.has_access(state, node, body.spec)
+
+        return (
+            best_node(state, size, allows=allows)
+            or capabilities.check_anywhere(state, body.vm, body.spec)
+            or no_node_with_memory(state, size)
         )
-        refusal = capabilities.check_anywhere(state, body.vm, body.spec)
-        return best_node(state, size, excluded) or refusal or no_node_with_memory(state, size)
     if refusal := check_accepts_vms(state, body.node):
         return refusal
     if refusal := capabilities.check(state, body.node, body.vm, body.spec):
