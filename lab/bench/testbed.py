@@ -148,23 +148,9 @@ class MigrationLab:
                 await self.cluster.wait_online(VM, not_on=source)
         if record["outcome"] != "completed":
             raise NotAvailable(f"The migration ended as {record['outcome']}: {record['reason']}")
-        done_s = await self._done_s(record)
+        done_s = await time_to_resume_s(self.cluster, record)
         flushed_s = measure_flush_s(self.cluster.lab.state_dir)
         return _build_measurement(record, probe, self.memory_bytes, done_s, flushed_s)
-
-    async def _done_s(self, record: dict[str, Any]) -> float:
-        """Return the time from the request until the guest runs with all its memory.
-
-        That is just after the commit, except for post-copy, whose last round starts there.
-        """
-        pull_s = 0.0
-        if Step.PULL.value in record["steps"]:
-            pull_s = record["rounds"][-1]["seconds"]
-        for event in await self.cluster.api.get("/log", id=str(COMMITTED), limit=10):
-            if event["attempt"] == record["attempt"]:
-                resume_s = record["blackout"].get("resume", 0.0)
-                return float(event["at"] - record["asked_at"] + resume_s + pull_s)
-        return float(record["total_s"])
 
     async def _start_migration(self, case: Case, target: str) -> int:
         body = {"to": target, "policy": case.policy, "verify": case.verify, **case.travel}
@@ -250,6 +236,21 @@ class MigrationLabManager:
             if isinstance(error, NotAvailable):
                 raise
             raise NotAvailable(str(error)) from error
+
+
+async def time_to_resume_s(cluster: Cluster, record: dict[str, Any]) -> float:
+    """Return the time from the request until the guest runs with all its memory.
+
+    That is just after the commit, except for post-copy, whose last round starts there.
+    """
+    pull_s = 0.0
+    if Step.PULL.value in record["steps"]:
+        pull_s = record["rounds"][-1]["seconds"]
+    for event in await cluster.api.get("/log", id=str(COMMITTED), limit=10):
+        if event["attempt"] == record["attempt"]:
+            resume_s = record["blackout"].get("resume", 0.0)
+            return float(event["at"] - record["asked_at"] + resume_s + pull_s)
+    return float(record["total_s"])
 
 
 def _build_measurement(

@@ -37,7 +37,7 @@ from protocol.io.clock import boottime
 BEATS_BEFORE, BEATS_AFTER = 60, 40
 SWEEP_MAX_S = 4.0
 READY_TIMEOUT_S, MIGRATION_TIMEOUT_S, POLL_INTERVAL_S = 30.0, 120.0, 0.002
-_OWN_NETWORK = (
+OWN_NETWORK = (
     *("unshare", "--net", "sh", "-c"),
     f"ip link set lo up && echo {CONGESTION} > /proc/sys/net/ipv4/tcp_congestion_control"
     ' && exec "$@"',
@@ -68,7 +68,7 @@ async def measure_migration(
         source_backend += f",align={HUGE_BYTES}"
         boot = qemu.boot(config, load)
         args = argv(qemu.program, (size, source_backend), boot, _sockets(folder, "source"))
-        prefix = list(_OWN_NETWORK) if qemu.own_network else []
+        prefix = list(OWN_NETWORK) if qemu.own_network else []
         async with _running([*prefix, *args], _sockets(folder, "source")) as source:
             await _until("QEMU's guest did not boot", lambda: _has_heartbeats(source, BEATS_BEFORE))
             target_backend = f"memory-backend-ram,{','.join(options)}"

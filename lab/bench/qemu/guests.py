@@ -56,12 +56,11 @@ class Qemu:
             [*_BARE_METAL_FLAGS, f"-Wl,-T,{here / 'qemu_guest.ld'}"], here / "qemu_guest.c", folder
         )
         linux = _find_kernel()
-        tools = all(shutil.which(name) for name in ("unshare", "nsenter", "ip"))
         return cls(
             program,
             read_version(output.stdout),
             folder,
-            tools and os.geteuid() == 0,
+            can_use_own_network(),
             linux if linux and _build_initrd(here / "qemu_init.c", folder) else None,
         )
 
@@ -88,6 +87,11 @@ class Qemu:
     @property
     def name(self) -> str:
         return f"QEMU {'.'.join(map(str, self.version))} (TCG)"
+
+
+def can_use_own_network() -> bool:
+    """Return whether QEMU can get a network namespace, with hvlab's congestion control."""
+    return os.geteuid() == 0 and all(map(shutil.which, ("unshare", "nsenter", "ip")))
 
 
 def _find_kernel() -> Path | None:
