@@ -9,6 +9,8 @@ HOME/labs/NAME/lab.json        its processes, with the pid and start time of eac
                etcd/NAME/      etcd data, if any
                san/            the SAN's LUNs and write log, if any
                relay.json      the relay's addresses, if any; relay.sock is its control socket
+               vm-switch.json  the networks of Linux guests; vm-switch.sock has their consoles
+               ssh-key         the key that Linux guests accept, once one has asked for it
                chap.json       the initiators' CHAP credentials, if any
                winrm-password  the password of the WinRM endpoints, if any; winrm/ has their files
                provisioning    exists until the topology's cluster, disks and VMs have been created
