@@ -2,11 +2,12 @@
 
 from coordinator.groups import capabilities
 from coordinator.groups.placement import accepts_groups, best_node, free_bytes, node_memory_bytes
+from coordinator.networks import switches
 from coordinator.preconditions import (
     unknown_node,
 )
 from coordinator.requests import CreateVm, Declined
-from coordinator.storage.vm import files
+from coordinator.storage.vm import files, requirements
 from coordinator.txn.state import CoreState
 from protocol.names import (
     DEVICE_STATE_BYTES,
@@ -122,11 +123,19 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
     if body.node is None:
-        excluded = files.nodes_without_access(state, body.spec) | capabilities.unsuitable_nodes(
-            state, body.spec
+
+        def allows(node: NodeName) -> bool:
+            return (
+                switches.has_switch(state, node, body.spec)
+                and not capabilities.linux_problem(state, node, body.spec)
+                and requirements.has_access(state, node, body.spec)
+            )
+
+        return (
+            best_node(state, size, allows=allows)
+            or capabilities.check_anywhere(state, body.vm, body.spec)
+            or no_node_with_memory(state, size)
         )
-        refusal = capabilities.check_anywhere(state, body.vm, body.spec)
-        return best_node(state, size, excluded) or refusal or no_node_with_memory(state, size)
     if refusal := check_accepts_vms(state, body.node):
         return refusal
     if refusal := capabilities.check(state, body.node, body.vm, body.spec):
