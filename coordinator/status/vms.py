@@ -13,6 +13,7 @@ from coordinator.store.rows import VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
 from protocol.names import Hold, LinuxGuest, ResourceState
+from protocol.vm_switch import service_endpoints
 
 Data = dict[str, Any]
 
@@ -90,6 +91,7 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
         "switch": row.spec.switch,
         "address": row.spec.address,
         "proxied": bool(row.spec.address) and IPv4Address(row.spec.address).is_loopback,
+        "ports": service_endpoints(row.spec.address) if row.spec.guest and row.spec.address else {},
         "shared_storage": bool(row.spec.home),
         "fill": row.spec.fill.value,
         "seed": row.spec.seed,
