@@ -30,9 +30,8 @@ class DrainController:
 
     def reset_tries(self, node: NodeName) -> None:
         """Reset the retry counts of a node's VMs, when it is resumed or paused again."""
-        for vm in self._context.state.cache.vms.values():
-            if vm.owner == node:
-                self._tries.pop(vm.name, None)
+        for vm in self._context.state.cache.ownership.owned_by(node).groups:
+            self._tries.pop(vm, None)
 
     def count_try(self, vm: VmName) -> None:
         self._tries[vm] = self._tries.get(vm, 0) + 1
@@ -59,8 +58,8 @@ class DrainController:
         state, found = self._context.state, []
         for vm in remaining_vms(state, row.name)[:OBSTACLES_MAX]:
             checked = migration_target(state, vm, _target(row))
-            failed = (a for _, a in sorted(state.cache.attempts.items(), reverse=True))
-            last = next((attempt.reason for attempt in failed if attempt.vm == vm), "")
+            latest = state.cache.attempts.latest(vm)
+            last = "" if latest is None else latest.reason
             cause = checked.message if isinstance(checked, Declined) else last
             found.append(f"{vm}: {cause.rstrip('.')}.")
         return tuple(found)

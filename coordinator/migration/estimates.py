@@ -240,7 +240,8 @@ class Estimator:
             return None  # sent by another leader, or timed out
         del self.pending[message.request]
         if message.windows and not isinstance(pending.consumer, ForAttempt):
-            since = max(self.context.state.cache.attempts, default=0) + 1
+            latest = self.context.state.cache.attempts.latest(message.vm)
+            since = 0 if latest is None else latest.id + 1
             self.samples[message.vm] = Samples(message.windows, since)
         match pending.consumer:
             case ForAttempt(attempt):

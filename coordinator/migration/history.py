@@ -4,7 +4,8 @@ Migrations between the same two nodes are preferred to others. A rate-limited mi
 much of a limit is achieved, but nothing about the capacity of the link.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from statistics import median
 
 from coordinator.migration import options
@@ -17,6 +18,9 @@ from protocol.migration_options import Compress, Marking, MigrationOptions
 from protocol.names import PAGE_BYTES, Member, NetworkName, NodeName, Outcome, VmName
 
 HISTORY_LENGTH = 8
+CANDIDATES_MAX = 128
+"""Number of the newest usable attempts among which comparable ones are sought."""
+
 MIN_SAMPLE_BYTES = 1 << 20
 """A round with fewer bytes is too small to measure throughput."""
 
@@ -57,12 +61,13 @@ def estimate_path(
     migration_options: MigrationOptions,
 ) -> PathEstimate:
     """Estimate throughput and overheads for migrating `memory_bytes` from `source` to `target`."""
-    rows, scope = relevant_attempts(state, source, target)
+    newest = list(islice(usable_attempts(state.cache.attempts.newest_first()), CANDIDATES_MAX))
+    rows, scope = _relevant_attempts(newest, source, target)
     limit = rate_limit(state, source, target, migration_options)
     unknown = DEFAULT_ENCRYPTED_THROUGHPUT if migration_options.encrypted else DEFAULT_THROUGHPUT
     wire, basis = _estimate_throughput(
         _similar_attempts(rows, migration_options),
-        _limit_utilizations(completed_attempts(state)),
+        _limit_utilizations(newest),
         limit,
         scope,
         unknown,
@@ -85,10 +90,10 @@ def previous_write_samples(state: CoreState, vm: VmName, since: int = 0) -> tupl
 
     Attempts before `since` are ignored.
     """
-    for number, row in sorted(state.cache.attempts.items(), reverse=True):
-        if number < since:
+    for row in state.cache.attempts.of_vm(vm):
+        if row.id < since:
             break
-        if row.vm != vm or row.outcome is not Outcome.COMPLETED or not row.rounds:
+        if row.outcome is not Outcome.COMPLETED or not row.rounds:
             continue
         if row.predicted is None:
             continue
@@ -101,28 +106,27 @@ def previous_write_samples(state: CoreState, vm: VmName, since: int = 0) -> tupl
     return ()
 
 
-def relevant_attempts(
-    state: CoreState, source: NodeName, target: NodeName | None
+def _relevant_attempts(
+    rows: list[AttemptRow], source: NodeName, target: NodeName | None
 ) -> tuple[list[AttemptRow], str]:
     """Return the newest usable attempts for this pair of nodes, and a phrase that describes
     them.
     """
-    rows = completed_attempts(state)
     same = [row for row in rows if {row.source, row.target} == {source, target}]
     if same:
         return same[:HISTORY_LENGTH], f"between {source} and {target}"
     return rows[:HISTORY_LENGTH], "between other nodes"
 
 
-def completed_attempts(state: CoreState) -> list[AttemptRow]:
-    """Return the completed attempts that were not paced by their policy, newest first."""
-    return [
+def usable_attempts(rows: Iterable[AttemptRow]) -> Iterator[AttemptRow]:
+    """Yield the completed attempts that were not paced by their policy."""
+    return (
         row
-        for _, row in sorted(state.cache.attempts.items(), reverse=True)
+        for row in rows
         if row.outcome is Outcome.COMPLETED and row.closed and len(row.rounds) > 1
         if row.blackout_s is not None
         if row.policy.partition(":")[0] not in PACED_POLICIES
-    ]
+    )
 
 
 def _is_rate_limited(row: AttemptRow) -> bool:

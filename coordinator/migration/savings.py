@@ -8,7 +8,7 @@ also requires a similar rate limit. Without history, the estimate has the widest
 from collections.abc import Iterator, Sequence
 
 from coordinator.migration import options
-from coordinator.migration.history import HISTORY_LENGTH, completed_attempts, estimate_spread
+from coordinator.migration.history import HISTORY_LENGTH, estimate_spread, usable_attempts
 from coordinator.migration.records import rate_bytes_per_s
 from coordinator.store.rows import AttemptRow, VmRow
 from coordinator.txn.state import CoreState
@@ -42,8 +42,8 @@ def estimate_savings(
         return None
     rows = [
         row
-        for row in completed_attempts(state)
-        if row.vm == vm.name and row.travel.level == migration_options.level
+        for row in usable_attempts(state.cache.attempts.of_vm(vm.name))
+        if row.travel.level == migration_options.level
     ]
     similar = [row for row in rows if _has_similar_compression(row, migration_options)][
         :HISTORY_LENGTH

@@ -16,6 +16,7 @@ from coordinator.store.network_rows import (
 )
 from coordinator.store.ownership_index import OwnershipIndex
 from coordinator.store.queue_rows import QueuedRow
+from coordinator.store.recent_attempts import RECENT_MAX, RecentAttempts
 from coordinator.store.rows import (
     CLUSTER,
     COUNTER,
@@ -26,6 +27,7 @@ from coordinator.store.rows import (
     NodeRow,
     ViewRow,
     VmRow,
+    attempt_key,
 )
 from coordinator.store.serialization import Data
 from coordinator.store.tombstones import ClusterTombstone, DeletedRow, EvictedRow
@@ -77,7 +79,7 @@ class StoreCache:
         self.importing: ImportRow | None = None
         """Set during a database restore, when the rows are a mix of old and restored ones."""
 
-        self.attempts: dict[AttemptId, AttemptRow] = {}
+        self.attempts = RecentAttempts()
         self.unclosed: dict[AttemptId, AttemptRow] = {}
         self._records: dict[AttemptId, dict[str, Any]] = {}
         self.queued: dict[AttemptId, QueuedRow] = {}
@@ -103,6 +105,11 @@ class StoreCache:
 
     def revision(self, key: str) -> int:
         return self.revisions.get(key, 0)
+
+    @property
+    def attempts_floor(self) -> int:
+        """Every stored attempt with a higher number is in `attempts`."""
+        return max(self.attempts.highest_dropped, self.counter.attempts - RECENT_MAX)
 
     def record(self, attempt: AttemptId) -> dict[str, Any]:
         """Return a closed attempt as plain data.
@@ -156,6 +163,7 @@ class StoreCache:
                 self.importing = None if value is None else ImportRow.read(value)
             case "deleted":
                 _set_row(self.deleted, VmName(name), value, DeletedRow.read)
+                self._forget_attempts(self.attempts.drop_old_failure(VmName(name)))
             case "queued":
                 _set_row(self.queued, AttemptId(int(name)), value, QueuedRow.read)
             case "validation":
@@ -189,14 +197,20 @@ class StoreCache:
 
     def _apply_attempt(self, attempt: AttemptId, value: Mapping[str, Any] | None) -> None:
         self.unclosed.pop(attempt, None)
-        self.attempts.pop(attempt, None)
         self._records.pop(attempt, None)
         if value is None:
+            self.attempts.drop(attempt)
             return
         row = AttemptRow.read(value)
-        self.attempts[attempt] = row
+        self._forget_attempts(self.attempts.put(row, self.deleted))
         if not row.closed:
             self.unclosed[attempt] = row
+
+    def _forget_attempts(self, numbers: list[AttemptId]) -> None:
+        """Forget the rest of what is known of attempts that are now only in the store."""
+        for number in numbers:
+            self._records.pop(number, None)
+            self.revisions.pop(attempt_key(number), None)
 
 
 def _set_row(rows: dict[K, V], key: K, value: Data | None, read: Callable[[Data], V]) -> None:

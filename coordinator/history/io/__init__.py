@@ -1,0 +1,1 @@
+"""Paged reads of old rows, the housekeeping of the leader, and etcd compaction."""

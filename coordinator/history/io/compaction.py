@@ -1,0 +1,41 @@
+"""Compacts etcd's history of revisions, which would otherwise grow until its quota is reached.
+
+Compaction drops overwritten and deleted values, never a current one. It applies to the whole etcd,
+so also to the watches of other programs.
+"""
+
+import asyncio
+from collections.abc import Callable
+
+import structlog
+
+from coordinator.store.io.etcd import EtcdStore
+from protocol.errors import StoreError, StoreIndefinite
+
+COMPACTION_INTERVAL_S = 300.0
+
+
+async def compact_periodically(
+    store: EtcdStore, interval_s: float, leads: Callable[[], bool]
+) -> None:
+    """While this coordinator leads, drop the revisions that are older than `interval_s`.
+
+    A follower whose watch is further behind than that reads the rows again. Followers note the
+    revisions too, so that frequent changes of leader do not prevent compaction.
+    """
+    log = structlog.get_logger(part="history")
+    noted = compacted = 0
+    last_error = ""
+    while True:
+        try:
+            if noted > compacted and leads():
+                await store.compact(noted)
+                compacted, last_error = noted, ""
+                log.info("etcd-compacted", revision=compacted)
+            noted = await store.revision()
+        except (StoreError, StoreIndefinite) as exc:
+            if str(exc) != last_error:
+                remedy = "if etcd compacts itself or forbids it, pass --etcd-compaction-s 0"
+                log.warning("etcd-compaction-failed", reason=str(exc), remedy=remedy)
+            last_error = str(exc)
+        await asyncio.sleep(interval_s)
