@@ -64,6 +64,13 @@ class RowsRead:
 
 
 @dataclass(frozen=True, slots=True)
+class OldAttemptsChanged:
+    """Rows of closed attempts that the cache lacks, or (without a value) that retention deletes."""
+
+    rows: tuple[Row, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class StoreFailed:
     """A read or a term acquisition failed."""
 
@@ -102,6 +109,7 @@ Event = (
     | TermTaken
     | TxnCompleted
     | RowsRead
+    | OldAttemptsChanged
     | StoreFailed
     | DiskSpaceMeasured
     | RequestReceived

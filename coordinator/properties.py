@@ -108,7 +108,7 @@ _TABLE = (
         "folder in which nodes mount shared volumes",
     ),
     Property("ClusterLogLevel", 3, 0, 5, "", "detail of Get-ClusterLog; 3 or more is everything"),
-    Property("ClusterLogSize", 100, 8, 1024, "MB", "no effect: the event log is never truncated"),
+    Property("ClusterLogSize", 100, 8, 1024, "MB", "no effect: see EventRetentionDays"),
     _read_only("FixQuorum", 0, "1 while quorum is forced"),
     _read_only("PreventQuorum", 0, "per node: whether it may only join a running cluster"),
     _read_only("BackupInProgress", 0, "1 while the store is being backed up"),
@@ -163,6 +163,14 @@ _TABLE = (
         "concurrent migrations per node",
         personality=Personality.V2012,
     ),
+    Property(
+        "MigrationRetentionDays", 0, 0, 36_500, "days", "delete older migration records; 0: never"
+    ),
+    Property(
+        "MigrationRetentionCount", 0, 0, 10**9, "", "number of migration records to keep; 0: all"
+    ),
+    Property("EventRetentionDays", 0, 0, 36_500, "days", "delete older events; 0: never"),
+    Property("EventRetentionCount", 0, 0, 10**9, "", "number of events to keep; 0: all"),
 )
 
 HEARTBEAT_PROPERTIES = frozenset({"samesubnetdelay", "samesubnetthreshold"})

@@ -13,7 +13,7 @@ from coordinator.store.cache import StoreCache
 from coordinator.store.database import Snapshot, export_rows
 from coordinator.store.import_row import IMPORT, ImportRow
 from coordinator.store.interface import pack
-from coordinator.store.rows import CLUSTER, COUNTER, VIEW
+from coordinator.store.rows import CLUSTER, COUNTER, VIEW, attempt_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import AttemptId
@@ -72,10 +72,14 @@ class ImportBatch(InternalPlan):
 
 
 def import_plans(store: StoreCache, found: Snapshot) -> Iterator[ImportBatch]:
-    """Yield, in order, the plans that replace everything but the event log with the snapshot."""
+    """Yield, in order, the plans that replace the store's rows with those of the snapshot.
+
+    The event log and the records of closed migrations stay.
+    """
     rows = export_rows(found.cache)
     del rows[COUNTER]
-    obsolete = store.revisions.keys() - rows.keys() - {COUNTER, IMPORT}
+    closed = set(map(attempt_key, store.attempts.keys() - store.unclosed.keys()))
+    obsolete = store.revisions.keys() - rows.keys() - closed - {COUNTER, IMPORT}
     yield ImportBatch(found, (), is_first=True)
     writes: list[Write] = [(key, rows[key]) for key in sorted(rows.keys() - set(FINAL_KEYS))]
     for chunk in _chunks([*writes, *((key, None) for key in sorted(obsolete))]):

@@ -94,7 +94,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
 
     None means unknown so far; `blackout_s` is the sum of the parts.
     """
-    ended, hresult = row.ended_at, failure_hresult(row)
+    hresult = failure_hresult(row)
     return {
         "attempt": row.id,
         "vm": row.vm,
@@ -103,7 +103,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "network": row.network,
         "outcome": None if row.outcome is None else row.outcome.value,
         "reason": row.reason,
-        "total_s": None if ended is None else max(0.0, ended - row.asked_at),
+        "total_s": row.total_s,
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),
         "rounds": [round_data(record) for record in row.rounds],
@@ -120,7 +120,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "queued_s": row.queued_s,
         "decision": row.decision.value,
         "asked_at": row.asked_at,
-        "ended_at": ended,
+        "ended_at": row.ended_at,
         "because": row.because,
         "steps": dict(row.steps),
         "hresult": None if hresult is None else windows_errors.format_hresult(hresult),

@@ -48,6 +48,11 @@ class RecentAttempts(Mapping[AttemptId, AttemptRow]):
     def latest(self, vm: VmName) -> AttemptRow | None:
         return next(self.of_vm(vm), None)
 
+    def latest_failures(self) -> tuple[AttemptId, ...]:
+        """Return the numbers of the failed attempts that are the latest of their VMs."""
+        latest = (self._rows[numbers[-1]] for numbers in self._by_vm.values())
+        return tuple(sorted(row.id for row in latest if is_failure(row)))
+
     def put(self, row: AttemptRow, deleted_vms: Container[VmName]) -> list[AttemptId]:
         """Add or replace an attempt, and return the numbers of those that left to make room."""
         self._unlink(row.id)
@@ -60,7 +65,7 @@ class RecentAttempts(Mapping[AttemptId, AttemptRow]):
         if len(self._closed) > RECENT_MAX:
             oldest = self._rows[next(iter(self._closed))]
             del self._closed[oldest.id]
-            if self._is_latest(oldest) and _is_failure(oldest) and oldest.vm not in deleted_vms:
+            if self._is_latest(oldest) and is_failure(oldest) and oldest.vm not in deleted_vms:
                 self._old_failures[oldest.vm] = oldest.id
             else:
                 self.drop(oldest.id)
@@ -95,6 +100,6 @@ class RecentAttempts(Mapping[AttemptId, AttemptRow]):
             del self._old_failures[row.vm]
 
 
-def _is_failure(row: AttemptRow) -> bool:
+def is_failure(row: AttemptRow) -> bool:
     """Return whether an existing VM was not migrated. An unknown VM's attempt has no source."""
     return row.outcome is not Outcome.COMPLETED and bool(row.source)

@@ -44,6 +44,8 @@ from protocol.names import (
 CLUSTER = "cluster"
 VIEW = "view"
 COUNTER = "counter"
+ATTEMPTS = "attempt/"
+EVENTS = "event/"
 
 
 def node_key(node: NodeName) -> str:
@@ -55,11 +57,11 @@ def vm_key(vm: VmName) -> str:
 
 
 def attempt_key(attempt: AttemptId) -> str:
-    return f"attempt/{attempt:09d}"
+    return f"{ATTEMPTS}{attempt:09d}"
 
 
 def event_key(index: int) -> str:
-    return f"event/{index:012d}"
+    return f"{EVENTS}{index:012d}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -402,6 +404,10 @@ class AttemptRow:
         return sum(parts.values()) if "pause" in parts else None
 
     @property
+    def total_s(self) -> float | None:
+        return None if self.ended_at is None else max(0.0, self.ended_at - self.asked_at)
+
+    @property
     def closed(self) -> bool:
         return self.ended_at is not None
 
@@ -474,7 +480,8 @@ class AttemptRow:
 class CounterRow:
     """The latest event and attempt ids.
 
-    Every transaction that writes anything rewrites this row, so its stamp identifies the last one.
+    Every transaction of the core that writes anything rewrites this row, so its stamp identifies
+    the last one.
     """
 
     events: int = 0

@@ -25,6 +25,7 @@ LAYERS = (
     "networks",
     "storage",
     "properties",
+    "history",
     "quorum",
     "groups",
     "resources",

@@ -129,12 +129,11 @@ class SummaryReader:
         store, summary = self._store, self._summary
         newest = (await read_counter(store)).attempts
         queued = {AttemptId(number_of(row.key)) for row in await _read_all(store, "queued/")}
-        started = summary.uncounted - queued
+        started = {number for number in summary.uncounted - queued if number <= summary.through}
         rows = [parse_attempt(row) for row in await read_rows(store, started)]
         for attempt in rows:
             summary.add(attempt)
-        missing = started - {attempt.id for attempt in rows}
-        summary.uncounted -= {number for number in missing if number <= newest}
+        summary.uncounted -= started - {attempt.id for attempt in rows}
         summary.uncounted |= {number for number in queued if summary.through < number <= newest}
         after_key = attempt_key(AttemptId(summary.through))
         async for page in pages_after(store, ATTEMPTS, after_key, PAGE_ROWS):

@@ -4,13 +4,12 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from coordinator.history.io.pages import number_of, oldest_number, pages_down_from, read_counter
 from coordinator.io.api.schemas import from_status
-from coordinator.store.cache import StoreCache
 from coordinator.store.interface import Row, Store
-from coordinator.store.rows import COUNTER, event_key
+from coordinator.store.rows import EVENTS, event_key
 from protocol.naming import same_name
 
-EVENTS = "event/"
 PAGE_ROWS = 500
 LEVELS = ("info", "warning", "error", "critical")
 
@@ -46,9 +45,14 @@ def _severity(level: str) -> int:
 
 async def newest_index(store: Store) -> int:
     """Return the index of the newest event, or 0 if there is none."""
-    cache = StoreCache()
-    cache.apply_row(await store.get(COUNTER))
-    return cache.counter.events
+    return (await read_counter(store)).events
+
+
+async def deleted_through(store: Store) -> int:
+    """Return the index of the newest event that retention has deleted, or 0 if there is none."""
+    newest = await newest_index(store)
+    oldest = await oldest_number(store, EVENTS)
+    return newest if oldest is None else oldest - 1
 
 
 async def read_after(
@@ -62,7 +66,7 @@ async def read_after(
         found += _matching_events(rows, log_filter.matches)
         if len(rows) < page_rows:
             break
-        after = from_status.event_index(rows[-1].key)
+        after = number_of(rows[-1].key)
     return found[:limit]
 
 
@@ -71,20 +75,34 @@ async def read_newest(
 ) -> list[dict[str, Any]]:
     """Return the newest `limit` matching events, oldest first.
 
-    Scans backwards and stops at the first page that lies entirely before `since`. This tolerates
-    clock skew between coordinators of less than a page of events.
+    Scans backwards from a page after `until`, and stops at the first page that lies entirely
+    before `since`. This tolerates clock skew between coordinators of less than a page of events.
     """
     found: list[dict[str, Any]] = []
     end = await newest_index(store)
     page_rows = limit if log_filter == ALL else max(limit, PAGE_ROWS)
-    while end > 0 and len(found) < limit:
-        start = max(0, end - page_rows)
-        rows = await store.range(EVENTS, event_key(start), end - start)
+    if log_filter.until is not None:
+        end = await _bisect_time(store, log_filter.until, end)
+    since = log_filter.since
+    async for rows in pages_down_from(store, EVENTS, event_key, end, page_rows):
         found = _matching_events(rows, log_filter.matches) + found
-        if log_filter.since is not None and all(_timestamp(row) < log_filter.since for row in rows):
+        is_before = since is not None and all(_timestamp(row) < since for row in rows)
+        if is_before or len(found) >= limit:
             break
-        end = start
     return found[-limit:]
+
+
+async def _bisect_time(store: Store, until: float, newest: int) -> int:
+    """Return an index that is one to two pages after the last event up to `until`, or `newest`."""
+    low, high = 0, newest
+    while high - low > PAGE_ROWS:
+        middle = (low + high) // 2
+        rows = await store.range(EVENTS, event_key(middle), 1)
+        if rows and _timestamp(rows[0]) <= until:
+            low = middle
+        else:
+            high = middle
+    return min(newest, high + PAGE_ROWS)
 
 
 def _matching_events(

@@ -7,6 +7,7 @@ from contextlib import aclosing
 import structlog
 
 from coordinator.follower_core import MIRRORED_PREFIXES, FollowerCore
+from coordinator.history.io.attempts import load_prefix
 from coordinator.io.driver import Observer
 from coordinator.leadership.candidacy import Candidate
 from coordinator.requests import Request, Response
@@ -19,7 +20,6 @@ from protocol.messages import HelloRejected
 
 RETRY_INTERVAL_S = 0.5
 HELLO_TIMEOUT_S = 2.0
-PAGE_ROWS = 1000
 
 
 class Follower:
@@ -62,12 +62,7 @@ class Follower:
     async def _all_rows(self) -> tuple[Row, ...]:
         rows: list[Row] = []
         for prefix in MIRRORED_PREFIXES:
-            last = ""
-            while page := await self._store.range(prefix, last, PAGE_ROWS):
-                rows += page
-                last = page[-1].key
-                if len(page) < PAGE_ROWS:
-                    break
+            rows += await load_prefix(self._store, prefix)
         return tuple(rows)
 
     def on_holder_observed(self, holder: Candidate | None) -> None:

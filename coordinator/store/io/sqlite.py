@@ -29,7 +29,13 @@ from coordinator.store.interface import (
     StoreLocked,
     Txn,
 )
-from coordinator.store.io.sqlite_check import APPLICATION_ID, SCHEMA, check_format, check_store
+from coordinator.store.io.sqlite_check import (
+    APPLICATION_ID,
+    REMEDY,
+    SCHEMA,
+    check_at_startup,
+    check_format,
+)
 from protocol.errors import StoreError, StoreIndefinite
 from protocol.io.threads import WorkThread
 
@@ -40,6 +46,9 @@ STORE = "coordinator.sqlite"
 
 TOMBSTONE_REVISIONS = 10_000
 """Number of revisions for which deletions are retained, and so how far back a watch may start."""
+
+TOMBSTONE_BATCH_ROWS = 256
+"""Most tombstones that one transaction compacts. It is more than a transaction can add."""
 
 WATCH_PAGE_ROWS = 256
 
@@ -83,8 +92,9 @@ class SqliteStore:
 
     async def transact(self, txn: Txn) -> Result:
         writes = store.encode_writes(txn)
+        compacts = bool(txn.deletes) and not self._watchers  # a watcher may be far behind
         try:
-            return await self._run(lambda: self._file.transact(txn, writes))
+            return await self._run(lambda: self._file.transact(txn, writes, compacts))
         except StoreIndefinite as exc:
             return Indefinite(str(exc))
 
@@ -157,27 +167,41 @@ class _File:
         self._path = path
         self._on_written = on_written
         self._db: sqlite3.Connection | None = None
+        self._tombstone_revisions = TOMBSTONE_REVISIONS
 
     def prepare(self, tombstone_revisions: int) -> None:
         """Create the schema in a new file, and compact old tombstones."""
-        check_store(self._path)
+        check_at_startup(self._path)
+        self._tombstone_revisions = tombstone_revisions
         with self._transaction(()) as db:
             if db.execute("PRAGMA application_id").fetchone() != (APPLICATION_ID,):
                 for statement in SCHEMA_STATEMENTS:
                     db.execute(statement)
-            until = _revision(db) - tombstone_revisions
-            deleted = db.execute("DELETE FROM rows WHERE value IS NULL AND revision <= ?", (until,))
-            if deleted.rowcount > 0:
-                db.execute("UPDATE forgotten SET revision = ?", (until,))
+            self._compact_tombstones(db)
         _preallocate_wal(self._path)
         _sync_folder(self._path.parent)
 
-    def transact(self, txn: Txn, writes: Sequence[tuple[str, bytes | None]]) -> Result:
+    def transact(
+        self, txn: Txn, writes: Sequence[tuple[str, bytes | None]], compacts: bool
+    ) -> Result:
         with self._transaction([key for key, _ in writes]) as db:
             changed = [_get(db, key) for key in _conflicting_keys(db, txn)]
             if refused := store.check_txn(txn, store.parse_term(_get(db, TERM_KEY)), changed):
                 return refused
-            return Applied(_write(db, writes))
+            revision = _write(db, writes)
+            if compacts:
+                self._compact_tombstones(db)
+            return Applied(revision)
+
+    def _compact_tombstones(self, db: sqlite3.Connection) -> None:
+        until = _revision(db) - self._tombstone_revisions
+        deleted = db.execute(
+            "DELETE FROM rows WHERE key IN (SELECT key FROM rows INDEXED BY tombstones"
+            " WHERE value IS NULL AND revision <= ? LIMIT ?)",
+            (until, TOMBSTONE_BATCH_ROWS),
+        )
+        if deleted.rowcount > 0:
+            db.execute("UPDATE forgotten SET revision = ?", (until,))
 
     def take_term(self, at_least: int, leader: str) -> int:
         with self._transaction([TERM_KEY]) as db:
@@ -199,11 +223,13 @@ class _File:
             return _get(db, key)
 
     def range(self, prefix: str, after_key: str, limit: int) -> tuple[Row, ...]:
+        # One lower bound: of two, SQLite seeks to the first and scans from there.
+        operator, start = (">", after_key) if after_key >= prefix else (">=", prefix)
         with self._connection() as db:
             found = db.execute(
-                "SELECT key, value, revision FROM rows WHERE key >= ? AND key > ? AND key < ?"
+                f"SELECT key, value, revision FROM rows WHERE key {operator} ? AND key < ?"
                 " AND value IS NOT NULL ORDER BY key LIMIT ?",
-                (prefix, after_key, store.prefix_end(prefix), limit),
+                (start, store.prefix_end(prefix), limit),
             )
             return tuple(_row(*columns) for columns in found)
 
@@ -302,7 +328,10 @@ def _preallocate_wal(path: Path) -> None:
 
 
 def _row(key: str, content: bytes | None, revision: int) -> Row:
-    return Row(key, None if content is None else store.unpack(content), revision)
+    try:
+        return Row(key, None if content is None else store.unpack(content), revision)
+    except (ValueError, TypeError) as exc:
+        raise StoreError(f"the store is damaged (row {key!r}): {REMEDY}") from exc
 
 
 def _get(db: sqlite3.Connection, key: str) -> Row:
