@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from coordinator.history.io.pages import number_of, oldest_number, pages_down_from, read_counter
+from coordinator.history.io.pages import number_of, pages_down_from, read_counter
 from coordinator.io.api.schemas import from_status
 from coordinator.store.interface import Row, Store
 from coordinator.store.rows import EVENTS, event_key
@@ -46,13 +46,6 @@ def _severity(level: str) -> int:
 async def newest_index(store: Store) -> int:
     """Return the index of the newest event, or 0 if there is none."""
     return (await read_counter(store)).events
-
-
-async def deleted_through(store: Store) -> int:
-    """Return the index of the newest event that retention has deleted, or 0 if there is none."""
-    newest = await newest_index(store)
-    oldest = await oldest_number(store, EVENTS)
-    return newest if oldest is None else oldest - 1
 
 
 async def read_after(
