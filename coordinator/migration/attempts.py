@@ -328,9 +328,13 @@ class Abort(RequestPlan):
         if row is None:
             message = f"There is no migration attempt {self.attempt}: check the attempt number."
             return Declined(404, "unknown-attempt", message)
-        outcome_text = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
-        message = f"Attempt {row.id} was already {outcome_text} and can no longer be cancelled."
-        return Declined(409, "attempt-decided", message)
+        return already_decided(row)
+
+
+def already_decided(row: AttemptRow) -> Declined:
+    outcome_text = "refused" if row.outcome is Outcome.REFUSED else row.decision.value
+    message = f"Attempt {row.id} was already {outcome_text} and can no longer be cancelled."
+    return Declined(409, "attempt-decided", message)
 
 
 @dataclass(frozen=True, slots=True)

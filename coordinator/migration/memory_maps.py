@@ -143,7 +143,11 @@ class MemoryMaps:
             message = f"Attempt {attempt} is queued: try again when it has started."
             return Declined(409, "no-map-yet", message)
         if attempt in cache.attempts:
-            message = f"Attempt {attempt} has ended. Only a running migration has a memory map."
-            return Declined(409, "attempt-ended", message)
+            return already_ended(attempt)
         message = f"There is no migration attempt {attempt}: check the attempt number."
         return Declined(404, "unknown-attempt", message)
+
+
+def already_ended(attempt: AttemptId) -> Declined:
+    message = f"Attempt {attempt} has ended. Only a running migration has a memory map."
+    return Declined(409, "attempt-ended", message)

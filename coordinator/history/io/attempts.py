@@ -46,9 +46,12 @@ async def read_rows(store: Store, numbers: Iterable[AttemptId]) -> list[Row]:
     return [row for row in rows if row.value is not None]
 
 
-async def attempts_down_from(store: Store, end: int, vm: str | None) -> AsyncIterator[AttemptRow]:
+async def attempts_down_from(
+    store: Store, end: int, vm: str | None, pause: Callable[[], Awaitable[None]]
+) -> AsyncIterator[AttemptRow]:
     """Yield the attempts numbered `end` or lower, newest first; with `vm`, only that VM's."""
     async for page in pages_down_from(store, ATTEMPTS, attempt_key, end):
+        await pause()
         for row in reversed(page):
             if vm is None or (row.value or {}).get("vm") == vm:
                 yield parse_attempt(row)

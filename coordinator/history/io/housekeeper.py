@@ -105,6 +105,7 @@ class Housekeeper:
         revision = stored.revision
         if stored.value != data:
             revision = await self._transact((Compare(SUMMARY, revision),), (Put(SUMMARY, data),))
+            self._log.info("summary-stored", through=summary.through)
         self._through = summary.through
         return summary, Compare(SUMMARY, revision)
 

@@ -3,24 +3,29 @@
 from http import HTTPStatus
 from typing import Any
 
+from coordinator.io.api.attempt_query import AttemptFilter, AttemptQuery
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.handlers.migration_options import option_overrides
-from coordinator.io.api.route import Call, Reply, Route
+from coordinator.io.api.route import Call, Reply, Route, to_reply
 from coordinator.io.api.schemas import attempts, from_status, requests, responses
+from coordinator.migration.attempts import already_decided
+from coordinator.migration.memory_maps import already_ended
 from coordinator.requests import (
     CancelAttempt,
     MigrateVm,
     ReadMemoryMap,
 )
-from protocol.names import AttemptId, NodeName, VmName
+from coordinator.status.attempts import stored_attempt_data
+from protocol.names import AttemptId, NodeName, Outcome, VmName
 
 ACCEPTED = HTTPStatus.ACCEPTED
 NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
 
 
 class MigrationHandlers:
-    def __init__(self, core: CoreClient) -> None:
+    def __init__(self, core: CoreClient, query: AttemptQuery) -> None:
         self._core = core
+        self._query = query
 
     async def migrate(self, call: Call) -> Reply:
         body: requests.MigrateBody = call.body
@@ -39,43 +44,42 @@ class MigrationHandlers:
         """Return the record of the refused attempt, or None if the request did not create one."""
         if reply.status < HTTPStatus.BAD_REQUEST or reply.status == HTTPStatus.GATEWAY_TIMEOUT:
             return None
-        expected = (vm, "refused", reply.data["error"]["message"])
-        for data in reversed(self._core.snapshot.attempts):
-            if (data["vm"], data["outcome"], data["reason"]) == expected:
-                return from_status.attempt(data)
+        expected = (Outcome.REFUSED, reply.data["error"]["message"])
+        for row in self._core.snapshot.state.cache.attempts.of_vm(VmName(vm)):
+            if (row.outcome, row.reason) == expected:
+                return from_status.attempt(stored_attempt_data(row))
         return None
 
     async def attempts(self, call: Call) -> Reply:
         query: requests.AttemptsQuery = call.query
-        found = [
-            data
-            for data in reversed(self._core.snapshot.attempts)
-            if query.vm in (None, data["vm"])
-        ]
-        return Reply(HTTPStatus.OK, [from_status.attempt(data) for data in found[: query.limit]])
+        wanted = AttemptFilter(query.vm, query.outcome and query.outcome.value, query.before)
+        return Reply(HTTPStatus.OK, await self._query.newest(query.limit, wanted))
 
     async def attempt(self, call: Call) -> Reply:
         number = call.path_params["attempt"]
-        known = self._core.snapshot.attempts
-        found = from_status.find(known, "attempt", int(number)) if _is_number(number) else None
-        if found is None:
-            return self._core.unknown_attempt(number)
-        return Reply(HTTPStatus.OK, from_status.attempt(found))
+        found = await self._query.get(int(number)) if is_number(number) else None
+        return self._core.unknown_attempt(number) if found is None else Reply(HTTPStatus.OK, found)
 
     async def memory_map(self, call: Call) -> Reply:
         number = call.path_params["attempt"]
-        if not _is_number(number):
+        if not is_number(number):
             return self._core.unknown_attempt(number)
-        return await self._core.ask(ReadMemoryMap(AttemptId(int(number))), HTTPStatus.OK)
+        reply = await self._core.ask(ReadMemoryMap(AttemptId(int(number))), HTTPStatus.OK)
+        if reply.status == NOT_FOUND and (row := await self._query.old_row(int(number))):
+            return to_reply(already_ended(row.id), CONFLICT)
+        return reply
 
     async def cancel(self, call: Call) -> Reply:
         number = call.path_params["attempt"]
-        if not _is_number(number):
+        if not is_number(number):
             return self._core.unknown_attempt(number)
-        return await self._core.ask(CancelAttempt(AttemptId(int(number))), HTTPStatus.ACCEPTED)
+        reply = await self._core.ask(CancelAttempt(AttemptId(int(number))), HTTPStatus.ACCEPTED)
+        if reply.status == NOT_FOUND and (row := await self._query.old_row(int(number))):
+            return to_reply(already_decided(row), CONFLICT)
+        return reply
 
 
-def _is_number(text: str) -> bool:
+def is_number(text: str) -> bool:
     return text.isascii() and text.isdigit() and len(text) <= 9
 
 
