@@ -27,7 +27,10 @@ class Transact:
 
 @dataclass(frozen=True, slots=True)
 class ReadRows:
-    """Read all rows under `prefix`. Yields RowsRead or StoreFailed."""
+    """Read the rows under `prefix`. Yields RowsRead or StoreFailed.
+
+    The driver may leave out the attempts that the cache would not keep.
+    """
 
     work: WorkId
     prefix: str

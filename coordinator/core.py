@@ -19,6 +19,7 @@ from coordinator.events import (
     LinkClosed,
     LinkId,
     NeighboursUpdated,
+    OldAttemptsChanged,
     RequestId,
     RequestReceived,
     RowsRead,
@@ -139,6 +140,9 @@ class CoordinatorCore:
             case RowsRead(work, rows):
                 self._leadership.on_rows_read(work, rows, self._context)
                 self._try_to_lead()
+            case OldAttemptsChanged(rows):
+                for row in rows:
+                    state.cache.apply_row(row)
             case StoreFailed(work, reason, is_full):
                 if is_full:
                     self._space.on_store_full(reason)
@@ -173,6 +177,11 @@ class CoordinatorCore:
             is_in_switchover=self.is_in_switchover,
         )
         return snapshot if lazy else snapshot.evaluate()
+
+    @property
+    def state(self) -> CoreState:
+        """The core's knowledge, which the caller must not modify."""
+        return self._context.state
 
     @property
     def leads(self) -> bool:

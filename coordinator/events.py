@@ -57,7 +57,7 @@ class TxnCompleted:
 
 @dataclass(frozen=True, slots=True)
 class RowsRead:
-    """All rows under a prefix, read linearizably."""
+    """The rows under a prefix, read linearizably."""
 
     work: WorkId
     rows: tuple[Row, ...]

@@ -29,7 +29,7 @@ class FollowerCore:
     def __init__(self, config: CoordinatorConfig) -> None:
         self._config = config
         self._cache = StoreCache()
-        self._revisions: dict[str, int] = {}
+        self._term_revision = 0
         self._term = Term(0)
         self._leader_of_term = ""
         self._holder: Candidate | None = None
@@ -42,18 +42,18 @@ class FollowerCore:
 
     def reset(self, rows: tuple[Row, ...]) -> None:
         """Replace the mirror with a complete set of rows."""
-        self._cache, self._revisions, self._state = StoreCache(), {}, None
+        self._cache, self._term_revision, self._state = StoreCache(), 0, None
         self.is_loaded = True
         for row in rows:
             self.apply_row(row)
 
     def apply_row(self, row: Row) -> None:
         """Apply one row, unless a newer revision of it is already known."""
-        if row.revision < self._revisions.get(row.key, 0):
+        known = self._term_revision if row.key == TERM_KEY else self._cache.revision(row.key)
+        if row.revision < known:
             return
-        self._revisions[row.key] = row.revision
         if row.key == TERM_KEY:
-            self._term = Term(parse_term(row))
+            self._term, self._term_revision = Term(parse_term(row)), row.revision
             self._leader_of_term = "" if row.value is None else str(row.value["leader"])
         elif row.key.startswith(PREFIXES):
             self._cache.apply_row(row)

@@ -1,7 +1,7 @@
 """`hvlab migrations`: list live migrations."""
 
 from collections.abc import Sequence
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -20,9 +20,12 @@ from cli.session import (
     get_runner,
 )
 from cli.times import format_age
+from protocol.names import Outcome
 from protocol.units import format_duration, format_ms
 
 DEFAULT_LIMIT = 20
+PAGE_MAX = 1000
+"""The largest `limit` that the API accepts."""
 
 
 def render(rows: Sequence[Data], now: float) -> Renderables:
@@ -46,6 +49,19 @@ def render(rows: Sequence[Data], now: float) -> Renderables:
     return [table("Migrations", headings, cells), *reasons]
 
 
+async def _read_pages(
+    session: Session, limit: int, before: int | None, only: dict[str, Any]
+) -> list[Data]:
+    rows: list[Data] = []
+    while (size := min(PAGE_MAX, limit - len(rows))) > 0:
+        page = await session.api.get("/attempts", limit=size, before=before, **only)
+        rows += page
+        if len(page) < size:
+            break
+        before = page[-1]["attempt"]
+    return rows
+
+
 def migrations(
     ctx: typer.Context,
     vm: Annotated[
@@ -54,6 +70,10 @@ def migrations(
     limit: Annotated[
         int, typer.Option(metavar="N", min=1, help="Number of migrations to list.")
     ] = DEFAULT_LIMIT,
+    before: Annotated[
+        int | None, typer.Option(metavar="N", min=1, help="Only attempts with a lower number.")
+    ] = None,
+    outcome: Annotated[Outcome | None, typer.Option(help="Only attempts that ended so.")] = None,
     as_json: Json = False,
     lab: Lab = None,
     api: ApiUrl = None,
@@ -61,13 +81,16 @@ def migrations(
     """List queued, running and past live migrations, newest first."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/attempts", vm=vm, limit=limit)
+        only = {"vm": vm, "outcome": outcome and outcome.value}
+        rows = await _read_pages(session, limit, before, only)
         if vm is not None and not rows:
             await session.api.get(path("vms", vm))  # refuses an unknown name
         if not rows:
-            session.show(rows, lambda: [f"{vm or 'The cluster'} has had no live migrations."])
+            kind = "live" if before is None and outcome is None else "such"
+            session.show(rows, lambda: [f"{vm or 'The cluster'} has had no {kind} migrations."])
             return EXIT_OK
-        more = [f"These are the newest {limit}: --limit lists more."] if len(rows) == limit else []
+        hint = f"--limit lists more, and --before {rows[-1]['attempt']} the next ones"
+        more = [f"These are the newest {limit}: {hint}."] if len(rows) == limit else []
         session.show(rows, lambda: [*render(rows, session.wall_time()), *more])
         return EXIT_OK
 

@@ -37,10 +37,12 @@ from coordinator.events import (
     TxnCompleted,
     WorkId,
 )
+from coordinator.history.io.attempts import load_prefix
+from coordinator.history.io.housekeeper import Housekeeper
 from coordinator.multicluster.neighbours import Neighbours
 from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.status.snapshot import StatusSnapshot
-from coordinator.store.interface import Applied, Indefinite, Row, Store, StoreFull, Txn
+from coordinator.store.interface import Applied, Indefinite, Store, StoreFull, Txn
 from coordinator.txn.space import RECOVERED_BYTES
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.clock import boottime
@@ -55,8 +57,6 @@ UNSENT_MESSAGES_MAX = 1000
 
 It reconnects and reports its state again.
 """
-
-READ_BATCH_ROWS = 1000
 
 TIMER_INTERVAL_MAX_S = 1.0
 """Event loop timers stop while the machine is suspended, but the lease clock keeps running."""
@@ -134,6 +134,7 @@ class Driver:
         self._timer: asyncio.Handle | None = None
         self._tick_at = 0.0
         self._boost = ProcessBoost(BOOST_MAX_S)
+        self._housekeeper = Housekeeper(core, store, self._dispatch, clock)
         self._link_ids = itertools.count(1)
         self._request_ids = itertools.count(1)
         self._outboxes: dict[LinkId, Outbox[ToAgent]] = {}
@@ -179,6 +180,7 @@ class Driver:
         if not self._end.done():
             self._end.set_result(None)
         self._started.set()
+        self._housekeeper.stop()
         for link in list(self._outboxes):
             self._close_link(link)
         for answer in self._pending_responses.values():
@@ -274,6 +276,8 @@ class Driver:
     def _tick(self) -> None:
         self._timer = None
         self._measure_disk()
+        if self._housekeeper.start_if_due():
+            self._group.create_task(self._housekeeper.run())
         if self.core.wake_at() <= self._clock():
             self._dispatch(Tick())
         else:
@@ -361,14 +365,8 @@ class Driver:
         self._dispatch(TermTaken(work, term))
 
     async def _read(self, work: WorkId, prefix: str) -> None:
-        rows: list[Row] = []
         try:
-            while batch := await self.store.range(
-                prefix, rows[-1].key if rows else "", READ_BATCH_ROWS
-            ):
-                rows += batch
-                if len(batch) < READ_BATCH_ROWS:
-                    break
+            rows = await load_prefix(self.store, prefix)
         except (StoreError, StoreIndefinite) as exc:
             self._on_store_error(work, exc)
             return

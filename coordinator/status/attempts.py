@@ -10,7 +10,7 @@ from coordinator.requests import Declined
 from coordinator.store.queue_rows import QueuedRow
 from coordinator.store.rows import AttemptRow
 from coordinator.txn.state import CoreState
-from protocol.names import AttemptId, VmName
+from protocol.names import AttemptId
 
 Data = dict[str, Any]
 Active = Mapping[AttemptId, ActiveAttempt]
@@ -43,9 +43,9 @@ def attempt_data(state: CoreState, active: Active, number: AttemptId) -> Data | 
     return None if row is None else _attempt(state, row, active.get(number))
 
 
-def latest_attempt(state: CoreState, vm: VmName) -> AttemptRow | None:
-    rows = (row for row in state.cache.attempts.values() if row.vm == vm)
-    return max(rows, key=lambda row: row.id, default=None)
+def stored_attempt_data(row: AttemptRow) -> Data:
+    """Return the record of an attempt that this coordinator is not running."""
+    return {**attempt_record(row), "state": "Closed" if row.closed else "Open"}
 
 
 def _by_number(state: CoreState, active: Active, numbers: set[AttemptId]) -> tuple[Data, ...]:
@@ -62,7 +62,7 @@ def _queued(state: CoreState, queued: QueuedRow) -> Data:
 def _attempt(state: CoreState, row: AttemptRow, active: ActiveAttempt | None) -> Data:
     """Return an attempt's record, with its progress if it is active."""
     if active is None:
-        return {**attempt_record(row), "state": "Closed" if row.closed else "Open"}
+        return stored_attempt_data(row)
     record = attempt_record(active.measurements.merge_into(row))
     return {
         **record,

@@ -13,7 +13,6 @@ from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
 from coordinator.resources import core_groups
 from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NAME
-from coordinator.status.attempts import latest_attempt
 from coordinator.status.quorum import quorum_data
 from coordinator.status.storage import disk_resource_state
 from coordinator.storage.disks import queries
@@ -126,7 +125,7 @@ class GroupStatus:
         }
 
     def _migration_parameters(self, row: VmRow) -> dict[str, int]:
-        latest = latest_attempt(self.state, row.name)
+        latest = self.state.cache.attempts.latest(row.name)
         number, progress, reason = NO_MIGRATION, 0, 0
         current = None if row.attempt is None else self.state.cache.attempts.get(row.attempt)
         if current is not None and current.outcome in (None, Outcome.COMPLETED):

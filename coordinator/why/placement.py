@@ -45,9 +45,9 @@ def explain_placement(vm: Record, attempts: Sequence[Record], log: Sequence[Reco
 
 def _migration_cause(event: Record, attempts: Sequence[Record]) -> Cause:
     record = next((one for one in attempts if one["attempt"] == event["attempt"]), None)
-    why = "an operator requested it"
-    if record is not None and record["because"]:
-        why = record["because"]
+    why = "its record no longer exists"
+    if record is not None:
+        why = record["because"] or "an operator requested it"
     message = f"Live migration {event['attempt']} moved it there; {why}."
     return Cause("migrated", message, evidence=(to_evidence(event),))
 

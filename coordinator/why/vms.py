@@ -12,8 +12,9 @@ def explain_vm(
 ) -> tuple[str, tuple[Answer, ...]]:
     """Return a summary of the VM and the answers that apply to it.
 
-    `node` is its owner, or None if the owner's status is unknown. `attempts` are those of all VMs.
-    `log` has the group's events and the membership events, oldest first. `now` is wall-clock time.
+    `node` is its owner, or None if the owner's status is unknown. `attempts` include the last one
+    that moved it. `log` has the group's events and the membership events, oldest first. `now` is
+    wall-clock time.
     """
     own = [event for event in log if event["group"] == vm["name"]]
     answers = (

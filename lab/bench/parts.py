@@ -11,7 +11,7 @@ import uvloop
 
 from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.bench import Part, shell
-from lab.bench.cluster import failover, idle_agents, scale, shared_link
+from lab.bench.cluster import failover, history, idle_agents, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
     CONTROL,
@@ -97,6 +97,9 @@ def run_part(
             rest, idle = run_scale(note), run_idle_agents(note)
             figures = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
             return table_result("scale", figures, scale_table(rest, idle))
+        case Part.HISTORY:
+            aged = run_history(rounds, note)
+            return table_result("history", aged.as_data(), history.as_table(aged))
         case Part.STORAGE:
             stored = run_guest_io(rounds, note)
             return table_result("storage", stored.as_data(), guest_io.as_table(stored))
@@ -158,6 +161,12 @@ def run_curves(memory_bytes: int, rounds: int, note: Note) -> PartResult:
     return PartResult(
         "curves", found.as_data(), [as_rich(one) for one in section.tables], [section]
     )
+
+
+def run_history(rounds: int, note: Note) -> history.HistoryResult:
+    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+        size = history.Size(rounds=rounds)
+        return uvloop.run(history.measure_history(Path(folder), note, size))
 
 
 def run_shared_link(note: Note) -> shared_link.SharedLinkResult:

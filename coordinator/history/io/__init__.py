@@ -1,1 +1,1 @@
-"""Paged reads of old rows, the housekeeping of the leader, and etcd compaction."""
+"""Paged reads of old rows, the leader's housekeeping, etcd compaction and log rotation."""

@@ -13,6 +13,7 @@ from coordinator.store.io.etcd import EtcdStore
 from protocol.errors import StoreError, StoreIndefinite
 
 COMPACTION_INTERVAL_S = 300.0
+ALREADY_COMPACTED = "required revision has been compacted"
 
 
 async def compact_periodically(
@@ -29,7 +30,7 @@ async def compact_periodically(
     while True:
         try:
             if noted > compacted and leads():
-                await store.compact(noted)
+                await _compact(store, noted)
                 compacted, last_error = noted, ""
                 log.info("etcd-compacted", revision=compacted)
             noted = await store.revision()
@@ -39,3 +40,11 @@ async def compact_periodically(
                 log.warning("etcd-compaction-failed", reason=str(exc), remedy=remedy)
             last_error = str(exc)
         await asyncio.sleep(interval_s)
+
+
+async def _compact(store: EtcdStore, revision: int) -> None:
+    try:
+        await store.gateway.write("kv/compaction", {"revision": str(revision)})
+    except StoreError as exc:
+        if ALREADY_COMPACTED not in str(exc):
+            raise

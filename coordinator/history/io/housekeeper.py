@@ -59,7 +59,9 @@ class Housekeeper:
         self._is_running = self._is_stopped = False
 
     def start_if_due(self) -> bool:
-        if self._is_running or not self._core.leads or self._clock() < self._retry_at:
+        if self._is_running or self._is_stopped or not self._core.leads:
+            return False
+        if self._clock() < self._retry_at:
             return False
         is_behind = self._core.state.cache.counter.attempts >= self._through + SUMMARY_LAG_MAX
         limits = self._limits()

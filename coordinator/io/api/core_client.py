@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from http import HTTPStatus
 
 from coordinator.groups.stops import KINDS
+from coordinator.history.retention import migration_retention
 from coordinator.io.api.pacing import Pacer
 from coordinator.io.api.route import Reply, error, to_reply
 from coordinator.io.driver import Backend
@@ -62,6 +63,8 @@ class CoreClient:
 
     def unknown_attempt(self, number: str) -> Reply:
         message = f"There is no migration attempt {number!r}: check the attempt number."
+        if not migration_retention(self.snapshot.state.cache).keeps_all:
+            message += " Old ones are deleted, as the MigrationRetention properties ask."
         return self.not_found("unknown-attempt", message)
 
     def unknown_vm(self, name: str) -> Reply:

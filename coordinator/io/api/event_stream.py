@@ -8,6 +8,7 @@ coalesced: a subscriber gets only the latest.
 import asyncio
 import contextlib
 import json
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
@@ -70,7 +71,7 @@ class EventStream:
     """Observes the driver and publishes to all subscribers. Start `run` alongside the driver."""
 
     def __init__(self, store: Store, snapshot: Callable[[], StatusSnapshot]) -> None:
-        self._store = store
+        self.store = store
         self.snapshot = snapshot
         self.pacer = Pacer(snapshot)
         self._log = structlog.get_logger(part="feed")
@@ -118,19 +119,19 @@ class EventStream:
 
     async def newest_index(self) -> int:
         """Return the index of the newest event, or 0 if there is none."""
-        return await log_query.newest_index(self._store)
+        return await log_query.newest_index(self.store)
 
     async def events_after(self, index: int, limit: int = PAGE_EVENTS) -> list[dict[str, Any]]:
         """Read the events after event `index` from the store, oldest first."""
-        return await log_query.read_after(self._store, index, limit)
+        return await log_query.read_after(self.store, index, limit)
 
     async def select(
         self, after: int | None, limit: int, log_filter: LogFilter = ALL
     ) -> list[dict[str, Any]]:
         """Return matching events, oldest first: those after index `after`, or else the newest."""
         if after is None:
-            return await log_query.read_newest(self._store, limit, log_filter)
-        return await log_query.read_after(self._store, after, limit, log_filter)
+            return await log_query.read_newest(self.store, limit, log_filter)
+        return await log_query.read_after(self.store, after, limit, log_filter)
 
     async def serve(
         self, request: web.Request, after: int | None, state_form: str = "full"
@@ -205,7 +206,8 @@ class EventStream:
         """Return the next events, from the cache if it reaches back far enough."""
         if not self._recent or self._recent[0]["index"] > index + 1:
             return await self.events_after(index)
-        skipped = index + 1 - self._recent[0]["index"]
+        # Not by subtraction: retention may have deleted events before they were cached.
+        skipped = bisect_right(self._recent, index, key=lambda event: event["index"])
         return [
             self._recent[i] for i in range(skipped, min(len(self._recent), skipped + PAGE_EVENTS))
         ]

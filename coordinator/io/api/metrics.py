@@ -1,29 +1,25 @@
 """Prometheus metrics, computed from the status snapshot.
 
-Migration counters cover all records in the store, so they continue after a coordinator restart or
-failover.
+Migration counters come from the store, so they continue after a coordinator restart or failover.
+They include the records that retention has deleted.
 """
 
-from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate
+from itertools import accumulate, takewhile
 from operator import attrgetter
 from typing import NamedTuple
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.metrics_core import Metric
 
+from coordinator.history.summary import Histogram, Summary, Totals
 from coordinator.io.api.log_query import LEVELS
 from coordinator.status.snapshot import Data, StatusSnapshot
 from coordinator.status.summary import vm_counts
 from coordinator.status.vms import vm_activity
 from coordinator.store.rows import VmRow
 from protocol.names import PAGE_BYTES, NodeState, Outcome
-
-DURATION_BUCKETS_S = (0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0)
-BLACKOUT_BUCKETS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 60.0)
-"""Upper bounds of the histogram buckets. A final +Inf bucket is added."""
 
 Samples = Iterable[tuple[Sequence[str], float]]
 
@@ -36,11 +32,13 @@ class VmSample(NamedTuple):
     running: bool
 
 
-def collect_metrics(snapshot: StatusSnapshot, events: Mapping[str, int]) -> Iterator[Metric]:
+def collect_metrics(
+    snapshot: StatusSnapshot, events: Mapping[str, int], summary: Summary | None = None
+) -> Iterator[Metric]:
     """Yield all metrics but those with a sample for each VM. `events` has the counts by level.
 
-    A follower reports only leadership and the term, so that a sum over all coordinators counts
-    nothing twice.
+    `summary` counts the attempts that are not in the cache. A follower reports only leadership and
+    the term, so that a sum over all coordinators counts nothing twice.
     """
     leads_help = "1 if this coordinator is the leader, else 0."
     yield _gauge("hvlab_coordinator_leads", leads_help, snapshot.leads)
@@ -52,7 +50,7 @@ def collect_metrics(snapshot: StatusSnapshot, events: Mapping[str, int]) -> Iter
     yield _route_metric(snapshot)
     yield _vm_counts(snapshot)
     yield from _volume_metrics(snapshot.volumes)
-    yield from _migration_metrics(snapshot.attempts)
+    yield from _migration_metrics(_migration_totals(snapshot, summary or Summary()))
     yield from _active_migration_metrics(
         [one for one in snapshot.open_attempts if "since_s" in one]
     )
@@ -181,33 +179,39 @@ def _volume_metrics(volumes: Sequence[Data]) -> Iterator[Metric]:
         yield _gauges(name, help_text, ("volume",), samples)
 
 
-def _migration_metrics(attempts: Sequence[Data]) -> Iterator[Metric]:
-    outcomes = Counter(one["outcome"] for one in attempts)
+def _migration_totals(snapshot: StatusSnapshot, summary: Summary) -> Totals:
+    """Return the summary's totals plus the attempts that it has not counted."""
+    totals, cached = Totals.read(summary.totals.data()), snapshot.state.cache.attempts
+    later = takewhile(lambda row: row.id > summary.through, cached.newest_first())
+    for number in summary.uncounted.union(row.id for row in later):
+        if (row := cached.get(number)) is not None:
+            active = snapshot.active.get(number)
+            totals.add(row if active is None else active.measurements.merge_into(row))
+    return totals
+
+
+def _migration_metrics(totals: Totals) -> Iterator[Metric]:
     yield _counter(
         "hvlab_migrations",
         "Finished live migrations by outcome.",
         ("outcome",),
-        (([outcome.value], outcomes[outcome.value]) for outcome in Outcome),
+        (([outcome.value], totals.outcomes[outcome.value]) for outcome in Outcome),
     )
-    wire_bytes = sum(one["wire_bytes"] for one in attempts)
     yield _counter(
         "hvlab_migration_wire_bytes",
         "Bytes sent over the network by migration rounds.",
         (),
-        [((), wire_bytes)],
+        [((), totals.wire_bytes)],
     )
-    completed = [one for one in attempts if one["outcome"] == Outcome.COMPLETED.value]
     yield _histogram(
         "hvlab_migration_seconds",
         "Duration of completed migrations, from request to end.",
-        DURATION_BUCKETS_S,
-        [one["total_s"] for one in completed if one["total_s"] is not None],
+        totals.duration_s,
     )
     yield _histogram(
         "hvlab_migration_blackout_seconds",
         "Guest downtime of completed migrations.",
-        BLACKOUT_BUCKETS_S,
-        [one["blackout_s"] for one in completed if one["blackout_s"] is not None],
+        totals.blackout_s,
     )
 
 
@@ -252,13 +256,7 @@ def _counter(name: str, help_text: str, labels: Sequence[str], samples: Samples)
     return family
 
 
-def _histogram(
-    name: str, help_text: str, bounds: Sequence[float], values: Sequence[float]
-) -> Metric:
-    """Build a histogram with inclusive upper bounds."""
-    found = Counter(bisect_left(bounds, value) for value in values)
-    below = accumulate(found[number] for number in range(len(bounds) + 1))
-    ends = (*map(str, bounds), "+Inf")
-    return HistogramMetricFamily(
-        name, help_text, buckets=list(zip(ends, below, strict=True)), sum_value=sum(values)
-    )
+def _histogram(name: str, help_text: str, values: Histogram) -> Metric:
+    ends = (*map(str, values.bounds), "+Inf")
+    buckets = list(zip(ends, accumulate(values.counts), strict=True))
+    return HistogramMetricFamily(name, help_text, buckets=buckets, sum_value=values.total)

@@ -9,6 +9,7 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from coordinator.history.io.attempts import SummaryReader
 from coordinator.io.api.event_stream import EventStream
 from coordinator.io.api.metrics import VM_METRICS, VmSample, collect_metrics, vm_sample
 from coordinator.io.api.pacing import batches
@@ -36,6 +37,7 @@ class MetricsPage:
         self._counted: int | None = None
         """The index of the last counted event, or None before the first scrape."""
 
+        self._summary = SummaryReader(stream.store)
         self._lock = asyncio.Lock()
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
@@ -50,9 +52,12 @@ class MetricsPage:
     async def _encode(self, encode: Callable[[Metric], bytes]) -> list[bytes]:
         """Encode all metrics, a few samples at a time."""
         pacer, pieces = self._stream.pacer, []
-        snapshot = await pacer.caught_up()
+        async with self._lock:
+            summary = await self._summary.read(lambda _page: pacer.pause())
+            snapshot = await pacer.caught_up()
+            metrics = list(collect_metrics(snapshot, self._events, summary))
         is_follower = bool(snapshot.overview["followers"])
-        for metric in list(collect_metrics(snapshot, self._events)):
+        for metric in metrics:
             pieces.append(encode(metric))
             await pacer.pause()
         if is_follower:

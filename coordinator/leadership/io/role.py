@@ -9,6 +9,7 @@ import structlog
 from coordinator.config import CoordinatorConfig
 from coordinator.core import CoordinatorCore
 from coordinator.follower_core import FollowerCore
+from coordinator.history.io.compaction import compact_periodically
 from coordinator.io.driver import Backend, Driver, Observer
 from coordinator.leadership.candidacy import Candidate, Deposed, QuorumChanged
 from coordinator.leadership.io.election import Election
@@ -32,8 +33,9 @@ class RoleSwitch:
         config: Callable[[], CoordinatorConfig],
         clock: Callable[[], float],
         state_dir: Path | None = None,
+        compaction_s: float = 0.0,
     ) -> None:
-        self._state_dir = state_dir
+        self._state_dir, self._compaction_s = state_dir, compaction_s
         self._store, self._config, self._clock = store, config, clock
         self._log = structlog.get_logger(part="seat")
         self._observer: Observer | None = None
@@ -65,6 +67,11 @@ class RoleSwitch:
                 group.create_task(self._election.run()),
                 group.create_task(self._lead_when_elected()),
             ]
+            if self._compaction_s:
+                compaction = compact_periodically(
+                    self._store, self._compaction_s, lambda: self._driver is not None
+                )
+                tasks.append(group.create_task(compaction))
             await self._stopped.wait()
             if self._driver is not None:
                 self._driver.stop()

@@ -1,5 +1,6 @@
 """The route table, from which the server and the OpenAPI document are built."""
 
+from coordinator.io.api.attempt_query import AttemptQuery
 from coordinator.io.api.core_client import REQUEST_TIMEOUT_S, CoreClient
 from coordinator.io.api.event_stream import EventStream
 from coordinator.io.api.handlers.cluster import ClusterHandlers, cluster_routes
@@ -38,7 +39,8 @@ class Handlers:
     ) -> None:
         self.core = core = CoreClient(backend, timeout_s)
         self.vms = VmHandlers(core)
-        self.migrations = MigrationHandlers(core)
+        attempts = AttemptQuery(core, stream.store)
+        self.migrations = MigrationHandlers(core, attempts)
         self.log = LogHandlers(stream)
         self.cluster = ClusterHandlers(core, timing)
         self.clusters = MulticlusterHandlers(self.cluster, slots)
@@ -48,7 +50,7 @@ class Handlers:
         self.forecasts = ForecastHandlers(core)
         self.transfers = TransferHandlers(core)
         self.validations = ValidationHandlers(core)
-        self.why = WhyHandlers(core, stream)
+        self.why = WhyHandlers(core, stream, attempts)
 
 
 def routes(handlers: Handlers) -> tuple[Route, ...]:

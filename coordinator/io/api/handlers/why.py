@@ -5,58 +5,63 @@ from collections.abc import Iterable
 from dataclasses import asdict
 from http import HTTPStatus
 
+from coordinator.io.api.attempt_query import AttemptFilter, AttemptQuery
 from coordinator.io.api.core_client import CoreClient
 from coordinator.io.api.event_stream import EventStream
+from coordinator.io.api.handlers.migrations import is_number
 from coordinator.io.api.log_query import LogFilter
 from coordinator.io.api.route import Call, Reply, Route
-from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas.why import Why
 from coordinator.why.attempts import explain_attempt
 from coordinator.why.causes import Answer
-from coordinator.why.event_ids import MEMBERSHIP
+from coordinator.why.event_ids import MEMBERSHIP, MIGRATED
 from coordinator.why.vms import explain_vm
 
 EVENTS_MAX = 1000
 """How many of the newest events are read."""
+
+NEIGHBOURS_MAX = 200
+"""How many attempts before and after one are searched for those that overlapped it."""
 
 CLOCK_TOLERANCE_S = 1.0
 """Tolerance for clock skew between coordinators and for rounding in recorded times."""
 
 
 class WhyHandlers:
-    def __init__(self, core: CoreClient, stream: EventStream) -> None:
+    def __init__(self, core: CoreClient, stream: EventStream, attempts: AttemptQuery) -> None:
         self._core = core
         self._stream = stream
+        self._attempts = attempts
 
     async def attempt(self, call: Call) -> Reply:
         number = call.path_params["attempt"]
-        records = self._records()
-        record = next((one for one in records if str(one["attempt"]) == number), None)
+        record = await self._attempts.get(int(number)) if is_number(number) else None
         if record is None:
             return self._core.unknown_attempt(number)
+        near = AttemptFilter(before=record["attempt"] + NEIGHBOURS_MAX)
+        others = await self._attempts.newest(2 * NEIGHBOURS_MAX, near)
         since = record["asked_at"] - record["queued_s"] - CLOCK_TOLERANCE_S
         log = await self._stream.select(None, EVENTS_MAX, LogFilter(since, record["ended_at"]))
-        message, answers = explain_attempt(record, records, log)
+        message, answers = explain_attempt(record, others[::-1], log)
         return _reply(record["vm"], record["attempt"], message, answers)
 
     async def vm(self, call: Call) -> Reply:
         name, snapshot = call.path_params["vm"], self._core.snapshot
-        vm, records = from_status.find(snapshot.vms, "name", name), self._records()
+        vm = snapshot.vm(name)
         if vm is None:
-            return self._core.unknown_name("VM", name, snapshot.vms)
+            return self._core.unknown_vm(name)
         # Only the leader receives guest reports from the nodes.
-        node = from_status.find(snapshot.nodes, "name", vm["node"]) if snapshot.leads else None
+        node = snapshot.node(vm["node"]) if snapshot.leads else None
         log = await self._stream.select(None, EVENTS_MAX, LogFilter(group=name))
+        moved = [event["attempt"] for event in log if event["id"] == MIGRATED]
+        record = await self._attempts.get(moved[-1]) if moved else None
         if log:
             membership_filter = LogFilter(since=log[0]["at"], ids=MEMBERSHIP)
             log += await self._stream.select(None, EVENTS_MAX, membership_filter)
             log.sort(key=lambda event: event["index"])
-        message, answers = explain_vm(vm, node, records, log, time.time())
-        newest = max((one["attempt"] for one in records if one["vm"] == name), default=None)
-        return _reply(name, newest, message, answers)
-
-    def _records(self) -> list[from_status.Data]:
-        return [from_status.attempt(data) for data in self._core.snapshot.attempts]
+        message, answers = explain_vm(vm, node, [record] if record else [], log, time.time())
+        newest = await self._attempts.newest(1, AttemptFilter(vm=name))
+        return _reply(name, newest[0]["attempt"] if newest else None, message, answers)
 
 
 def _reply(vm: str, attempt: int | None, message: str, answers: Iterable[Answer]) -> Reply:

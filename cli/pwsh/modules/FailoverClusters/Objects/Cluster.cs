@@ -85,11 +85,15 @@ public sealed class Cluster : ClusterObject
         set => Set(value);
     }
 
+    [Extension] public uint EventRetentionCount { get => Number(); set => Set(value); }
+    [Extension] public uint EventRetentionDays { get => Number(); set => Set(value); }
     [Extension] public uint MigrationDeltaCache { get => Number(); set => Set(value); }
     [Extension] public uint MigrationDowntime { get => Number(); set => Set(value); }
     [Extension] public uint MigrationEncryption { get => Number(); set => Set(value); }
     [Extension] public uint MigrationKeptPages { get => Number(); set => Set(value); }
     [Extension] public uint MigrationRate { get => Number(); set => Set(value); }
+    [Extension] public uint MigrationRetentionCount { get => Number(); set => Set(value); }
+    [Extension] public uint MigrationRetentionDays { get => Number(); set => Set(value); }
     [Extension] public uint MigrationsPerNode { get => Number(); set => Set(value); }
     [Extension] public uint MigrationStreams { get => Number(); set => Set(value); }
     [Extension] public uint QuorumGraceTime { get => Number(); set => Set(value); }

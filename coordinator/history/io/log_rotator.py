@@ -1,0 +1,25 @@
+"""The coordinator's task that rotates the log files of a lab."""
+
+import asyncio
+
+import structlog
+
+from protocol.io.log_rotation import LogRotation
+
+CHECK_INTERVAL_S = 5.0
+
+
+async def rotate_periodically(rotation: LogRotation) -> None:
+    """Rotate full logs until cancelled. A failure is logged once, and retried."""
+    log = structlog.get_logger(part="history")
+    errors: dict[str, str] = {}
+    while True:
+        for path in rotation.full_logs():
+            try:
+                await asyncio.to_thread(rotation.rotate, path)
+                errors.pop(path.name, None)
+            except OSError as exc:
+                if errors.get(path.name) != str(exc):
+                    log.warning("log-rotation-failed", file=str(path), reason=str(exc))
+                errors[path.name] = str(exc)
+        await asyncio.sleep(CHECK_INTERVAL_S)
