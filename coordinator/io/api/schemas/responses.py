@@ -358,6 +358,13 @@ class MigrationInStatus(Answered):
     state: str
 
 
+class Rejection(Answered):
+    peer: str = Field(description="a node's name, `API client` or `etcd`")
+    address: str
+    reason: str = Field(description="cause and remedy")
+    count: int
+
+
 class _StatusFields(BaseModel):
     """What the status and its summary have in common."""
 
@@ -378,6 +385,10 @@ class _StatusFields(BaseModel):
     available: list[str] = Field(description="connected nodes that belong to no cluster")
     view: dict[str, Any] | None
     migrations: list[MigrationInStatus] = Field(description="running and queued live migrations")
+    rejected: list[Rejection] = Field(
+        default_factory=list,
+        description="this coordinator's recent authentication failures; not in the event stream",
+    )
 
 
 class Status(_StatusFields, Answered):
