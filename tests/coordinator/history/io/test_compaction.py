@@ -1,0 +1,73 @@
+"""Compaction of etcd, and a follower whose watch it overtakes."""
+
+import asyncio
+import contextlib
+
+import pytest
+
+from coordinator.history.io.compaction import compact_periodically
+from coordinator.store.interface import Compacted, Delete, Put, Row, Txn
+from coordinator.store.io.etcd import EtcdStore
+from lab.polling import until
+from tests.etcd_server import running_etcd
+from tests.support.needs import needs_program
+
+pytestmark = needs_program("etcd", "etcd-server")
+
+
+@pytest.fixture(scope="module")
+def etcd(tmp_path_factory):
+    with running_etcd(tmp_path_factory.mktemp("etcd")) as running:
+        yield running
+
+
+@pytest.fixture
+async def store(etcd, request):
+    opened = await EtcdStore.open(etcd.urls, request.node.name)
+    yield opened
+    await opened.close()
+
+
+async def first_change(store, revision):
+    """Return the first change from `revision` on, or None if that was compacted."""
+    async with contextlib.aclosing(store.watch("vm/", revision)) as watch:
+        with contextlib.suppress(Compacted):
+            return await anext(watch)
+    return None
+
+
+async def test_only_the_leader_compacts_and_current_rows_stay(store):
+    term = await store.take_term(1, "c1")
+    writes = [await store.transact(Txn(term, puts=(Put("vm/a", {"n": n}),))) for n in range(3)]
+    asked, is_leader = [], False
+
+    def leads():
+        asked.append(is_leader)
+        return is_leader
+
+    async def was_asked_twice():
+        return len(asked) >= 2 or None
+
+    async def is_compacted():
+        return await first_change(store, writes[0].revision) is None or None
+
+    async with asyncio.TaskGroup() as group:
+        compacting = group.create_task(compact_periodically(store, 0.01, leads))
+        await until("the follower did not consider compacting", was_asked_twice, 60)
+        assert (await first_change(store, writes[0].revision)).value == {"n": 0}
+        is_leader = True
+        await until("the leader did not compact", is_compacted, 60)
+        compacting.cancel()
+
+    assert (await store.get("vm/a")).value == {"n": 2}
+
+
+async def test_watch_never_skips_a_deletion_at_the_compacted_revision(store):
+    term = await store.take_term(1, "c1")
+    await store.transact(Txn(term, puts=(Put("vm/a", {}),)))
+    deleted = (await store.transact(Txn(term, deletes=(Delete("vm/a"),)))).revision
+    await store.transact(Txn(term, puts=(Put("vm/b", {}),)))
+    await store.gateway.write("kv/compaction", {"revision": str(deleted), "physical": True})
+
+    assert await first_change(store, deleted) in (None, Row("vm/a", None, deleted))
+    assert (await first_change(store, deleted + 1)).key == "vm/b"
