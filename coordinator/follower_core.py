@@ -5,6 +5,8 @@ the members of the committed view are up and that their VMs match the rows, unle
 that quorum was lost.
 """
 
+from collections import OrderedDict
+
 from coordinator.config import CoordinatorConfig
 from coordinator.events import LinkId
 from coordinator.leadership.candidacy import Candidate
@@ -21,6 +23,7 @@ from protocol.messages import Hello, RouteReport
 from protocol.names import Term, View, VmName
 
 MIRRORED_PREFIXES = (TERM_KEY, *PREFIXES)
+DELETIONS_MAX = 1000
 
 
 class FollowerCore:
@@ -29,7 +32,7 @@ class FollowerCore:
     def __init__(self, config: CoordinatorConfig) -> None:
         self._config = config
         self._cache = StoreCache()
-        self._term_revision = 0
+        self._revisions: OrderedDict[str, int] = OrderedDict()
         self._term = Term(0)
         self._leader_of_term = ""
         self._holder: Candidate | None = None
@@ -42,22 +45,33 @@ class FollowerCore:
 
     def reset(self, rows: tuple[Row, ...]) -> None:
         """Replace the mirror with a complete set of rows."""
-        self._cache, self._term_revision, self._state = StoreCache(), 0, None
+        self._cache, self._revisions, self._state = StoreCache(), OrderedDict(), None
         self.is_loaded = True
         for row in rows:
             self.apply_row(row)
 
     def apply_row(self, row: Row) -> None:
         """Apply one row, unless a newer revision of it is already known."""
-        known = self._term_revision if row.key == TERM_KEY else self._cache.revision(row.key)
-        if row.revision < known:
+        if not row.key.startswith(MIRRORED_PREFIXES):
             return
+        if row.revision < max(self._revisions.get(row.key, 0), self._cache.revision(row.key)):
+            return
+        if row.key == TERM_KEY or row.value is None:
+            self._remember(row)
         if row.key == TERM_KEY:
-            self._term, self._term_revision = Term(parse_term(row)), row.revision
+            self._term = Term(parse_term(row))
             self._leader_of_term = "" if row.value is None else str(row.value["leader"])
-        elif row.key.startswith(PREFIXES):
+        else:
             self._cache.apply_row(row)
             self._update_assumptions(row.key)
+
+    def _remember(self, row: Row) -> None:
+        """Keep a revision that the cache does not: that of the term, or of a recent deletion."""
+        self._revisions[row.key] = row.revision
+        if TERM_KEY in self._revisions:
+            self._revisions.move_to_end(TERM_KEY)
+        if len(self._revisions) > DELETIONS_MAX:
+            self._revisions.popitem(last=False)
 
     def set_election_holder(self, holder: Candidate | None) -> None:
         self._holder = holder

@@ -26,6 +26,7 @@ from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.process.procfs import boot_id
+from protocol.io.log_rotation import old_log
 from protocol.naming import resolve
 from protocol.units import plural
 
@@ -420,11 +421,22 @@ def clear_stale_networks() -> list[str]:
 
 def print_log_tail(path: Path, name: str, lines: int, as_json: bool) -> int:
     """Print the last complete lines of a log, and return the offset after them."""
-    content = path.read_bytes() if path.exists() else b""
-    complete = content[: content.rfind(b"\n") + 1]
-    for line in complete.decode(errors="replace").splitlines()[-lines:] if lines else ():
+    content = _read_from(path, 0)
+    shown = complete = content[: content.rfind(b"\n") + 1]
+    if complete.count(b"\n") < lines:
+        shown = _read_from(old_log(path), 0) + complete
+    for line in shown.decode(errors="replace").splitlines()[-lines:] if lines else ():
         _print_log_line(name, line, as_json)
     return len(complete)
+
+
+def _read_from(path: Path, offset: int) -> bytes:
+    try:
+        with path.open("rb") as file:
+            file.seek(offset)
+            return file.read()
+    except FileNotFoundError:
+        return b""
 
 
 def _print_log_line(name: str, line: str, as_json: bool) -> None:
@@ -441,12 +453,13 @@ async def follow_logs(record: LabRecord, offsets: dict[str, int], as_json: bool)
             path = record.log_path(name)
             if not path.exists() or path.stat().st_size == at:
                 continue
-            with path.open("rb") as file:
-                file.seek(at)
-                content = file.read()
+            rotated = b""
+            if path.stat().st_size < at:
+                rotated, at = _read_from(old_log(path), at), 0
+            content = _read_from(path, at)
             complete = content[: content.rfind(b"\n") + 1]
             offsets[name] = at + len(complete)
-            for line in complete.decode(errors="replace").splitlines():
+            for line in (rotated + complete).decode(errors="replace").splitlines():
                 _print_log_line(name, line, as_json)
         await asyncio.sleep(POLL_INTERVAL_S)
 

@@ -209,7 +209,8 @@ class EtcdStore:
         request = {
             "key": self.key(prefix),
             "range_end": self.key(store.prefix_end(prefix)),
-            "start_revision": str(revision),
+            # One early: etcd silently omits a deletion at exactly the compacted revision.
+            "start_revision": str(max(1, revision - 1)),
         }
         stream = self._gateway.stream("watch", {"create_request": request}, WATCH_IDLE_TIMEOUT_S)
         async with aclosing(stream):
@@ -220,7 +221,8 @@ class EtcdStore:
                         f"deletions up to revision {compacted} were compacted: read the range "
                         f"again instead of watching from {revision}"
                     )
-                if rows := [self._row_from_event(event) for event in response.get("events", ())]:
+                changes = map(self._row_from_event, response.get("events", ()))
+                if rows := [row for row in changes if row.revision >= revision]:
                     yield rows
 
     async def revision(self) -> int:

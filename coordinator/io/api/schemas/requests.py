@@ -22,6 +22,7 @@ from protocol.migration_options import Compress, Marking
 from protocol.names import (
     PAGE_BYTES,
     Fill,
+    Outcome,
     Personality,
     Priority,
     QuorumMode,
@@ -39,6 +40,7 @@ POLICY_CHARS_MAX = 256
 TEXT_CHARS_MAX = 100
 PATH_CHARS_MAX = 1024
 MODES = ", ".join(mode.value for mode in QuorumMode)
+OUTCOMES = ", ".join(outcome.value for outcome in Outcome)
 KINDS = " or ".join(kind.value for kind in WitnessKind)
 NODES_MAX = 64
 DEFAULT_EVENT_LIMIT = 200
@@ -390,6 +392,10 @@ class FeedQuery(Query):
 
 class AttemptsQuery(Query):
     vm: Name | None = Field(None, description="the name of a VM")
+    outcome: Outcome | None = Field(None, description=OUTCOMES)
+    before: Annotated[int, Field(ge=1, le=10**9)] | None = Field(
+        None, description="the number of the last attempt received; only lower ones are listed"
+    )
     limit: Limit = DEFAULT_ATTEMPT_LIMIT
 
 

@@ -1,7 +1,6 @@
 """A coordinator on a store with more records than it caches, seen through its API."""
 
 import contextlib
-import time
 
 import pytest
 
@@ -33,11 +32,16 @@ def etcd(tmp_path_factory):
 @pytest.fixture(
     params=["sqlite", pytest.param("etcd", marks=needs_program("etcd", "etcd-server"))]
 )
-async def store(request, tmp_path):
-    if request.param == "sqlite":
+def etcd_urls(request):
+    return request.getfixturevalue("etcd").urls if request.param == "etcd" else ()
+
+
+@pytest.fixture
+async def store(etcd_urls, tmp_path):
+    if not etcd_urls:
         opened = await SqliteStore.open(tmp_path / "store")
     else:
-        opened = await EtcdStore.open(request.getfixturevalue("etcd").urls, f"t{time.time_ns()}")
+        opened = await EtcdStore.open(etcd_urls, tmp_path.name)
     yield opened
     await opened.close()
 
