@@ -36,6 +36,7 @@ RESPONSE_TIMEOUT_S = 10.0
 """The time that a node may take in addition to the sampling windows."""
 
 WINDOWS_ALLOWED = 4
+SAMPLED_VMS_MAX = 8192
 ATTEMPT_WINDOW_S = 1.0
 DRAIN_WINDOW_S = 0.3
 DEFAULT_WINDOW_MIN_S, DEFAULT_WINDOW_MAX_S = 1.0, 5.0
@@ -242,7 +243,10 @@ class Estimator:
         if message.windows and not isinstance(pending.consumer, ForAttempt):
             latest = self.context.state.cache.attempts.latest(message.vm)
             since = 0 if latest is None else latest.id + 1
+            self.samples.pop(message.vm, None)
             self.samples[message.vm] = Samples(message.windows, since)
+            if len(self.samples) > SAMPLED_VMS_MAX:
+                del self.samples[next(iter(self.samples))]
         match pending.consumer:
             case ForAttempt(attempt):
                 prediction = Prediction.from_report(message, pending.path)

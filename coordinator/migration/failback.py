@@ -95,17 +95,13 @@ class Failback:
         self._retry_at: dict[VmName, float] = {}
 
     def tick(self) -> None:
-        """Start the failbacks that are due.
-
-        Only groups that were ever configured have a row and can fail back.
-        """
+        """Start the failbacks that are due."""
         state = self._context.state
         hour = local_hour(state)
-        for name, group in sorted(state.cache.groups.items()):
-            vm = state.cache.vms.get(name)
-            if vm is None or state.now < self._retry_at.get(name, 0.0):
-                continue
-            node = failback_target(state, vm, group, hour)
+        self._retry_at = {vm: at for vm, at in self._retry_at.items() if state.now < at}
+        for name in sorted(state.cache.away_from_preferred - self._retry_at.keys()):
+            vm = state.cache.vms[name]
+            node = failback_target(state, vm, state.cache.groups[name], hour)
             if node is not None:
                 self._fail_back(vm, node)
 

@@ -1,5 +1,6 @@
 """Resume-ClusterNode -Failback: return the groups that a drain moved away."""
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
@@ -20,14 +21,25 @@ PATIENCE_S = 10.0
 """How long a refusal must last to be final. A node that just rejoined may lack its volumes."""
 
 
-def groups_to_return(state: CoreState, node: NodeName, drain: Drain) -> list[VmRow]:
-    """Return the drained groups that are still elsewhere, highest priority first."""
+def _drained_vms(state: CoreState, drain: Drain, known: Mapping[VmName, str]) -> dict[VmName, str]:
+    """Return the VMId of each drained VM. All VMs are searched only if `known` is outdated."""
     cache, drained = state.cache, set(drain.groups)
-    away = (
-        vm.name
-        for vm in cache.vms.values()
-        if vm.owner != node and vm.clustered and ids.vm_guid(cache, vm) in drained
+    is_current = all(
+        guid in drained and name in cache.vms and ids.vm_guid(cache, cache.vms[name]) == guid
+        for name, guid in known.items()
     )
+    if known and is_current:
+        return dict(known)
+    guids = ((name, ids.vm_guid(cache, vm)) for name, vm in cache.vms.items())
+    return {name: guid for name, guid in guids if guid in drained}
+
+
+def groups_to_return(
+    state: CoreState, node: NodeName, drain: Drain, drained: Iterable[VmName]
+) -> list[VmRow]:
+    """Return the drained groups that are still elsewhere, highest priority first."""
+    cache = state.cache
+    away = (vm for vm in drained if cache.vms[vm].owner != node and cache.vms[vm].clustered)
     by_policy = drain.failback == FailbackMode.POLICY.value
     return [
         cache.vms[name]
@@ -50,7 +62,8 @@ class EndFailback(InternalPlan):
         row = core_state.cache.nodes.get(self.node)
         if row is None or row.drain is None or not row.drain.failback:
             return None
-        away = tuple(vm.name for vm in groups_to_return(core_state, self.node, row.drain))
+        drained = _drained_vms(core_state, row.drain, {})
+        away = tuple(vm.name for vm in groups_to_return(core_state, self.node, row.drain, drained))
         ended = replace(row, drain=None, failback_result="Failed" if away else "Completed")
         return WriteSet(
             puts=((node_key(self.node), ended.data()),),
@@ -67,6 +80,7 @@ class ResumeFailback:
         """The epochs at which a migration was requested. A failed one raises the epoch."""
 
         self._refused_since: dict[NodeName, dict[VmName, float]] = {}
+        self._drained: dict[tuple[NodeName, tuple[str, ...]], dict[VmName, str]] = {}
 
     def tick(self) -> None:
         state = self._context.state
@@ -76,12 +90,15 @@ class ResumeFailback:
             if row.drain is None or not row.drain.failback:
                 self._tried.pop(name, None)
                 self._refused_since.pop(name, None)
+                self._drained = {key: vms for key, vms in self._drained.items() if key[0] != name}
             elif vm_checks.check_accepts_vms(state, name) is None:
                 self._advance(row, row.drain)
 
     def _advance(self, row: NodeRow, drain: Drain) -> None:
         state, is_waiting = self._context.state, False
-        for vm in groups_to_return(state, row.name, drain):
+        known = self._drained.get((row.name, drain.groups), {})
+        drained = self._drained[row.name, drain.groups] = _drained_vms(state, drain, known)
+        for vm in groups_to_return(state, row.name, drain, drained):
             if not _is_due(state, vm, drain) or self._try(vm, row.name):
                 is_waiting = True
         if not is_waiting and not any(a.target == row.name for a in state.cache.unclosed.values()):

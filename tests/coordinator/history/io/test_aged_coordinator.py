@@ -23,17 +23,16 @@ PATIENCE_S = 60.0
 DAY_S = 86_400
 
 
-@pytest.fixture(scope="module")
-def etcd(tmp_path_factory):
-    with running_etcd(tmp_path_factory.mktemp("etcd")) as running:
-        yield running
-
-
 @pytest.fixture(
-    params=["sqlite", pytest.param("etcd", marks=needs_program("etcd", "etcd-server"))]
+    scope="module",
+    params=["sqlite", pytest.param("etcd", marks=needs_program("etcd", "etcd-server"))],
 )
-def etcd_urls(request):
-    return request.getfixturevalue("etcd").urls if request.param == "etcd" else ()
+def etcd_urls(request, tmp_path_factory):
+    if request.param == "sqlite":
+        yield ()
+        return
+    with running_etcd(tmp_path_factory.mktemp("etcd")) as running:
+        yield running.urls
 
 
 @pytest.fixture
@@ -162,4 +161,7 @@ async def test_retention_deletes_what_the_properties_name_and_the_metrics_keep_c
         assert len(await bench.get("/log")) >= 2
 
     async with leading(store, agents) as bench:
-        assert (await counted(bench, "completed"), await counted(bench, "failed")) == (NEWEST - 1, 1)
+        assert (await counted(bench, "completed"), await counted(bench, "failed")) == (
+            NEWEST - 1,
+            1,
+        )
