@@ -38,7 +38,7 @@ class LogRotation:
 
         If the copy fails, as on a full disk, the log and its old files stay as they are.
         """
-        with open(os.open(path, os.O_RDWR | os.O_NOFOLLOW), "r+b", buffering=0) as log:
+        with os.fdopen(os.open(path, os.O_RDWR | os.O_NOFOLLOW), "r+b", buffering=0) as log:
             try:
                 fcntl.flock(log, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
@@ -48,7 +48,7 @@ class LogRotation:
             temporary = old_log(path, 0)
             try:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW
-                with open(os.open(temporary, flags, 0o600), "wb") as copy:
+                with os.fdopen(os.open(temporary, flags, 0o600), "wb") as copy:
                     shutil.copyfileobj(log, copy)
                     copy.flush()
                     for number in reversed(range(self.old_files)):

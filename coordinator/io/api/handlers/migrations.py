@@ -52,7 +52,7 @@ class MigrationHandlers:
 
     async def attempts(self, call: Call) -> Reply:
         query: requests.AttemptsQuery = call.query
-        wanted = AttemptFilter(query.vm, query.outcome and query.outcome.value, query.before)
+        wanted = AttemptFilter(query.vm, query.outcome, query.before)
         return Reply(HTTPStatus.OK, await self._query.newest(query.limit, wanted))
 
     async def attempt(self, call: Call) -> Reply:

@@ -22,7 +22,6 @@ from protocol.migration_options import Compress, Marking
 from protocol.names import (
     PAGE_BYTES,
     Fill,
-    Outcome,
     Personality,
     Priority,
     QuorumMode,
@@ -40,7 +39,6 @@ POLICY_CHARS_MAX = 256
 TEXT_CHARS_MAX = 100
 PATH_CHARS_MAX = 1024
 MODES = ", ".join(mode.value for mode in QuorumMode)
-OUTCOMES = ", ".join(outcome.value for outcome in Outcome)
 KINDS = " or ".join(kind.value for kind in WitnessKind)
 NODES_MAX = 64
 DEFAULT_EVENT_LIMIT = 200
@@ -392,7 +390,9 @@ class FeedQuery(Query):
 
 class AttemptsQuery(Query):
     vm: Name | None = Field(None, description="the name of a VM")
-    outcome: Outcome | None = Field(None, description=OUTCOMES)
+    outcome: Literal["completed", "failed", "cancelled", "refused"] | None = Field(
+        None, description="completed, failed, cancelled or refused"
+    )
     before: Annotated[int, Field(ge=1, le=10**9)] | None = Field(
         None, description="the number of the last attempt received; only lower ones are listed"
     )
