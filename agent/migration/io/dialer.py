@@ -21,6 +21,8 @@ from protocol.messages import StreamHello
 from protocol.names import NetworkName
 
 CONNECT_TIMEOUT_S = 3.0
+"""For each stream, which takes up to four round trips to open."""
+
 RETRY_INTERVAL_S = 0.1
 
 
@@ -114,8 +116,7 @@ async def open_streams(
                     else generation
                 )
                 dialer = _StreamDialer(order, local, opened, network_generation, tls, auth)
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    await dialer.open(network, range(2))
+                await dialer.open(network, range(2))
                 skipped = await dialer.open_rest([network, *more])
                 opened.pop_all()
                 out = tuple(failures + skipped)
@@ -169,14 +170,15 @@ class _StreamDialer:
 
     async def open(self, network: NetworkName, streams: Iterable[int]) -> None:
         for stream in streams:
-            self._socks[stream] = await self._connect(network, stream)
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                self._socks[stream] = await self._connect(network, stream)
 
     async def open_rest(self, networks: list[NetworkName]) -> list[str]:
         """Spread the streams after the first over the reachable networks; return the failures."""
         rest = range(2, self._order.options.streams + 1)
         details = list(zip(networks[1:], rest, strict=False))
         results = await asyncio.gather(
-            *(self._open_with_timeout(network, stream) for network, stream in details),
+            *(self.open(network, [stream]) for network, stream in details),
             return_exceptions=True,
         )
         usable, skipped = [networks[0]], []
@@ -188,14 +190,9 @@ class _StreamDialer:
             else:
                 raise error
         missing = [stream for stream in rest if stream not in self._socks]
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            for stream, network in zip(missing, itertools.cycle(usable), strict=False):
-                await self.open(network, [stream])
-        return skipped
-
-    async def _open_with_timeout(self, network: NetworkName, stream: int) -> None:
-        async with asyncio.timeout(CONNECT_TIMEOUT_S):
+        for stream, network in zip(missing, itertools.cycle(usable), strict=False):
             await self.open(network, [stream])
+        return skipped
 
     async def _connect(self, network: NetworkName, stream: int) -> socket.socket:
         order = self._order

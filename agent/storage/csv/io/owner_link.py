@@ -111,8 +111,8 @@ class RemoteLink:
             number = (first + step) % len(addresses)
             local, host, port = addresses[number]
             try:
-                async with asyncio.timeout(CONNECT_TIMEOUT_S):
-                    connection = await self._attach(local, host, port)
+                async with asyncio.timeout(CONNECT_TIMEOUT_S) as timeout:
+                    connection = await self._attach(local, host, port, timeout)
             except (OSError, PeerUnreachable, ProtocolError) as error:  # OSError: also timeouts
                 self._reason = f"{host}:{port}: {str(error) or 'timed out'}"
                 continue
@@ -120,7 +120,9 @@ class RemoteLink:
             return number, connection
         return None
 
-    async def _attach(self, local: str, host: str, port: int) -> _Connection:
+    async def _attach(
+        self, local: str, host: str, port: int, timeout: asyncio.Timeout
+    ) -> _Connection:
         loop = asyncio.get_running_loop()
         lost: asyncio.Future[str] = loop.create_future()
         attached: asyncio.Future[str] = loop.create_future()
@@ -180,6 +182,8 @@ class RemoteLink:
             if has_secret:
                 channel = await frames.channel()
                 frames.start(await self._auth.initiate(Service.VOLUME, channel, OWNER))
+                # The network works, so the additional round trip must not count against it.
+                timeout.reschedule(loop.time() + CONNECT_TIMEOUT_S)
             frames.write(self._hello)
             refusal = await attached
             if refusal:

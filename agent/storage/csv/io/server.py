@@ -150,6 +150,7 @@ class VolumeServer:
         self.port = 0
         self._servers: list[asyncio.Server] = []
         self._connections: set[Connection] = set()
+        self._unauthenticated: set[Connection] = set()
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def listen(self, addresses: Iterable[str], port: int) -> int:
@@ -179,23 +180,23 @@ class VolumeServer:
         if self.auth.secret is None:
             self._add(connection)
         else:
+            self._unauthenticated.add(connection)
             self.spawn(self._authenticate(connection))
         return connection.frames
 
     async def _authenticate(self, connection: Connection) -> None:
         frames = connection.frames
         try:
-            session = await self.auth.accept(Service.VOLUME, await frames.channel())
-        except (NotAuthenticated, OSError):
+            async with asyncio.timeout(ATTACH_TIMEOUT_S):
+                session = await self.auth.accept(Service.VOLUME, await frames.channel())
+        except (NotAuthenticated, OSError):  # OSError: also timeouts
             frames.close()
-        except asyncio.CancelledError:
-            frames.abort("the node is shutting down")
-            raise
-        else:
-            if frames.is_open:
-                self._add(connection)
-            if frames.is_open:
-                frames.start(session)
+            return
+        self._unauthenticated.discard(connection)
+        if frames.is_open:
+            self._add(connection)
+        if frames.is_open:  # unless it was over the limit
+            frames.start(session)
 
     def _add(self, connection: Connection) -> None:
         if len(self._connections) >= CONNECTIONS_MAX:
@@ -205,6 +206,7 @@ class VolumeServer:
 
     def forget(self, connection: Connection) -> None:
         self._connections.discard(connection)
+        self._unauthenticated.discard(connection)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = asyncio.get_running_loop().create_task(work)
@@ -225,7 +227,7 @@ class VolumeServer:
         for server in self._servers:
             server.close()
         self._servers.clear()
-        for connection in list(self._connections):
+        for connection in (*self._connections, *self._unauthenticated):
             connection.frames.abort("the node is shutting down")
         while tasks := [task for task in self._tasks if task is not asyncio.current_task()]:
             for task in tasks:
