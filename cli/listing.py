@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Annotated
 
 import rich.console
@@ -37,12 +38,12 @@ After = Annotated[
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A list of the API. `key` is the field by which it is paged."""
+    """A list of the API. `key` gives the value by which it is paged."""
 
     path: str
     noun: str
     render: Callable[[Sequence[Data]], rich.console.RenderableType]
-    key: str = "name"
+    key: Callable[[Data], str] = itemgetter("name")
 
     async def show(
         self, session: Session, *, limit: int | None, core: bool = False, **filters: str | None
@@ -54,9 +55,9 @@ class Listing:
             limit=None if limit is None else limit + 1,  # the extra one shows that there are more
             **filters,
         )
-        keys, more = list(dict.fromkeys(row[self.key] for row in rows)), []
+        keys, more = list(dict.fromkeys(map(self.key, rows))), []
         if limit is not None and len(keys) > limit:
-            rows = [row for row in rows if row[self.key] != keys[-1]]
+            rows = [row for row in rows if self.key(row) != keys[-1]]
             more = [f"There are more: continue with --after {shlex.quote(keys[-2])}"]
 
         def render() -> Renderables:

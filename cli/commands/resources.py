@@ -1,5 +1,6 @@
 """`hvlab resource`: the resources of groups and their failure policies."""
 
+from operator import itemgetter
 from typing import Annotated
 
 import typer
@@ -52,7 +53,9 @@ def list_all(
     """List the resources of all VMs."""
 
     async def command(session: Session) -> int:
-        return await Listing("/resources", "resources", cluster.resources, key="group").show(
+        return await Listing(
+            "/resources", "resources", cluster.resources, key=itemgetter("group")
+        ).show(
             session,
             limit=limit,
             core=core,

@@ -250,10 +250,10 @@ class Feed:
             if attempts or details != state.details:
                 state.set_details(details)
                 self._publish()
-            idle_s = IDLE_FACTOR * (loop.time() - began)
+            took_s = loop.time() - began
             poll_s = POLL_INTERVAL_MIGRATING_S if state.migrating else POLL_INTERVAL_S
-            await _wait(self._awaited, FETCH_INTERVAL_S)
-            await _wait(self._changed, max(poll_s, idle_s))
+            await _wait(self._awaited, max(FETCH_INTERVAL_S, took_s))  # a large cluster is slow
+            await _wait(self._changed, max(poll_s, IDLE_FACTOR * took_s))
             if state.migrating:
                 await _wait(self._awaited, FETCH_DELAY_MIGRATING_S)
 

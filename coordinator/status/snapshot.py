@@ -319,10 +319,6 @@ class StatusSnapshot:
     def volumes(self) -> tuple[Data, ...]:
         return storage.volumes_data(self.state)
 
-    def vhds(self) -> list[Data]:
-        """List all virtual disks."""
-        return storage.vhds_data(self.state)
-
 
 def build_snapshot(state: CoreState, phase: Phase, active: Active) -> StatusSnapshot:
     """Build an evaluated snapshot from scratch."""

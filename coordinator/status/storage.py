@@ -1,5 +1,6 @@
 """Status data of disks, shared volumes, storage moves, exports and imports."""
 
+from collections.abc import Sequence
 from typing import Any
 
 from coordinator.groups.groups import DISK_STATES
@@ -231,13 +232,13 @@ def vm_files(state: CoreState, vm: VmRow) -> Data:
     }
 
 
-def vhds_data(state: CoreState) -> list[Data]:
-    """Return the virtual disks of all volumes, attached or not, by volume and path."""
+def vhds_of(state: CoreState, vms: Sequence[VmRow], detached: bool) -> list[tuple[int, Data]]:
+    """Return the virtual disks of these VMs, and perhaps the detached ones, with disk numbers."""
+    by_disk = state.cache.detached_index.by_disk
     return [
-        vhds.vhd_data(state, row, vhd)
-        for row in queries.sorted_disks(state)
-        if queries.has_files(row)
-        for vhd in sorted(usage.vhds_on(state, row), key=lambda vhd: vhd.path)
+        (row.number, vhds.vhd_data(state, row, vhd))
+        for row in filter(queries.has_files, state.cache.disks.values())
+        for vhd in usage.vhds_among(row, vms, by_disk[row.id] if detached else ())
     ]
 
 

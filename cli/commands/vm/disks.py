@@ -1,11 +1,14 @@
 """`hvlab vm add-disk`, `hvlab vm remove-disk` and `hvlab vhd`: virtual disks."""
 
+from collections.abc import Sequence
 from typing import Annotated
 from urllib.parse import urlencode
 
+import rich.table
 import typer
 
 from cli.errors import EXIT_OK, UsageError
+from cli.listing import Limit, Listing
 from cli.paths import path
 from cli.render import tables
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
@@ -102,18 +105,31 @@ def remove_disk(
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-@vhd.command("list", epilog=examples("hvlab vhd list"))
+def _table(rows: Sequence[Data]) -> rich.table.Table:
+    cells = [[_location(r), format_size(r["size_bytes"]), tables.text(r["vm"])] for r in rows]
+    return tables.table("Virtual disks", ("path", ">size", "VM"), cells)
+
+
+@vhd.command("list", epilog=examples("hvlab vhd list", "hvlab vhd list --vm sql01"))
 def list_all(
-    ctx: typer.Context, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    vm: Annotated[str | None, typer.Option(metavar="NAME", help="Only those of this VM.")] = None,
+    volume: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Only those on this volume.")
+    ] = None,
+    limit: Limit = None,
+    after: Annotated[
+        str | None, typer.Option(metavar="PATH", help="Continue a list that ended with this disk.")
+    ] = None,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
     """List all virtual disks, attached or not."""
 
     async def command(session: Session) -> int:
-        rows = await session.api.get("/vhds")
-        cells = [[_location(r), format_size(r["size_bytes"]), tables.text(r["vm"])] for r in rows]
-        table = tables.table("Virtual disks", ("path", ">size", "VM"), cells)
-        session.show(rows, lambda: [table] if rows else ["There are no virtual disks."])
-        return EXIT_OK
+        listing = Listing("/vhds", "virtual disks", _table, key=_location)
+        return await listing.show(session, limit=limit, vm=vm, volume=volume, after=after)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

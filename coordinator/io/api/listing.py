@@ -1,11 +1,11 @@
-"""Builds the filtered and paged lists of VMs, groups, resources and nodes, in short steps."""
+"""Builds the filtered and paged lists of VMs, groups, resources, nodes and disks, in steps."""
 
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import aclosing
 from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient
-from coordinator.io.api.pacing import JsonArray, batches
+from coordinator.io.api.pacing import ENCODED_ROWS, JsonArray, batches
 from coordinator.io.api.route import Reply
 from coordinator.io.api.schemas import from_status
 from coordinator.io.api.schemas.lists import (
@@ -13,13 +13,16 @@ from coordinator.io.api.schemas.lists import (
     NodesQuery,
     OwnedQuery,
     ResourcesQuery,
+    VhdsQuery,
     VmsQuery,
 )
 from coordinator.resources import core_groups
 from coordinator.status import vm_table
 from coordinator.status.snapshot import Data, StatusSnapshot
+from coordinator.status.storage import vhds_of
 from coordinator.status.vm_table import Index, VmEntry
-from protocol.names import NodeName, ResourceState
+from coordinator.storage.disks import queries
+from protocol.names import NodeName, ResourceState, VmName, VolumeName
 
 STEP_VMS, STEP_GROUPS, STEP_NODES = 64, 16, 8
 """Rows to a step, so that one takes a millisecond or two. A shorter list is of a single moment."""
@@ -70,14 +73,14 @@ async def list_groups(core: CoreClient, query: GroupsQuery) -> Reply:
         return has_state and query.matches_name(entry.row.name)
 
     def rows(group: Data) -> Sequence[Data]:
-        return [group] if _matches(query, group) else ()
+        return [group] if _matches(query, group, group) else ()
 
     return _check_node(core, query) or await _from_groups(core, query, may_match, rows)
 
 
 async def list_resources(core: CoreClient, query: ResourcesQuery) -> Reply:
     def rows(group: Data) -> Sequence[Data]:
-        return [resource for resource in group["resources"] if _matches(query, resource)]
+        return [resource for resource in group["resources"] if _matches(query, group, resource)]
 
     if refusal := _check_node(core, query):
         return refusal
@@ -107,6 +110,37 @@ async def list_nodes(core: CoreClient, query: NodesQuery) -> Reply:
     return page.reply()
 
 
+async def list_vhds(core: CoreClient, query: VhdsQuery) -> Reply:
+    """List virtual disks by volume and path. No index has that order, so a page reads all."""
+    state = core.snapshot.state
+    volumes = {
+        row.volume: row.number for row in state.cache.disks.values() if queries.has_files(row)
+    }
+    after_volume, _, after_path = (query.after or "").partition("/")
+    for name in filter(None, (query.volume, query.after and after_volume)):
+        if name not in volumes:
+            return core.unknown_name("volume", name, ({"name": one} for one in volumes))
+    if query.vm is None:
+        found = vhds_of(state, (), detached=True)
+        async for snapshot, entries in core.pacer.vms(vm_table.ALL, "", STEP_VMS):
+            found += vhds_of(snapshot.state, [entry.row for entry in entries], detached=False)
+    elif (vm := state.cache.vms.get(VmName(query.vm))) is not None:
+        found = vhds_of(state, [vm], detached=False)
+    else:
+        return core.unknown_vm(query.vm)
+    start = (volumes.get(VolumeName(after_volume), -1), after_path)
+    # By path, so that a disk that changed its VM between two steps is listed once.
+    by_place = {
+        (number, vhd["path"]): vhd for number, vhd in found if query.volume in (None, vhd["volume"])
+    }
+    array = JsonArray()
+    places = sorted(place for place in by_place if place > start)[: query.limit]
+    for some in batches(places, ENCODED_ROWS):
+        await core.pacer.pause()
+        array.extend([by_place[place] for place in some])
+    return Reply(HTTPStatus.OK, array.encoded())
+
+
 def _check_node(core: CoreClient, query: OwnedQuery) -> Reply | None:
     """Refuse a filter on an unknown node, where an empty list would hide a typing error."""
     if query.node is None:
@@ -117,10 +151,10 @@ def _check_node(core: CoreClient, query: OwnedQuery) -> Reply | None:
     return core.unknown_node(node)
 
 
-def _matches(query: GroupsQuery | ResourcesQuery, row: Data) -> bool:
+def _matches(query: GroupsQuery | ResourcesQuery, group: Data, row: Data) -> bool:
     return (
         query.state in (None, row["state"])
-        and query.node in (None, row["owner"])
+        and query.node in (None, group["owner"])
         and query.matches_name(row["name"])
     )
 
@@ -147,9 +181,7 @@ async def _from_groups(
         is_wanted = entry.row.clustered and may_match(entry)
         return rows_of(snapshot.group_status.of_vm(entry.row)) if is_wanted else ()
 
-    # A group's disk can be on another node than the group, for a moment.
-    is_by_node = query.node is not None and isinstance(query, GroupsQuery)
-    index = vm_table.on_node(query.node or "") if is_by_node else vm_table.CLUSTERED
+    index = vm_table.CLUSTERED if query.node is None else vm_table.on_node(query.node)
     return await _fill(core, page, index, start[1], STEP_GROUPS, rows)
 
 

@@ -11,9 +11,9 @@ from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import Index, VmEntry
 from protocol.errors import StoreError
 
-CATCH_UP_VMS = 128
+CATCH_UP_VMS = 64
 ENCODED_ROWS = 512
-"""How many changed VMs one step evaluates, and how many short rows it encodes: about 1 ms each."""
+"""How many changed VMs one step evaluates, and how many short rows it encodes: 1 to 2 ms of work."""
 
 SWITCHOVER_PAUSE_S = 0.005
 """The pause between steps during a switchover, when the loop may run at real-time priority."""

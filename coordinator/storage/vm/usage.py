@@ -23,7 +23,7 @@ class Vhd:
     vm: VmName | None
 
 
-def _vhds_among(
+def vhds_among(
     row: DiskRow, vms: Iterable[VmRow], detached_vhds: Iterable[DetachedVhdRow]
 ) -> Iterator[Vhd]:
     for vm in vms:
@@ -40,13 +40,13 @@ def vhds_on(state: CoreState, row: DiskRow) -> Iterator[Vhd]:
     """Yield the virtual disks on a volume, including those that are being moved there."""
     index = state.cache.vm_index
     vms = {vm.name: vm for vm in (*index.by_volume[row.volume], *index.moving_storage())}
-    return _vhds_among(row, vms.values(), state.cache.detached_index.by_disk[row.id])
+    return vhds_among(row, vms.values(), state.cache.detached_index.by_disk[row.id])
 
 
 def _vhds_near(state: CoreState, row: DiskRow, path: str) -> Iterator[Vhd]:
     """Yield a subset of `vhds_on` that has all virtual disks whose path begins like `path`."""
     cache, top = state.cache, top_key(path)
-    return _vhds_among(row, cache.vm_index.by_disk_top[top], cache.detached_index.by_top[top])
+    return vhds_among(row, cache.vm_index.by_disk_top[top], cache.detached_index.by_top[top])
 
 
 def find_vhd(state: CoreState, row: DiskRow, path: str, other_than: str = "") -> Vhd | None:

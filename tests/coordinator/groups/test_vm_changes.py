@@ -25,6 +25,7 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
+from coordinator.status.storage import vhds_of
 from coordinator.storage.vm import namesakes, usage
 from coordinator.store import database
 from coordinator.store.rows import VmRow
@@ -83,7 +84,9 @@ def removals(world):
 
 
 def vhds(world):
-    return {vhd["path"]: vhd["vm"] for vhd in world.core.snapshot().vhds()}
+    state = world.core.snapshot().state
+    found = vhds_of(state, list(state.cache.vms.values()), detached=True)
+    return {vhd["path"]: vhd["vm"] for _, vhd in found}
 
 
 def test_vm_without_role_does_not_fail_over_until_it_is_made_highly_available(world):

@@ -5,10 +5,10 @@ from dataclasses import replace
 from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
-from coordinator.io.api.listing import list_vms
+from coordinator.io.api.listing import list_vhds, list_vms
 from coordinator.io.api.route import Call, Reply, Route, error
 from coordinator.io.api.schemas import from_status, requests, responses
-from coordinator.io.api.schemas.lists import VmsQuery
+from coordinator.io.api.schemas.lists import VhdsQuery, VmsQuery
 from coordinator.io.api.schemas.requests import CreateBody
 from coordinator.io.api.schemas.vms import (
     AddVmDiskBody,
@@ -155,7 +155,7 @@ class VmHandlers:
         return self._with_vm(await self._core.ask(request, HTTPStatus.OK), vm)
 
     async def vhds(self, call: Call) -> Reply:
-        return Reply(HTTPStatus.OK, self._core.snapshot.vhds())
+        return await list_vhds(self._core, call.query)
 
     async def create_vhd(self, call: Call) -> Reply:
         body: CreateVhdBody = call.body
@@ -371,7 +371,16 @@ def _disk_routes(handlers: VmHandlers) -> tuple[Route, ...]:
             query=RemoveVmDiskQuery,
             error_statuses=(NOT_FOUND, CONFLICT),
         ),
-        Route("GET", "/vhds", "vhds", "List virtual disks", list[Vhd], handlers.vhds),
+        Route(
+            "GET",
+            "/vhds",
+            "vhds",
+            "List virtual disks",
+            list[Vhd],
+            handlers.vhds,
+            query=VhdsQuery,
+            error_statuses=(NOT_FOUND,),
+        ),
         Route(
             "POST",
             "/vhds",

@@ -1,4 +1,4 @@
-"""Query parameters that filter and page the lists of VMs, groups, resources and nodes."""
+"""Query parameters that filter and page the lists of VMs, groups, resources, nodes and disks."""
 
 import enum
 import fnmatch
@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field
 
-from coordinator.io.api.schemas.requests import AllQuery, Name, Query
+from coordinator.io.api.schemas.requests import AllQuery, Name, Query, VhdPath
 from protocol.names import GroupState, NodeState, ResourceState
 from protocol.naming import name_key
 
@@ -27,6 +27,8 @@ def _parse_state(states: type[enum.Enum], text: str) -> str:
 ResourceStateName = Annotated[str, BeforeValidator(partial(_parse_state, ResourceState))]
 GroupStateName = Annotated[str, BeforeValidator(partial(_parse_state, GroupState))]
 NodeStateName = Annotated[str, BeforeValidator(partial(_parse_state, NodeState))]
+PageSize = Annotated[int, Field(ge=1, lt=10**9)]
+PAGE_SIZE = "a page size of at least 1 (default: no limit)"
 
 
 class ListQuery(Query):
@@ -34,9 +36,7 @@ class ListQuery(Query):
         None, description="a name in any case, in which * stands for any text and ? for a character"
     )
     after: Name | None = Field(None, description="the last name of the previous page")
-    limit: Annotated[int, Field(ge=1, lt=10**9)] | None = Field(
-        None, description="a page size of at least 1 (default: no limit)"
-    )
+    limit: PageSize | None = Field(None, description=PAGE_SIZE)
 
     def matches_name(self, name: str) -> bool:
         if self.name is None:
@@ -49,7 +49,7 @@ class NodesQuery(ListQuery):
 
 
 class OwnedQuery(ListQuery):
-    node: Name | None = Field(None, description="the name of the owner node")
+    node: Name | None = Field(None, description="the name of the node that owns the VM or group")
 
 
 class VmsQuery(OwnedQuery):
@@ -62,8 +62,17 @@ class GroupsQuery(OwnedQuery, AllQuery):
 
 class ResourcesQuery(OwnedQuery, AllQuery):
     after: Name | None = Field(None, description="the last group of the previous page")
-    limit: Annotated[int, Field(ge=1, lt=10**9)] | None = Field(
+    limit: PageSize | None = Field(
         None, description="a page size of at least 1, counted in groups (default: no limit)"
     )
     group: Name | None = Field(None, description="the name of a group")
     state: ResourceStateName | None = _state_field(ResourceState)
+
+
+class VhdsQuery(Query):
+    vm: Name | None = Field(None, description="the name of a VM")
+    volume: Name | None = Field(None, description="the name of a volume")
+    after: VhdPath | None = Field(
+        None, description="the last disk of the previous page, such as Volume1/sql01/disk1.vhd"
+    )
+    limit: PageSize | None = Field(None, description=PAGE_SIZE)

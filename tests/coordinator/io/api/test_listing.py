@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import sys
+from dataclasses import replace
 
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse_open
@@ -11,8 +12,11 @@ from prometheus_client.parser import text_string_to_metric_families as parse_tex
 from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.schemas import responses
 from coordinator.store.cache import StoreCache
+from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import vm_key
+from protocol.disks import DiskRole
 from protocol.errors import StoreError
+from protocol.names import VmDisk
 from tests.coordinator.io.scripted import Stream
 from tests.coordinator.status.large import StagedApi
 
@@ -70,6 +74,8 @@ def sizes():
         ("vms", {}, {"after": "vm0200", "limit": 10}, 200),
         ("groups", {}, {"node": "a"}, 200),
         ("resources", {}, {"group": "vm0002"}, 200),
+        ("resources", {}, {"node": "a"}, 200),
+        ("vhds", {}, {"vm": "vm0002"}, 200),
     ],
 )
 async def test_work_after_a_change_does_not_grow_with_the_cluster(
@@ -156,6 +162,28 @@ async def test_pages_add_up_to_the_whole_list(operation, query, key, limit):
 
     assert found
     assert found == (await api.read(operation, **query))[1]
+
+
+async def test_virtual_disks_are_filtered_and_paged_by_volume_and_path():
+    api = StagedApi(70)
+    for number, volume in ((1, "Volume9"), (2, "Volume10")):
+        row = DiskRow(f"lun{number}", number, 2**30, role=DiskRole.CSV, volume=volume)
+        api.stage.put(disk_key(row.id), row.data())
+    for name, places in (("vm0001", ("Volume10/a", "Volume9/z")), ("vm0069", ("Volume9/b",))):
+        vm = api.stage.row(name)
+        disks = tuple(VmDisk(*place.split("/"), 4096) for place in places)
+        api.stage.put(vm_key(name), replace(vm, spec=replace(vm.spec, disks=disks)).data())
+
+    async def paths(**query):
+        return [row["path"] for row in (await api.read("vhds", **query))[1]]
+
+    assert await paths() == ["b", "z", "a"]
+    assert await paths(vm="VM0001") == ["z", "a"]
+    assert await paths(volume="volume9") == ["b", "z"]
+    assert await paths(after="Volume9/b", limit=1) == ["z"]
+    assert await paths(after="Volume9/z") == ["a"]
+    for unknown in ({"vm": "x"}, {"volume": "x"}, {"after": "x/y"}):
+        assert (await api.read("vhds", **unknown))[0] == 404
 
 
 async def test_a_list_has_each_lasting_vm_once_while_others_come_and_go():
