@@ -37,6 +37,7 @@ from protocol.messages.migration import (
     StreamHello,
 )
 from protocol.messages.orders import (
+    ACCEPTS_DELTA,
     Arbitrate,
     Decided,
     DropState,
@@ -72,6 +73,7 @@ from protocol.messages.reports import (
     Ended,
     Hello,
     Pong,
+    PongDelta,
     Progress,
     Reserved,
     RoundRecord,
@@ -265,6 +267,7 @@ Message = (
 )
 
 __all__ = [
+    "ACCEPTS_DELTA",
     "Abandoned",
     "AgentQuery",
     "AgentReply",
@@ -351,6 +354,7 @@ __all__ = [
     "PathEstimate",
     "Ping",
     "Pong",
+    "PongDelta",
     "PostcopyHello",
     "PostcopyMessage",
     "Progress",
