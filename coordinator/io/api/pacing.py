@@ -13,7 +13,7 @@ from protocol.errors import StoreError
 
 CATCH_UP_VMS = 64
 ENCODED_ROWS = 512
-"""How many changed VMs one step evaluates, and how many short rows it encodes: 1 to 2 ms of work."""
+"""How many changed VMs one step evaluates, and how many short rows it encodes: 1 to 2 ms."""
 
 SWITCHOVER_PAUSE_S = 0.005
 """The pause between steps during a switchover, when the loop may run at real-time priority."""
