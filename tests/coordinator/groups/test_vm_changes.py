@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.leadership.db_encoder import DatabaseEncoder
 from coordinator.requests import (
     Accepted,
     AddSharedVolume,
@@ -25,6 +26,7 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
+from coordinator.status.storage import vhds_of
 from coordinator.storage.vm import namesakes, usage
 from coordinator.store import database
 from coordinator.store.rows import VmRow
@@ -83,7 +85,9 @@ def removals(world):
 
 
 def vhds(world):
-    return {vhd["path"]: vhd["vm"] for vhd in world.core.snapshot().vhds()}
+    state = world.core.snapshot().state
+    found = vhds_of(state, list(state.cache.vms.values()), detached=True)
+    return {vhd["path"]: vhd["vm"] for _, vhd in found}
 
 
 def test_vm_without_role_does_not_fail_over_until_it_is_made_highly_available(world):
@@ -208,7 +212,7 @@ def test_detached_disk_survives_its_vm_and_a_database_copy(world):
     assert paths(world) == ["sql01/disk2.vhd", "sql01/disk3.vhd"]
     accept(world, DeleteVm(SQL))
     assert removals(world) == {(SQL, ("sql01/disk1.vhd",), False)}
-    copy = database.deserialize(database.serialize(cache_of(world)), 1, 1)
+    copy = database.deserialize(DatabaseEncoder().encode(cache_of(world)), 1, 1)
     assert [vhd.path for vhd in copy.cache.detached_vhds.values()] == ["sql01/disk1.vhd"]
 
     create(world)
