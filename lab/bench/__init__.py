@@ -1,8 +1,8 @@
 """The benchmarks behind `hvlab bench` and `make bench`.
 
 Each result is relative to an interleaved baseline or a calculated bound. Start reading at `runner`.
-The benchmarks are in `migration`, `cluster`, `storage` and `console`; `qemu` drives the QEMU
-baseline, and `report` renders the results.
+The benchmarks are in `migration`, `cluster`, `storage`, `linux` and `console`; `qemu` drives the
+QEMU baseline, and `report` renders the results.
 """
 
 import enum
@@ -17,6 +17,7 @@ class Part(enum.Enum):
     HEARTBEATS = "heartbeats"
     FAILOVER = "failover"
     SCALE = "scale"
+    HISTORY = "history"
     INITIATORS = "initiators"
     TARGETS = "targets"
     STORAGE = "storage"
@@ -26,6 +27,7 @@ class Part(enum.Enum):
     CURVES = "curves"
     ONE_WIRE = "one-wire"
     EMULATED = "emulated"
+    LINUX = "linux"
     CONSOLE = "console"
     SHELL = "shell"
     GOALS = "goals"

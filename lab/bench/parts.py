@@ -11,7 +11,7 @@ import uvloop
 
 from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.bench import Part, shell
-from lab.bench.cluster import failover, idle_agents, scale, shared_link
+from lab.bench.cluster import failover, history, idle_agents, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
     CONTROL,
@@ -24,6 +24,7 @@ from lab.bench.cluster.idle_agents import IdleAgents
 from lab.bench.cluster.scale import IdleResult
 from lab.bench.console import browser
 from lab.bench.console import measure as console
+from lab.bench.linux import measure as linux
 from lab.bench.migration import (
     codecs,
     curves,
@@ -97,6 +98,9 @@ def run_part(
             rest, idle = run_scale(note), run_idle_agents(note)
             figures = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
             return table_result("scale", figures, scale_table(rest, idle))
+        case Part.HISTORY:
+            aged = run_history(rounds, note)
+            return table_result("history", aged.as_data(), history.as_table(aged))
         case Part.STORAGE:
             stored = run_guest_io(rounds, note)
             return table_result("storage", stored.as_data(), guest_io.as_table(stored))
@@ -112,6 +116,8 @@ def run_part(
         case Part.EMULATED:
             wired = run_emulated(memory_bytes, rounds, note)
             return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
+        case Part.LINUX:
+            return run_linux(memory_bytes, min(rounds, linux.ROUNDS_MAX), note)
         case Part.CONSOLE:
             return run_console(memory_bytes, min(rounds, console.ROUNDS_MAX), note)
         case Part.SHELL:
@@ -160,6 +166,12 @@ def run_curves(memory_bytes: int, rounds: int, note: Note) -> PartResult:
     )
 
 
+def run_history(rounds: int, note: Note) -> history.HistoryResult:
+    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+        size = history.Size(rounds=rounds)
+        return uvloop.run(history.measure_history(Path(folder), note, size))
+
+
 def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         return uvloop.run(shared_link.measure_shared_link(Path(folder), note))
@@ -168,6 +180,17 @@ def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
 def run_emulated(memory_bytes: int, rounds: int, note: Note) -> emulated.EmulatedResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         return uvloop.run(emulated.measure_emulated(memory_bytes, rounds, Path(folder), note))
+
+
+def run_linux(memory_bytes: int, rounds: int, note: Note) -> PartResult:
+    if missing := linux.missing_requirement():
+        data: dict[str, Any] = {"not_available": missing}
+        tables = [Table("Linux guests", ("result",), [(f"not available: {missing}",)])]
+    else:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            found = uvloop.run(linux.measure_linux(memory_bytes, rounds, Path(folder), note))
+        data, tables = found.as_data(), found.tables()
+    return PartResult("linux", data, list(map(as_rich, tables)), [Section("linux", "", tables)])
 
 
 def run_console(memory_bytes: int, rounds: int, note: Note) -> PartResult:

@@ -44,7 +44,7 @@ from protocol.processors import Maker, Processor
 _DATAGRAM_BYTES = 131072
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
-_DESCRIPTORS_MAX = 8
+_DESCRIPTORS_MAX = 9
 CLOSE_TIMEOUT_S = 2.0
 
 ExitCallback = Callable[[str, int | None], None]

@@ -4,6 +4,7 @@ from lab.bench.linux.clients import Endpoint, GuestLost, wait_for_redis
 from lab.bench.linux.results import FORECASTS, Migrated, Variant
 from lab.bench.testbed import MIGRATION_TIMEOUT_S, NODES, POLL_INTERVAL_S, VM, time_to_resume_s
 from lab.cluster import Cluster
+from protocol.vm_switch import SERVICES
 
 
 class LabGuest:
@@ -19,7 +20,7 @@ class LabGuest:
         await self._cluster.api.post("/vms", body)
         row = await self._cluster.wait_online(VM)
         self.address = row["address"]
-        self.redis = self.address, int(row["ports"]["redis"].rpartition(":")[2])
+        self.redis = self.address, SERVICES["redis"]
         await wait_for_redis(self.redis)
 
     async def forecast(self, variant: Variant) -> None:
