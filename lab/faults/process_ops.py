@@ -20,7 +20,7 @@ from lab.deploy.supervisor import (
 from lab.errors import LabError
 from lab.home import CoordinatorRecord, LabRecord, NodeRecord, SanRecord, StoreRecord
 from lab.polling import Poll
-from lab.process.procfs import Process, stat
+from lab.process.procfs import Process, command_name, stat
 from lab.process.procfs import send_signal as send
 from lab.topology.san import SAN
 
@@ -29,6 +29,7 @@ ProcessOperation = Callable[[LabRecord, str, bool], Awaitable[tuple[Process, ...
 
 VERIFY_TIMEOUT_S = 2.0
 POLL_INTERVAL_S = 0.01
+WORKER_NAME = "hvlab-vm"
 
 
 async def resolve_name(record: LabRecord, target: str) -> str:
@@ -91,8 +92,14 @@ def send_signal(
 
 async def unpause(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:
     processes = send_signal(record, target, signal.SIGCONT, whole=not agent_only)
-    await wait_for_states(processes, "RSDIZX")
+    # A worker that wakes without a lease freezes its QEMU again at once.
+    await wait_for_states([one for one in processes if not _has_worker_as_parent(one)], "RSDIZX")
     return processes
+
+
+def _has_worker_as_parent(process: Process) -> bool:
+    found = stat(process.pid)
+    return found is not None and command_name(found.parent) == WORKER_NAME
 
 
 async def restart(record: LabRecord, target: str, agent_only: bool) -> tuple[Process, ...]:

@@ -71,6 +71,14 @@ def stat(pid: int) -> Stat | None:
     return Stat(Process(pid, int(fields[19])), fields[0], int(fields[1]), int(fields[3]))
 
 
+def command_name(pid: int) -> str:
+    """Return the name under which ps shows the process, or an empty string if it is gone."""
+    try:
+        return Path(f"/proc/{pid}/comm").read_text(encoding="utf-8", errors="replace").strip()
+    except OSError:
+        return ""
+
+
 def run_queue_wait_s(pid: int) -> float:
     """Return how long the main thread has waited on a run queue; 0 without scheduler statistics."""
     try:

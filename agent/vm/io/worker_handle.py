@@ -272,10 +272,14 @@ class VmWorker:
         reply = self._control.reply
         return reply.sequence == self._sequence and reply.state is state
 
+    def raise_if_exited(self) -> None:
+        """Raise WorkerDied if the process has exited."""
+        if self._exit_reason is not None:
+            raise WorkerDied(self._describe_exit())
+
     async def _wait_until(self, done: Callable[[], bool]) -> None:
         while not self._is_emulated:
-            if self._exit_reason is not None:
-                raise WorkerDied(self._describe_exit())
+            self.raise_if_exited()
             if done():
                 return
             await self._wait_for_change()

@@ -124,6 +124,8 @@ class QemuWorker:
         )
         qemu, ram_bytes = self._qemu, self._config.spec.ram_pages * PAGE_BYTES
         address = qemu.find_ram()
+        if self._config.is_incoming:  # QEMU started while the agent populated the memory
+            self._poll_until(lambda: self._control.command.sequence > 1)
         qemu.map_ram(address, ram_bytes)
         # QEMU passes guest pages to system calls, which must be able to wait for a missing one.
         may_miss = self._config.may_miss and qemu.sees_kernel_faults
