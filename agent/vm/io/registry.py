@@ -104,13 +104,16 @@ class VmManager:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         Memory is populated up front so that copying does not wait for page faults, unless it will
-        never be written.
+        never be written. QEMU is slow to start, so for an incoming Linux guest it starts first, and
+        this returns before the worker is ready.
         """
         is_saved = vm.spec.saved is not None
         if boot or is_saved:
             await self.open_disk(name, vm, epoch, boot=boot)
             await self._image_cache.drop(name)
         memory = vm.memory = await self._allocate_memory(name, vm)
+        starts_early = vm.spec.has_device_state and not (boot or is_saved)
+        early = await self._spawn_worker(name, vm, epoch, boot=boot) if starts_early else None
         if not (boot and vm.spec.stays_empty):
             await self._in_thread(vm, memory.populate, lambda _done_bytes: not vm.is_ending)
         if is_saved:
@@ -118,6 +121,22 @@ class VmManager:
             await self._run_pinned(vm, reading)
         elif vm.has_cached_image:
             vm.image = await self._in_thread(vm, hash_image, memory)
+        if early is not None:
+            early.set_holds(vm.holds, epoch)  # tells it that the memory is populated
+            early.raise_if_exited()
+            return
+        worker = await self._spawn_worker(name, vm, epoch, boot=boot)
+        if vm.disk is not None:
+            await vm.disk.serve(worker)
+        await worker.wait_ready()
+        worker.set_holds(vm.holds, epoch)
+        vm.reset_rate(worker.bytes_written)
+
+    async def _spawn_worker(
+        self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool
+    ) -> VmWorker:
+        assert vm.memory is not None, "the VM has no memory"
+        is_saved = vm.spec.saved is not None
         spawning = asyncio.create_task(
             VmWorker.spawn(
                 self._fork_server,
@@ -142,12 +161,7 @@ class VmManager:
         # Let the spawn finish even on cancellation, or the worker would be leaked.
         spawning.add_done_callback(vm.on_worker_spawned)
         vm.use(spawning)
-        worker = await asyncio.shield(spawning)
-        if vm.disk is not None:
-            await vm.disk.serve(worker)
-        await worker.wait_ready()
-        worker.set_holds(vm.holds, epoch)
-        vm.reset_rate(worker.bytes_written)
+        return await asyncio.shield(spawning)
 
     async def open_disk(
         self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool = False
