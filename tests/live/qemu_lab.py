@@ -21,10 +21,8 @@ WITHIN_S = 180.0
 CRAWL = "100kB/s"
 """At this rate the first round outlasts every test."""
 
-WRITER = (
-    "n=$(cat /data/log | wc -l); while n=$((n+1)); echo $n >>/data/log && sync; do echo $n; "
-    "usleep 50000; done"
-)
+WRITER = "n=0; while n=$((n+1)); echo $n >>{} && sync; do echo $n; usleep 50000; done"
+"""Appends numbers to a file, and prints each once it is on the disk."""
 
 
 def qemus(*roots: Process) -> list[Process]:

@@ -41,7 +41,7 @@ pytestmark = [pytest.mark.live, needs_linux_guest]
 TOPOLOGY = """
 name: linux
 timing: {delay: 1s, threshold: 5}
-networks: {lan: {subnet: 10.0.1.0/24, gateway: true}, san: {subnet: 10.0.8.0/24, role: None}}
+networks: {lan: {subnet: 10.0.1.0/24, gateway: true}, storage: {subnet: 10.0.8.0/24, role: None}}
 nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}, node3: {memory: 1GiB}}
 san: {luns: [{name: data, size: 1GiB, use: volume}]}
 """
@@ -103,7 +103,7 @@ async def test_guest_migrates_while_it_boots(lab):
 
     assert (moved["outcome"], moved["verified"]) == ("completed", True)
     shell = await lab.shell()
-    assert await shell.run("touch /data/log; grep -c ' /data ext4' /proc/mounts") == "1"
+    assert await shell.run("grep -c ' /data ext4' /proc/mounts") == "1"
     assert await shell.run("grep 'model name' /proc/cpuinfo") == "model name\t: Xeon 5500"
     flags = (await shell.run("grep ^flags /proc/cpuinfo")).split()
     assert "sse4_2" in flags
@@ -157,8 +157,19 @@ async def test_forecast_and_drain(lab):
     await lab.wait_vm(attempt=None)
     await lab.api.post(f"/nodes/{node}/resume", {})
 
-    assert forecast["memory_bytes"] == MEMORY_BYTES
+    assert forecast["source"] == node
+    assert 0 < forecast["zero_share"] < 1
     assert await shell.boot_id() == boot
+
+
+def truncate_device_state(worker):
+    descriptors = Path(f"/proc/{worker.pid}/fd").iterdir()
+    memory = next(fd for fd in descriptors if f"memfd:vm-{VM}" in str(fd.readlink()))
+    with memory.open("r+b") as file:
+        file.seek(-DEVICE_STATE_BYTES, os.SEEK_END)
+        state = decode_state(file.read())
+        file.seek(-DEVICE_STATE_BYTES, os.SEEK_END)
+        file.write(encode_state(DeviceState(state.steps, state.stream[:-2000])))
 
 
 async def test_state_that_does_not_load_aborts_the_migration(lab):
@@ -166,13 +177,7 @@ async def test_state_that_does_not_load_aborts_the_migration(lab):
     boot = await shell.boot_id()
     underway = await lab.in_pause(hold_worker=True)
 
-    descriptors = Path(f"/proc/{underway.target.process.pid}/fd").iterdir()
-    memory = next(fd for fd in descriptors if f"memfd:vm-{VM}" in str(fd.readlink()))
-    with memory.open("r+b") as file:
-        file.seek(-DEVICE_STATE_BYTES, os.SEEK_END)
-        state = decode_state(file.read())
-        file.seek(-DEVICE_STATE_BYTES, os.SEEK_END)
-        file.write(encode_state(DeviceState(state.steps, state.stream[:-2000])))
+    truncate_device_state(underway.target.process)
     underway.release()
     ended = await lab.wait_ended(underway.attempt, WITHIN_S)
 
@@ -267,7 +272,8 @@ async def inject(lab, underway, kind, victim):
 )
 async def test_fault_loses_no_synced_write(lab, moment, kind, victim):
     boot = await (await lab.shell()).boot_id()
-    writer = await lab.start_ssh(WRITER)
+    log = f"/data/{moment}-{kind}-{victim}"
+    writer = await lab.start_ssh(WRITER.format(log))
     first = await asyncio.wait_for(writer.stdout.readline(), WITHIN_S)
 
     if (moment, victim) == ("after-commit", "source-worker"):
@@ -295,7 +301,7 @@ async def test_fault_loses_no_synced_write(lab, moment, kind, victim):
     await lab.wait_vm(state="Online", running=True, attempt=None)
     acknowledged = int((first + await end_process(writer)).split(b"\n")[-2])
     shell = await lab.shell()
-    lines = (await shell.run("cat /data/log")).split()
+    lines = (await shell.run(f"cat {log}")).split()
 
     assert lines[:acknowledged] == [str(number + 1) for number in range(acknowledged)]
     owner = "target" if moment == "after-commit" else "source"

@@ -1,0 +1,65 @@
+"""The probe says what a machine lacks to run Linux guests."""
+
+import subprocess
+import sys
+
+from agent.memory.io.dirty_tracker import KERNEL, MAP
+from agent.vm.qemu.io.probe import probe_linux
+from tests.support.needs import needs_linux_guest
+
+WITHOUT_PTRACE = """
+import ctypes, struct
+from agent.vm.qemu.io.probe import probe_linux
+# A seccomp filter, as a container has: ptrace (101) fails with EPERM.
+rules = [(0x20, 0, 0, 0), (0x15, 0, 1, 101), (0x06, 0, 0, 0x50001), (0x06, 0, 0, 0x7FFF0000)]
+code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *rule) for rule in rules))
+libc = ctypes.CDLL(None)
+assert libc.prctl(38, 1, 0, 0, 0) == 0
+assert libc.prctl(22, 2, struct.pack("HP", len(rules), ctypes.addressof(code))) == 0
+print(probe_linux("kernel"))
+"""
+
+
+def test_other_architecture():
+    assert "aarch64" in probe_linux(KERNEL, "aarch64")
+
+
+def test_missing_qemu(monkeypatch, tmp_path):
+    monkeypatch.delenv("HVLAB_QEMU", raising=False)
+    monkeypatch.setenv("PATH", str(tmp_path))
+
+    assert "qemu-system-x86_64 is not installed" in probe_linux(KERNEL, "x86_64")
+
+
+def test_variable_that_names_no_program(monkeypatch):
+    monkeypatch.setenv("HVLAB_QEMU", "/no/qemu")
+
+    assert "/no/qemu" in probe_linux(KERNEL, "x86_64")
+
+
+def test_kernel_without_tracking(monkeypatch):
+    monkeypatch.setenv("HVLAB_QEMU", sys.executable)
+
+    assert "Linux 6.7" in probe_linux(MAP, "x86_64")
+
+
+@needs_linux_guest
+def test_old_qemu(monkeypatch, tmp_path):
+    program = tmp_path / "qemu"
+    program.write_text("#!/bin/sh\necho pc-i440fx-6.2\n")
+    program.chmod(0o755)
+    monkeypatch.setenv("HVLAB_QEMU", str(program))
+
+    assert "QEMU 7.2 or later" in probe_linux(KERNEL)
+
+
+@needs_linux_guest
+def test_forbidden_ptrace():
+    argv = [sys.executable, "-c", WITHOUT_PTRACE]
+
+    assert "ptrace is not permitted" in subprocess.check_output(argv, text=True)
+
+
+@needs_linux_guest
+def test_nothing_is_missing():
+    assert probe_linux(KERNEL) is None

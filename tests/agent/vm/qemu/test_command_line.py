@@ -1,0 +1,53 @@
+"""QEMU's command line follows from the specification, and user text cannot add options."""
+
+from dataclasses import replace
+
+from agent.vm.qemu.command_line import Descriptors, cpu_model, qemu_arguments
+from protocol.names import Fill, LinuxGuest, VmSpec
+from protocol.processors import PROCESSORS
+from protocol.workload import LINUX_WORKLOAD
+
+SPEC = VmSpec(256 << 20, LINUX_WORKLOAD, Fill.ZERO, 1, guest=LinuxGuest())
+FDS = Descriptors(memory=3, monitor=4, kernel=5, initrd=6)
+
+
+def arguments(guest, is_incoming=False):
+    return qemu_arguments(replace(SPEC, guest=guest), FDS, (), is_incoming=is_incoming)
+
+
+def test_paths_do_not_reach_the_command_line():
+    guest = LinuxGuest("/a,readonly=on -device x", "/-netdev user")
+
+    assert arguments(guest) == arguments(LinuxGuest())
+
+
+def test_kernel_arguments_stay_one_word():
+    plain, words = arguments(LinuxGuest()), arguments(LinuxGuest(append="a,b -device 'x'"))
+
+    at = plain.index("-append") + 1
+    assert words == [*plain[:at], f"{plain[at]} a,b -device 'x'", *plain[at + 1 :]]
+
+
+def test_commas_add_no_properties():
+    words = arguments(LinuxGuest(machine="pc,firmware=/x"))
+    model = cpu_model(replace(PROCESSORS["Xeon 5500"], name="a,+avx"))
+
+    assert words[words.index("-machine") + 1].startswith("type=pc,,firmware=/x,")
+    assert "+avx" not in model.split(",")
+
+
+def test_target_differs_only_in_waiting_for_a_state():
+    assert arguments(LinuxGuest(), True) == [*arguments(LinuxGuest()), "-incoming", "defer"]
+
+
+def test_guest_cannot_address_the_device_state():
+    words = arguments(LinuxGuest())
+
+    assert words[words.index("-m") + 1] == f"{255 << 20}B"
+
+
+def test_processor_model_has_vendor_and_features():
+    words = cpu_model(PROCESSORS["Opteron 6200"]).split(",")
+
+    assert {"vendor=AuthenticAMD", "family=21", "+sse4a", "+xsave", "+xsaveopt"} <= {*words}
+    assert "+3dnow" not in words

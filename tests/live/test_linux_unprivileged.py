@@ -1,0 +1,48 @@
+"""An ordinary user migrates a Linux guest on loopback."""
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from protocol.linux_image.io.cache import VARIABLE, require_image
+from tests.live.cli import ROOT, WITHIN_S, Cli
+from tests.support.needs import needs_linux_guest
+from tests.support.unprivileged import unprivileged
+
+pytestmark = [pytest.mark.live, needs_linux_guest]
+
+TOPOLOGY = """
+name: plain
+timing: {delay: 2s, threshold: 10}
+networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 1GiB}, node2: {memory: 1GiB}}
+"""
+
+
+def test_pre_copy_works_and_post_copy_falls_back(tmp_path):
+    cli = Cli(tmp_path, TOPOLOGY)
+    prefix = unprivileged(tmp_path)
+    env = {**cli.env, "HOME": str(tmp_path), VARIABLE: str(require_image().folder)}
+    is_permitted = Path("/proc/sys/vm/unprivileged_userfaultfd").read_text().strip() == "1"
+
+    def hvlab(*words):
+        argv = [*prefix, *cli.argv(*words, "--json")]
+        done = subprocess.run(
+            argv, cwd=ROOT, env=env, capture_output=True, text=True, timeout=WITHIN_S, check=False
+        )
+        assert done.returncode == 0, done
+        return json.loads(done.stdout)
+
+    hvlab("up", str(cli.topology))
+    try:
+        hvlab("vm", "create", "lin", "--guest", "linux", "--memory", "128MiB")
+        moved = hvlab(
+            *("migrate", "lin", "--verify", "full", "--policy", "post-copy", "--downtime", "10us")
+        )
+    finally:
+        hvlab("down", "--all")
+
+    assert (moved["outcome"], moved["verified"]) == ("completed", True)
+    assert ("vm.unprivileged_userfaultfd" in moved["reason"]) is not is_permitted
