@@ -9,6 +9,7 @@ from coordinator.groups.ownership import choose_node, unplaced_reason
 from coordinator.groups.stops import RecordStopped
 from coordinator.migration import admission
 from coordinator.requests import CreateVm
+from coordinator.store.rows import vm_key
 from coordinator.store.serialization import read_spec, spec_data
 from protocol.names import POWERED_OFF, Fill, LinuxGuest, VmSpec, Workload
 from protocol.workload import LINUX_WORKLOAD
@@ -24,7 +25,8 @@ def stage_of(*problems):
     for node, problem in zip(stage.names, problems, strict=True):
         agent = stage.agent(node)
         agent.hello = replace(agent.hello, linux_problem=problem, memory_bytes=1 << 30)
-    stage.vm(spec=LINUX)
+    stage.vm()
+    stage.put(vm_key(SQL), replace(stage.row(), spec=LINUX).data())
     stage.report("a", SQL, int(stage.row().epoch))
     return stage
 
