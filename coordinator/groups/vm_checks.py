@@ -2,6 +2,7 @@
 
 from coordinator.groups import capabilities
 from coordinator.groups.placement import accepts_groups, best_node, free_bytes, node_memory_bytes
+from coordinator.networks import switches
 from coordinator.preconditions import (
     unknown_node,
 )
@@ -124,8 +125,11 @@ def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     if body.node is None:
 
         def allows(node: NodeName) -> bool:
-            can_run = capabilities.check(state, node, body.vm, body.spec) is None
-            return can_run and requirements.has_access(state, node, body.spec)
+            return (
+                switches.has_switch(state, node, body.spec)
+                and not capabilities.linux_problem(state, node, body.spec)
+                and requirements.has_access(state, node, body.spec)
+            )
 
         return (
             best_node(state, size, allows=allows)
