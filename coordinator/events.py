@@ -57,9 +57,16 @@ class TxnCompleted:
 
 @dataclass(frozen=True, slots=True)
 class RowsRead:
-    """All rows under a prefix, read linearizably."""
+    """The rows under a prefix, read linearizably."""
 
     work: WorkId
+    rows: tuple[Row, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class OldAttemptsChanged:
+    """Rows of closed attempts that the cache lacks, or (without a value) that retention deletes."""
+
     rows: tuple[Row, ...]
 
 
@@ -102,6 +109,7 @@ Event = (
     | TermTaken
     | TxnCompleted
     | RowsRead
+    | OldAttemptsChanged
     | StoreFailed
     | DiskSpaceMeasured
     | RequestReceived

@@ -46,6 +46,9 @@ Tearing down its page table takes CPU time, which a target on the same machine n
 """
 
 
+RESUME_MAX_S = 10
+
+
 class VmManager:
     """Creates, pauses, monitors and destroys VMs, and reports the results as events."""
 
@@ -360,12 +363,30 @@ class VmManager:
                 if pending:
                     self._feed(GuestIoDrained(name))
             else:
-                await worker.wait_resumed()
+                if vm.spec.guest is None:
+                    await worker.wait_resumed()
+                else:
+                    await self._wait_resumed_or_fail(vm, worker)
                 vm.reset_rate(worker.bytes_written)
                 ago_s = boottime() - worker.changed_ns / 1e9 if worker.has_guest else 0.0
                 self._feed(GuestResumed(name, ago_s))
         except WorkerDied:
             return  # reported as VmFailed
+
+    async def _wait_resumed_or_fail(self, vm: VmInstance, worker: VmWorker) -> None:
+        """Wait for the guest to resume, and kill a worker or QEMU that hangs instead.
+
+        Health checks do not cover a VM while it migrates, and its migration ends only when it runs.
+        """
+        waited_s = 0
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(1):
+                    return await worker.wait_resumed()
+            is_blocked = vm.has_missing_pages or worker.pending_requests
+            waited_s = 0 if is_blocked or self._lease.end_s < boottime() else waited_s + 1
+            if waited_s == RESUME_MAX_S:
+                worker.fail(f"QEMU or its worker hung: the guest did not resume in {waited_s} s")
 
     def stop_guest(self, name: VmName) -> None:
         """Kill the worker and close the disks of a VM that has moved away, but keep its memory."""

@@ -1,0 +1,1 @@
+"""Paged reads of old rows, the leader's housekeeping, etcd compaction and log rotation."""
