@@ -26,11 +26,8 @@ from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.home import WINRM_HOST, Home, LabRecord, find_record
 from lab.process.procfs import boot_id
-<<<<<<< HEAD
 from lab.vmswitch.config import NAME as VM_SWITCH
-=======
 from protocol.io.log_rotation import old_log
->>>>>>> next
 from protocol.naming import resolve
 from protocol.units import plural
 
