@@ -46,6 +46,9 @@ Tearing down its page table takes CPU time, which a target on the same machine n
 """
 
 
+RESUME_MAX_S = 10
+
+
 class VmManager:
     """Creates, pauses, monitors and destroys VMs, and reports the results as events."""
 
@@ -104,13 +107,16 @@ class VmManager:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         Memory is populated up front so that copying does not wait for page faults, unless it will
-        never be written.
+        never be written. QEMU is slow to start, so for an incoming Linux guest it starts first, and
+        this returns before the worker is ready.
         """
         is_saved = vm.spec.saved is not None
         if boot or is_saved:
             await self.open_disk(name, vm, epoch, boot=boot)
             await self._image_cache.drop(name)
         memory = vm.memory = await self._allocate_memory(name, vm)
+        starts_early = vm.spec.has_device_state and not (boot or is_saved)
+        early = await self._spawn_worker(name, vm, epoch, boot=boot) if starts_early else None
         if not (boot and vm.spec.stays_empty):
             await self._in_thread(vm, memory.populate, lambda _done_bytes: not vm.is_ending)
         if is_saved:
@@ -118,6 +124,22 @@ class VmManager:
             await self._run_pinned(vm, reading)
         elif vm.has_cached_image:
             vm.image = await self._in_thread(vm, hash_image, memory)
+        if early is not None:
+            early.set_holds(vm.holds, epoch)  # tells it that the memory is populated
+            early.raise_if_exited()
+            return
+        worker = await self._spawn_worker(name, vm, epoch, boot=boot)
+        if vm.disk is not None:
+            await vm.disk.serve(worker)
+        await worker.wait_ready()
+        worker.set_holds(vm.holds, epoch)
+        vm.reset_rate(worker.bytes_written)
+
+    async def _spawn_worker(
+        self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool
+    ) -> VmWorker:
+        assert vm.memory is not None, "the VM has no memory"
+        is_saved = vm.spec.saved is not None
         spawning = asyncio.create_task(
             VmWorker.spawn(
                 self._fork_server,
@@ -142,12 +164,7 @@ class VmManager:
         # Let the spawn finish even on cancellation, or the worker would be leaked.
         spawning.add_done_callback(vm.on_worker_spawned)
         vm.use(spawning)
-        worker = await asyncio.shield(spawning)
-        if vm.disk is not None:
-            await vm.disk.serve(worker)
-        await worker.wait_ready()
-        worker.set_holds(vm.holds, epoch)
-        vm.reset_rate(worker.bytes_written)
+        return await asyncio.shield(spawning)
 
     async def open_disk(
         self, name: VmName, vm: VmInstance, epoch: Epoch, *, boot: bool = False
@@ -346,12 +363,30 @@ class VmManager:
                 if pending:
                     self._feed(GuestIoDrained(name))
             else:
-                await worker.wait_resumed()
+                if vm.spec.guest is None:
+                    await worker.wait_resumed()
+                else:
+                    await self._wait_resumed_or_fail(vm, worker)
                 vm.reset_rate(worker.bytes_written)
                 ago_s = boottime() - worker.changed_ns / 1e9 if worker.has_guest else 0.0
                 self._feed(GuestResumed(name, ago_s))
         except WorkerDied:
             return  # reported as VmFailed
+
+    async def _wait_resumed_or_fail(self, vm: VmInstance, worker: VmWorker) -> None:
+        """Wait for the guest to resume, and kill a worker or QEMU that hangs instead.
+
+        Health checks do not cover a VM while it migrates, and its migration ends only when it runs.
+        """
+        waited_s = 0
+        while True:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(1):
+                    return await worker.wait_resumed()
+            is_blocked = vm.has_missing_pages or worker.pending_requests
+            waited_s = 0 if is_blocked or self._lease.end_s < boottime() else waited_s + 1
+            if waited_s == RESUME_MAX_S:
+                worker.fail(f"QEMU or its worker hung: the guest did not resume in {waited_s} s")
 
     def stop_guest(self, name: VmName) -> None:
         """Kill the worker and close the disks of a VM that has moved away, but keep its memory."""
