@@ -22,6 +22,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       storage:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.17
@@ -114,6 +119,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17
@@ -189,6 +199,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
@@ -261,6 +276,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
@@ -333,6 +353,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
@@ -405,6 +430,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
@@ -477,6 +507,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
@@ -549,6 +584,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
@@ -621,6 +661,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7
@@ -693,6 +738,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.8
@@ -765,6 +815,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.9
@@ -837,6 +892,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.10
@@ -909,6 +969,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.11
@@ -981,6 +1046,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.12
@@ -1053,6 +1123,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.13
@@ -1125,6 +1200,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.14
@@ -1197,6 +1277,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.15
@@ -1269,6 +1354,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.16
@@ -1318,6 +1408,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11

@@ -43,6 +43,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.store:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2
@@ -91,6 +96,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.store:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3
@@ -139,6 +149,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.store:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4
@@ -195,6 +210,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
@@ -284,6 +304,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
@@ -366,6 +391,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
@@ -435,6 +465,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
@@ -499,6 +534,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
@@ -563,6 +603,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
@@ -610,6 +655,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11

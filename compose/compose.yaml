@@ -24,6 +24,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       storage:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.5
@@ -92,6 +97,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
@@ -167,6 +177,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
@@ -239,6 +254,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
@@ -311,6 +331,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
@@ -383,6 +408,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
@@ -432,6 +462,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11

@@ -18,6 +18,7 @@ import structlog
 import uvloop
 
 from coordinator.config import Network
+from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
 from coordinator.io.api.auth import load_tokens
 from coordinator.io.credentials import etcd_credentials
 from coordinator.io.program import Settings, run
@@ -27,14 +28,17 @@ from coordinator.store.io.etcd_gateway import check_endpoint
 from protocol.auth.io.secret_file import add_secret_option, create_secret_file, read_secret
 from protocol.auth.secret import ClusterSecret
 from protocol.errors import ClusterError
+from protocol.io.log_rotation import OLD_FILES, SIZE_BYTES, LogRotation
 from protocol.io.log_stream import lossy
 from protocol.io.tls import server_context
 from protocol.names import NetworkName, Timing
 from protocol.naming import escape_controls
+from protocol.units import exact_size, parse_size
 
 LEVELS = ("debug", "info", "warning", "error")
 ROLES = (0, 1, 3)
 DRIFT_RATE_MAX = 0.1
+LOG_SIZE_VARIABLE = "HVLAB_LOG_SIZE"
 
 
 class _Parser(argparse.ArgumentParser):
@@ -129,6 +133,27 @@ def build_parser() -> argparse.ArgumentParser:
         metavar="DIR",
         help="state folder of a node, which must not contain a witness; may be repeated",
     )
+    add(
+        "--etcd-compaction-s",
+        type=float,
+        default=COMPACTION_INTERVAL_S,
+        metavar="SECONDS",
+        help="the leader compacts revisions older than this in the whole etcd; 0 turns that off, "
+        "for an etcd that is shared with other programs (default: %(default)g)",
+    )
+    add(
+        "--rotate-logs",
+        type=Path,
+        metavar="DIR",
+        help=f"rotate the files *.log in this folder, keeping {OLD_FILES} old copies of each",
+    )
+    add(
+        "--log-size",
+        default=os.environ.get(LOG_SIZE_VARIABLE, ""),
+        metavar="SIZE",
+        help=f"size at which those files rotate; 0 for never (default: ${LOG_SIZE_VARIABLE}, or "
+        f"{exact_size(SIZE_BYTES)})",
+    )
     add("--log-level", choices=LEVELS, default="info")
     add(
         "--log-format",
@@ -185,6 +210,11 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         raise ValueError(
             f"invalid --drift-rate {options.drift_rate}: expected 0 to {DRIFT_RATE_MAX}"
         )
+    if not (options.etcd_compaction_s == 0 or 1 <= options.etcd_compaction_s < math.inf):
+        raise ValueError(
+            f"invalid --etcd-compaction-s {options.etcd_compaction_s}: expected at least 1 "
+            "second, or 0 for no compaction"
+        )
     names = [network.name for network in options.network]
     if len(set(names)) != len(names):
         raise ValueError("--network names the same network twice: list each once")
@@ -223,6 +253,8 @@ def parse_settings(options: argparse.Namespace) -> Settings:
         etcd=tuple(check_endpoint(url) for url in options.etcd),
         cluster_prefix=options.cluster_prefix,
         node_folders=tuple(options.node_folder),
+        etcd_compaction_s=options.etcd_compaction_s,
+        log_rotation=_log_rotation(options.rotate_logs, options.log_size),
         tokens=load_tokens(options.token_file, options.read_only_token_file, os.environ),
         cluster_secret=_load_secret(options.secret_file, options.create_secret),
     )
@@ -260,6 +292,17 @@ def _parse_api_url(text: str) -> str:
     raise argparse.ArgumentTypeError(
         f"invalid URL {text!r}: expected a value such as https://c1.example.org:8480"
     )
+
+
+def _log_rotation(folder: Path | None, size: str) -> LogRotation | None:
+    if folder is None or size.strip() == "0":
+        return None
+    if not folder.is_dir():
+        raise ValueError(f"--rotate-logs {folder} is not a folder: create it, or correct the path")
+    try:
+        return LogRotation(folder, parse_size(size) if size.strip() else SIZE_BYTES)
+    except ValueError as exc:
+        raise ValueError(f"--log-size or {LOG_SIZE_VARIABLE}: {exc}") from None
 
 
 def _parse_address(text: str) -> tuple[str, int]:

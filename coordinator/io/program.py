@@ -26,6 +26,8 @@ from aiohttp.http import HttpProcessingError
 from coordinator.access import Tokens
 from coordinator.config import CoordinatorConfig, Network
 from coordinator.core import CoordinatorCore
+from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
+from coordinator.history.io.log_rotator import rotating
 from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.server import application, unavailable_application
@@ -42,6 +44,7 @@ from protocol.auth.secret import ClusterSecret
 from protocol.errors import Refused, StoreError
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links
+from protocol.io.log_rotation import LogRotation
 from protocol.names import Timing
 
 SHUTDOWN_TIMEOUT_S = 2.0
@@ -89,6 +92,11 @@ class Settings:
 
     cluster_secret: ClusterSecret | None = None
     """None accepts any agent."""
+
+    etcd_compaction_s: float = COMPACTION_INTERVAL_S
+    """0 leaves compaction to etcd or its operator."""
+
+    log_rotation: LogRotation | None = None
 
 
 async def run(settings: Settings) -> None:
@@ -141,7 +149,8 @@ async def run(settings: Settings) -> None:
         if settings.ready_fd is not None:
             _report_ready(settings.ready_fd, control, api)
         structlog.get_logger(part="program").info("ready", control=control, api=api)
-        await slots.run(settings.api_url or api)
+        async with rotating(settings.log_rotation):
+            await slots.run(settings.api_url or api)
     structlog.get_logger(part="program").info("ended")
 
 
@@ -209,7 +218,9 @@ async def _open_slot(
         await store.close()
         raise
     if isinstance(store, EtcdStore):
-        return store, RoleSwitch(store, config, boottime, settings.state_dir)
+        return store, RoleSwitch(
+            store, config, boottime, settings.state_dir, settings.etcd_compaction_s
+        )
     core = CoordinatorCore(config(), boottime())
     leader = _leader_name(settings, slot)
     return store, StandaloneDriver(core, store, leader, state_dir=settings.state_dir)

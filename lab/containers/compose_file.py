@@ -198,6 +198,7 @@ def document_at(topology: Topology, folder: Path, owner: str) -> Document:
     spec = document(topology, Path(escaped))
     label, omitted = {LAB_LABEL: escaped}, ("healthcheck", "depends_on", "ports")
     spec["services"].pop(WITNESS, None)
+    coordinators = build_layout(topology).coordinators
     for name, service in spec["services"].items():
         service |= {"labels": label, "init": True}
         if service["image"] == IMAGE:
@@ -209,6 +210,8 @@ def document_at(topology: Topology, folder: Path, owner: str) -> Document:
                 "--",
                 *service["command"],
             ]
+        if name in coordinators:
+            service["command"] += ["--rotate-logs", f"{escaped}/logs"]
         if (node := topology.nodes.get(name)) is not None:
             if node.clock is not None:
                 service["command"] += ["--clock", str(clock_path(Path(escaped), name))]
@@ -310,6 +313,7 @@ def _service(
         "cap_drop": ["ALL"],
         **root,
         "security_opt": ["no-new-privileges:true"],
+        "logging": stores.rotated_logging(),
         "networks": {
             net: {"ipv4_address": address} for net, address in {**addresses, **outside}.items()
         },

@@ -15,6 +15,7 @@ from lab.containers.addressing import STATE, auxiliary_subnets
 from lab.deploy import etcd
 from lab.topology.checks import ETCD_MEMBERS
 from lab.topology.topology import Topology
+from protocol.io.log_rotation import OLD_FILES, SIZE_BYTES
 
 NETWORK = "lab.store"
 IMAGE = "${HVLAB_ETCD_IMAGE:-quay.io/coreos/etcd:v3.5.21}"
@@ -51,6 +52,12 @@ def network(topology: Topology) -> Document:
     return {NETWORK: {"internal": True, "ipam": {"config": [{"subnet": str(_subnet(topology))}]}}}
 
 
+def rotated_logging() -> Document:
+    """Return a service's `logging`. By default Docker never rotates a container's output."""
+    options = {"max-size": f"{SIZE_BYTES >> 20}m", "max-file": str(OLD_FILES + 1)}
+    return {"driver": "json-file", "options": options}
+
+
 def services(topology: Topology) -> Document:
     all_members = members(topology)
     return {
@@ -61,6 +68,7 @@ def services(topology: Topology) -> Document:
             "command": [*etcd.options(member, all_members, STATE / "etcd", topology.name)],
             "cap_drop": ["ALL"],
             "security_opt": ["no-new-privileges:true"],
+            "logging": rotated_logging(),
             "networks": {NETWORK: {"ipv4_address": member.client.partition(":")[0]}},
             "volumes": [f"{member.name}:{STATE}"],
         }

@@ -343,7 +343,7 @@ class Launch:
         argv = self.programs.coordinator_argv(
             self.topology, name, state_dir, wanted, api, urls, self.layout.vms
         )
-        argv = self._with_secret(argv)
+        argv = self._with_log_rotation(self._with_secret(argv))
         started = self._spawn(name, argv)
         record = CoordinatorRecord(
             name=name,
@@ -378,9 +378,12 @@ class Launch:
             urls,
             self.layout.vms,
         )
-        return dataclasses.replace(
-            record, control=control, argv=self._with_secret(restart_argv), ready=reported
-        )
+        argv = self._with_log_rotation(self._with_secret(restart_argv))
+        return dataclasses.replace(record, control=control, argv=argv, ready=reported)
+
+    def _with_log_rotation(self, argv: Sequence[str]) -> tuple[str, ...]:
+        """A lab has no resident supervisor, so its coordinators rotate the logs of all programs."""
+        return (*argv, "--rotate-logs", str(self.folder / "logs"))
 
     def _control_endpoints(self, coordinator: CoordinatorRecord) -> dict[str, str]:
         """Return the ADDR:PORT at which agents reach the coordinator, by network."""

@@ -28,7 +28,7 @@ class LogRotation:
         return [path for path in sorted(self.folder.glob("*.log")) if self._is_full(path)]
 
     def _is_full(self, path: Path) -> bool:
-        with contextlib.suppress(FileNotFoundError):
+        with contextlib.suppress(OSError):
             found = path.lstat()
             return stat.S_ISREG(found.st_mode) and found.st_size >= self.size_bytes
         return False

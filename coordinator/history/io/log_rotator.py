@@ -1,6 +1,8 @@
 """The coordinator's task that rotates the log files of a lab."""
 
 import asyncio
+import contextlib
+from collections.abc import AsyncIterator
 
 import structlog
 
@@ -9,8 +11,20 @@ from protocol.io.log_rotation import LogRotation
 CHECK_INTERVAL_S = 5.0
 
 
-async def rotate_periodically(rotation: LogRotation) -> None:
-    """Rotate full logs until cancelled. A failure is logged once, and retried."""
+@contextlib.asynccontextmanager
+async def rotating(rotation: LogRotation | None) -> AsyncIterator[None]:
+    """Rotate full logs in the background while the context is open."""
+    tasks = [] if rotation is None else [asyncio.create_task(_rotate_periodically(rotation))]
+    try:
+        yield
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _rotate_periodically(rotation: LogRotation) -> None:
+    """A failure is logged once, and retried."""
     log = structlog.get_logger(part="history")
     errors: dict[str, str] = {}
     while True:
