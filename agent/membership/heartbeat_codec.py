@@ -6,6 +6,7 @@ The bytes and the accepted input are the same. Anything unusual goes to the gene
 import dataclasses
 import math
 import operator
+from collections.abc import Callable
 
 import msgpack  # type: ignore[import-untyped]
 
@@ -17,7 +18,7 @@ _VERSION = bytes([PROTOCOL_VERSION])
 _HEARTBEAT_TAG, _ANSWER_TAG = wire_tag(Heartbeat), wire_tag(HeartbeatAnswer)
 _HEARTBEAT_TYPES = [str, str, str, str, str, int, bool, int]
 _ANSWER_TYPES = [str, str, str, str, str, str, int, int, int, float, float]
-_LAYOUTS = {
+_LAYOUTS: dict[type, tuple[tuple[str], Callable[[Message], tuple[object, ...]]]] = {
     kind: ((wire_tag(kind),), operator.attrgetter(*(one.name for one in dataclasses.fields(kind))))
     for kind in (Heartbeat, HeartbeatAnswer)
 }
