@@ -11,7 +11,7 @@ import uvloop
 
 from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.bench import Part, shell
-from lab.bench.cluster import failover, history, idle_agents, scale, shared_link
+from lab.bench.cluster import failover, history, idle_agents, largest, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
     CONTROL,
@@ -94,9 +94,7 @@ def run_part(
             samples = run_failovers(min(rounds, FAILOVER_ROUNDS_MAX), note)
             return table_result("failover", failover.as_data(samples), failover_table(samples))
         case Part.SCALE:
-            rest, idle = run_scale(note), run_idle_agents(note)
-            figures = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
-            return table_result("scale", figures, scale_table(rest, idle))
+            return run_scale_part(rounds, note)
         case Part.HISTORY:
             aged = run_history(rounds, note)
             return table_result("history", aged.as_data(), history.as_table(aged))
@@ -277,6 +275,21 @@ def failover_table(found: list[Failover]) -> rich.table.Table:
     for row in failover.rows(found):
         table.add_row(*row)
     return table
+
+
+def run_scale_part(rounds: int, note: Note) -> PartResult:
+    rest, idle = run_scale(note), run_idle_agents(note)
+    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+        large = uvloop.run(largest.measure_largest(largest.FULL, Path(folder), note))
+    aged = run_history(rounds, note)
+    figures = {
+        **rest.as_data(),
+        "idle_agents": [one.as_data() for one in idle],
+        "largest": large.as_data(),
+        "history": aged.as_data(),
+    }
+    tables = [scale_table(rest, idle), largest.as_table(large), history.as_table(aged)]
+    return PartResult("scale", figures, tables, [Section("scale", "", [*map(from_rich, tables)])])
 
 
 def run_scale(note: Callable[[str], None]) -> IdleResult:

@@ -9,6 +9,7 @@ from typing import Any
 from cli.errors import Inconclusive, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from lab.deploy.capacity import find_overload
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
@@ -59,6 +60,9 @@ async def bring_up(
         known = ", ".join(name for name in FABRICS if name != COMPOSE)
         raise UnknownFabric(f"unknown fabric {fabric!r}: choose one of {known}")
     networks = FABRICS[fabric]()
+    overload = find_overload(topology, fabric)
+    if overload is not None and overload.is_fatal:
+        raise LabError(overload.message)
 
     if fresh:
         await _discard(topology, home)
@@ -74,6 +78,8 @@ async def bring_up(
         note(f"{topology.name}: starting {san}{coordinators} and {nodes}")
         for remark in networks.warnings(topology):
             note(remark)
+        if overload is not None:
+            note(f"{topology.name}: {overload.message}")
 
     with held:
         record = await start_lab(

@@ -8,6 +8,8 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+import rich.table
+
 from lab.bench.cluster.scale import (
     NODE_REMOVED,
     QUORUM_LOST,
@@ -141,6 +143,15 @@ class Largest:
             ("  s until Down, large and small", down),
             ("  s until all VMs are Online", online),
         ]
+
+
+def as_table(result: Largest) -> rich.table.Table:
+    table = rich.table.Table(title="The largest cluster", caption="median (min to max)")
+    table.add_column("what")
+    table.add_column("figure", justify="right")
+    for row in result.table_rows():
+        table.add_row(*row)
+    return table
 
 
 async def measure_largest(size: Size, folder: Path, note: Note) -> Largest:

@@ -6,6 +6,9 @@ import pytest
 
 from lab.cluster import make_topology
 from lab.deploy.capacity import usable_processors
+from lab.deploy.form_cluster import bring_up
+from lab.errors import LabError
+from lab.home import Home
 from lab.topology.heartbeat_load import check_heartbeat_load
 
 
@@ -49,3 +52,12 @@ def test_quota_of_a_container_limits_the_processors(tmp_path):
 
     quota.write_text("50000 100000\n")
     assert usable_processors(quota) == 0.5
+
+
+async def test_up_refuses_before_it_touches_a_lab(tmp_path):
+    topology = make_topology(64, memory="64MiB", delay="50ms").with_relay()
+
+    with pytest.raises(LabError, match="heartbeats a second"):
+        await bring_up(topology, Home(tmp_path), "loopback", print, fresh=True)
+
+    assert list(tmp_path.iterdir()) == []
