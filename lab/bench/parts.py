@@ -163,7 +163,7 @@ def run_curves(memory_bytes: int, rounds: int, note: Note) -> PartResult:
 
 def run_history(rounds: int, note: Note) -> history.HistoryResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        size = history.Size(rounds=rounds)
+        size = history.Size(rounds=min(rounds, history.FULL.rounds))
         return uvloop.run(history.measure_history(Path(folder), note, size))
 
 

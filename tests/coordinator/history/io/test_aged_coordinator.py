@@ -74,7 +74,7 @@ async def age(store):
 
     Attempt 2 is the only one of `quiet`. The first 100 ended three days ago.
     """
-    agents = [ScriptedAgent("a"), ScriptedAgent("b")]
+    agents = [ScriptedAgent("a", consents=False), ScriptedAgent("b")]
     async with leading(store, agents) as bench:
         formed = await bench.post("/cluster", name="lab", nodes=["a", "b"], threshold=120)
         assert formed[0] == 201, formed
@@ -156,12 +156,23 @@ async def test_retention_deletes_what_the_properties_name_and_the_metrics_keep_c
         assert await numbers(bench, "") == [NEWEST, NEWEST - 1, NEWEST - 2]
         assert (await stored(store, EVENTS))[0] == 1
 
+        await bench.until("/vms/quiet", state="Online")
+        running = (await bench.post("/vms/quiet/migrate", to="b"))[1]["attempt"]
+        for _ in range(2):
+            assert (await bench.post("/vms/quiet/migrate", to="b"))[0] == 409
+        await limit(bench, ATTEMPTS, running, MigrationRetentionCount=1)
+
+        async def is_refusal_deleted():
+            return running + 1 not in await stored(store, ATTEMPTS)
+
+        await eventually("the first refusal was not deleted", is_refusal_deleted)
+        assert await stored(store, ATTEMPTS) == [running, running + 2]
+        assert await numbers(bench, "") == [running + 2, running]
+
         newest = (await read_counter(store)).events
         await limit(bench, EVENTS, newest - 1, EventRetentionCount=2)
         assert len(await bench.get("/log")) >= 2
 
     async with leading(store, agents) as bench:
-        assert (await counted(bench, "completed"), await counted(bench, "failed")) == (
-            NEWEST - 1,
-            1,
-        )
+        assert await counted(bench, "completed") == NEWEST - 1
+        assert await counted(bench, "refused") == 2

@@ -5,10 +5,18 @@ import contextlib
 
 import pytest
 
+from coordinator.config import CoordinatorConfig
+from coordinator.follower_core import FollowerCore
 from coordinator.history.io.compaction import compact_periodically
+from coordinator.io.api.event_stream import EventStream
+from coordinator.leadership.io.follower import Follower
 from coordinator.store.interface import Compacted, Delete, Put, Row, Txn
 from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.recent_attempts import RECENT_MAX
+from coordinator.store.rows import COUNTER, CounterRow, attempt_key
 from lab.polling import until
+from protocol.io.clock import boottime
+from tests.coordinator.history.records import completed, put, write
 from tests.etcd_server import running_etcd
 from tests.support.needs import needs_program
 
@@ -71,3 +79,42 @@ async def test_watch_never_skips_a_deletion_at_the_compacted_revision(store):
 
     assert await first_change(store, deleted) in (None, Row("vm/a", None, deleted))
     assert (await first_change(store, deleted + 1)).key == "vm/b"
+
+
+class OvertakenStore(EtcdStore):
+    """Before its first watch starts, another client deletes a record and compacts past that."""
+
+    deletes = ()
+
+    async def watch(self, prefix, from_revision):
+        if deletes := self.deletes:
+            self.deletes = ()
+            await self.transact(Txn(await self.take_term(1, "c1"), deletes=deletes))
+            await self.take_term(1, "c1")
+            await self.gateway.write("kv/compaction", {"revision": str(await self.revision())})
+        async with contextlib.aclosing(super().watch(prefix, from_revision)) as changes:
+            async for row in changes:
+                yield row
+
+
+async def test_follower_mirrors_recent_records_and_rereads_them_after_a_compaction(etcd):
+    store, newest = await OvertakenStore.open(etcd.urls, "overtaken"), RECENT_MAX + 10
+    try:
+        records = [put(completed(number)) for number in range(1, newest + 1)]
+        await write(store, *records, Put(COUNTER, CounterRow(0, newest).data()))
+        store.deletes = (Delete(attempt_key(11)),)
+        core = FollowerCore(CoordinatorConfig(lab="lab", leader="c2"))
+        follower = Follower(core, store, EventStream(store, lambda: None), boottime)
+
+        async def mirrored():
+            numbers = list(follower.snapshot().state.cache.attempts)
+            return numbers if numbers and 11 not in numbers else None
+
+        async with asyncio.TaskGroup() as group:
+            mirroring = group.create_task(follower.run())
+            numbers = await until("the follower kept the deleted record", mirrored, 60)
+            mirroring.cancel()
+    finally:
+        await store.close()
+
+    assert numbers == list(range(12, newest + 1))

@@ -1,0 +1,23 @@
+"""The verdicts of the benchmark of an aged store."""
+
+import json
+
+from lab.bench.cluster.history import HistoryResult, Samples, as_table
+
+
+def samples(records, migration_s, start_s):
+    return Samples(records, 1.0, migration_s, [0.002] * 3, start_s, [50e6] * 3)
+
+
+def test_migrations_are_compared_with_no_records_and_the_start_with_few_round_by_round():
+    result = HistoryResult(
+        samples(0, [0.1, 0.2, 0.4], [0.1] * 3),
+        samples(5000, [9.0] * 3, [1.0, 2.0, 1.0]),
+        samples(50_000, [0.13, 0.26, 0.4], [1.4, 2.8, 3.0]),
+    )
+
+    verdicts = [(round(one.ratio.median, 2), one.holds) for one in result.comparisons]
+
+    assert verdicts == [(1.3, False), (1.0, True), (1.0, True), (1.4, True)]
+    assert json.loads(json.dumps(result.as_data()))["comparisons"][0]["holds"] is False
+    assert as_table(result).row_count == 4
