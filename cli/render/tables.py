@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import rich.box
-import rich.markup
 import rich.table
+import rich.text
 
 from cli.render.long_table import LongTable
 from cli.session import Renderables
@@ -46,7 +46,7 @@ def table(title: str, headings: Sequence[str], rows: Iterable[Sequence[str]]) ->
             overflow="fold",
         )
     for row in rows:
-        result.add_row(*(rich.markup.escape(cell) for cell in row))
+        result.add_row(*map(rich.text.Text, row))
     return result
 
 

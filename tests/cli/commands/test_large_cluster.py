@@ -25,7 +25,7 @@ def lines(said):
 def test_status_of_a_large_cluster_is_short_and_names_what_is_wrong(api):
     staged = StagedApi(200, NODES)
     for number in range(30):
-        staged.stage.vm(f"vm{number:04}", "b", live=False, failed="it crashed")
+        staged.stage.vm(f"vm{number:04}", "b", live=False, failed="[red]it crashed")
     for node in NODES[10:25]:
         staged.stage.cut(node)
     for agent in staged.stage.state.agents:
@@ -35,8 +35,8 @@ def test_status_of_a_large_cluster_is_short_and_names_what_is_wrong(api):
     shown = lines(call(api.url, "status"))
 
     assert [asked for asked, _ in api.asked] == ["GET /status/summary"]
-    assert len(shown) < 60
-    assert "vm0000 Failed b it crashed" in shown
+    assert len(shown) < len(NODES)
+    assert "vm0000 Failed b [red]it crashed" in shown
     assert "VMs: 200 (170 Online, 30 Failed); 0 to 115 per node" in shown
     assert any(line.startswith("... and 10 more") for line in shown)
     assert {"Nodes: 64 (49 Up, 15 Down)", "k Down -"} <= set(shown)
