@@ -6,6 +6,7 @@ from coordinator.eventlog import entries
 from coordinator.events import LinkId
 from coordinator.groups.reconciler import VmReconciler
 from coordinator.leadership import hello_checks
+from coordinator.membership import views
 from coordinator.migration.orchestrator import Orchestrator
 from coordinator.on_commit import CommitHooks
 from coordinator.storage.disks.reconciler import DiskReconciler
@@ -137,7 +138,7 @@ class Registration:
                     agent.acked = max(agent.acked, message.view)
                     if message.with_witness:
                         agent.acked_with_witness = max(agent.acked_with_witness, message.view)
-                    self._context.membership_dirty = True
+                    self._context.membership_dirty |= views.can_commit(self._context.state)
             case VmStarted():
                 if self._reconciler.on_started(agent, message):
                     log_entry = entries.group_online(message.vm, agent.node, message.epoch)

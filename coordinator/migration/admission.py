@@ -141,16 +141,23 @@ def migration_target(
         return refusal
     if target is not None:
         return check_target(state, row, target, kept) or (row, target)
-    busy = {node for node in state.cache.nodes if check_slot(state, node, kept) is not None}
-    excluded = files.nodes_without_access(state, row.spec) | processors.incompatible_nodes(
-        state, row.spec
-    )
-    excluded |= {row.owner}
+
+    def is_suitable(node: NodeName) -> bool:
+        agent = state.agents.by_node(node)
+        return (
+            agent is not None
+            and processors.is_compatible(row.spec.processor, agent.hello.processor)
+            and requirements.has_access(state, node, row.spec)
+        )
+
+    def is_free(node: NodeName) -> bool:
+        return check_slot(state, node, kept) is None and is_suitable(node)
+
     group, size = state.cache.group(vm), row.spec.memory_bytes
-    chosen = best_node(state, size, busy | excluded, None, group)
+    chosen = best_node(state, size, {row.owner}, None, group, allows=is_free)
     if chosen is not None:
         return row, chosen
-    later = best_node(state, size, excluded, None, group)
+    later = best_node(state, size, {row.owner}, None, group, allows=is_suitable)
     refusal = None if later is None else check_slot(state, later, kept)
     refusal = refusal or _awaits_volume(state, row)
     refusal = refusal or switches.check_anywhere(state, vm, row.spec, row.owner)

@@ -30,9 +30,8 @@ class DrainController:
 
     def reset_tries(self, node: NodeName) -> None:
         """Reset the retry counts of a node's VMs, when it is resumed or paused again."""
-        for vm in self._context.state.cache.vms.values():
-            if vm.owner == node:
-                self._tries.pop(vm.name, None)
+        for vm in self._context.state.cache.ownership.owned_by(node).groups:
+            self._tries.pop(vm, None)
 
     def count_try(self, vm: VmName) -> None:
         self._tries[vm] = self._tries.get(vm, 0) + 1
@@ -94,6 +93,8 @@ def next_to_move(
     held = state.committed_view
     incarnation = None if held is None else held.incarnation_of(row.name)
     if incarnation is not None and queries.has_pending_handover(state, incarnation):
+        return None
+    if admission.blocking_attempt(state, row.name) is not None:
         return None
     candidates = [
         vm

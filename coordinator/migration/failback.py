@@ -8,7 +8,7 @@ from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.groups import processors
 from coordinator.groups.ownership import group_puts, mark_placed
-from coordinator.groups.placement import eligible_nodes, free_bytes
+from coordinator.groups.placement import Candidates, free_bytes
 from coordinator.migration import admission
 from coordinator.migration.attempts import Open
 from coordinator.requests import Declined
@@ -54,12 +54,14 @@ def failback_target(state: CoreState, vm: VmRow, group: GroupRow, hour: int) -> 
         return None
     preferred = group.preferred
     rank = preferred.index(vm.owner) if vm.owner in preferred else len(preferred)
-    found = set(eligible_nodes(state, vm.spec.memory_bytes, group))
-    if vm.live:
-        found -= processors.incompatible_nodes(state, vm.spec)
     for node in preferred[:rank]:
         agent = state.agents.by_node(node)
-        if node in found and agent is not None and agent.incarnation not in group.passed:
+        if (
+            agent is not None
+            and agent.incarnation not in group.passed
+            and (not vm.live or processors.is_compatible(vm.spec.processor, agent.hello.processor))
+            and node in Candidates(state, vm.spec.memory_bytes, group)
+        ):
             return node
     return None
 
@@ -95,17 +97,14 @@ class Failback:
         self._retry_at: dict[VmName, float] = {}
 
     def tick(self) -> None:
-        """Start the failbacks that are due.
-
-        Only groups that were ever configured have a row and can fail back.
-        """
+        """Start the failbacks that are due."""
         state = self._context.state
         hour = local_hour(state)
-        for name, group in sorted(state.cache.groups.items()):
-            vm = state.cache.vms.get(name)
-            if vm is None or state.now < self._retry_at.get(name, 0.0):
+        for name in sorted(state.cache.may_fail_back):
+            if state.now < self._retry_at.get(name, 0.0):
                 continue
-            node = failback_target(state, vm, group, hour)
+            vm = state.cache.vms[name]
+            node = failback_target(state, vm, state.cache.groups[name], hour)
             if node is not None:
                 self._fail_back(vm, node)
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.groups import vm_checks
-from coordinator.groups.placement import eligible_nodes
+from coordinator.groups.placement import Candidates
 from coordinator.migration import admission, queue
 from coordinator.migration.attempts import Open
 from coordinator.migration.failback import FailBackOffline, in_window, local_hour
@@ -15,6 +15,7 @@ from coordinator.txn.context import CoreContext
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
 from protocol.names import NodeName, Verify, VmName
+from protocol.naming import name_key
 
 PATIENCE_S = 10.0
 """How long a refusal must last to be final. A node that just rejoined may lack its volumes."""
@@ -23,9 +24,20 @@ PATIENCE_S = 10.0
 def groups_to_return(state: CoreState, node: NodeName, drain: Drain) -> list[VmRow]:
     """Return the drained groups that are still elsewhere, highest priority first."""
     cache, drained = state.cache, set(drain.groups)
+
+    def find_folders() -> set[str]:
+        return {
+            name_key(vm.folder) for vm in cache.vms.values() if ids.vm_guid(cache, vm) in drained
+        }
+
+    # A VMId is a hash, so the VMs are searched once per failback. They keep their folders.
+    folders = state.memoized(
+        f"drained from {node}", (cache.revision(node_key(node)), drain), find_folders
+    )
     away = (
         vm.name
-        for vm in cache.vms.values()
+        for folder in folders
+        for vm in cache.vm_index.by_folder[folder]
         if vm.owner != node and vm.clustered and ids.vm_guid(cache, vm) in drained
     )
     by_policy = drain.failback == FailbackMode.POLICY.value
@@ -107,6 +119,6 @@ class ResumeFailback:
             if not isinstance(checked, Declined) or checked.code in queue.TEMPORARY_REFUSALS:
                 refused.pop(vm.name, None)
                 return True
-        elif node in eligible_nodes(state, vm.spec.memory_bytes, state.cache.group(vm.name)):
+        elif node in Candidates(state, vm.spec.memory_bytes, state.cache.group(vm.name)):
             writer.put(FailBackOffline(vm.name, node, f"node {node} was resumed with failback"))
         return state.now - refused.setdefault(vm.name, state.now) < PATIENCE_S

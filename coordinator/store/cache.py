@@ -73,6 +73,9 @@ class StoreCache:
         self.vms: dict[VmName, VmRow] = {}
         self.groups: dict[VmName, GroupRow] = {}
         self.ownership = OwnershipIndex()
+        self.may_fail_back: set[VmName] = set()
+        """The groups that allow failback and are not on their first preferred owner."""
+
         self.vm_index = VmIndexes()
         self.deleted: dict[VmName, DeletedRow] = {}
         self.deleted_index = DeletedIndexes()
@@ -197,11 +200,14 @@ class StoreCache:
         self._update_ownership(name)
 
     def _update_ownership(self, name: VmName) -> None:
-        vm = self.vms.get(name)
+        vm, group = self.vms.get(name), self.group(name)
+        self.may_fail_back.discard(name)
         if vm is None:
             self.ownership.remove(name)
-        else:
-            self.ownership.update(vm, self.group(name).names("AntiAffinityClassNames"))
+            return
+        self.ownership.update(vm, group.names("AntiAffinityClassNames"))
+        if group.preferred and group.preferred[0] != vm.owner and group.number("AutoFailbackType"):
+            self.may_fail_back.add(name)
 
     def _apply_attempt(self, attempt: AttemptId, value: Mapping[str, Any] | None) -> None:
         self.unclosed.pop(attempt, None)
