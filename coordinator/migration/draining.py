@@ -58,8 +58,8 @@ class DrainController:
         state, found = self._context.state, []
         for vm in remaining_vms(state, row.name)[:OBSTACLES_MAX]:
             checked = migration_target(state, vm, _target(row))
-            failed = (a for _, a in sorted(state.cache.attempts.items(), reverse=True))
-            last = next((attempt.reason for attempt in failed if attempt.vm == vm), "")
+            latest = state.cache.attempts.latest(vm)
+            last = "" if latest is None else latest.reason
             cause = checked.message if isinstance(checked, Declined) else last
             found.append(f"{vm}: {cause.rstrip('.')}.")
         return tuple(found)

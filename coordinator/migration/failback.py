@@ -100,9 +100,8 @@ class Failback:
         """Start the failbacks that are due."""
         state = self._context.state
         hour = local_hour(state)
-        for name in sorted(state.cache.may_fail_back):
-            if state.now < self._retry_at.get(name, 0.0):
-                continue
+        self._retry_at = {vm: at for vm, at in self._retry_at.items() if state.now < at}
+        for name in sorted(state.cache.away_from_preferred - self._retry_at.keys()):
             vm = state.cache.vms[name]
             node = failback_target(state, vm, state.cache.groups[name], hour)
             if node is not None:

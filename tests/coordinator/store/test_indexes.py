@@ -85,7 +85,7 @@ def assert_indexes_match_rows(cache):
         assert cache.ownership.owned_by(node).memory_bytes == sum(
             v.spec.memory_bytes for v in owned
         )
-    assert cache.may_fail_back == {
+    assert cache.away_from_preferred == {
         name
         for name, group in cache.groups.items()
         if name in cache.vms

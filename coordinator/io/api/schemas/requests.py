@@ -390,6 +390,12 @@ class FeedQuery(Query):
 
 class AttemptsQuery(Query):
     vm: Name | None = Field(None, description="the name of a VM")
+    outcome: Literal["completed", "failed", "cancelled", "refused"] | None = Field(
+        None, description="completed, failed, cancelled or refused"
+    )
+    before: Annotated[int, Field(ge=1, le=10**9)] | None = Field(
+        None, description="the number of the last attempt received; only lower ones are listed"
+    )
     limit: Limit = DEFAULT_ATTEMPT_LIMIT
 
 
