@@ -40,7 +40,7 @@ FROM ${BASE}
 # New volumes inherit the owner and mode of these folders.
 RUN useradd --uid 10001 --no-create-home --home-dir /var/lib/hvlab --shell /usr/sbin/nologin hvlab \
     && install --directory --owner hvlab --group hvlab --mode 0700 \
-        /var/lib/hvlab /var/lib/hvlab/witness
+        /var/lib/hvlab /var/lib/hvlab/secret /var/lib/hvlab/witness
 COPY --from=powershell /opt/powershell /opt/powershell
 COPY --from=build /opt/hvlab /opt/hvlab
 USER hvlab

@@ -114,6 +114,9 @@ services:
     - /var/lib/hvlab/nodes/node15
     - --node-folder
     - /var/lib/hvlab/nodes/node16
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
@@ -137,6 +140,7 @@ services:
         - api
     volumes:
     - coordinator:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -194,6 +198,8 @@ services:
     - iqn.2026-01.hvlab:containers.node1
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -215,6 +221,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     volumes:
     - node1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -271,6 +278,8 @@ services:
     - iqn.2026-01.hvlab:containers.node2
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -292,6 +301,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     volumes:
     - node2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -348,6 +358,8 @@ services:
     - iqn.2026-01.hvlab:containers.node3
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -369,6 +381,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     volumes:
     - node3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -425,6 +438,8 @@ services:
     - iqn.2026-01.hvlab:containers.node4
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -446,6 +461,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     volumes:
     - node4:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -502,6 +518,8 @@ services:
     - iqn.2026-01.hvlab:containers.node5
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -523,6 +541,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.5
     volumes:
     - node5:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -579,6 +598,8 @@ services:
     - iqn.2026-01.hvlab:containers.node6
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -600,6 +621,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.6
     volumes:
     - node6:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -656,6 +678,8 @@ services:
     - iqn.2026-01.hvlab:containers.node7
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -677,6 +701,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.7
     volumes:
     - node7:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -733,6 +758,8 @@ services:
     - iqn.2026-01.hvlab:containers.node8
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -754,6 +781,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.8
     volumes:
     - node8:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -810,6 +838,8 @@ services:
     - iqn.2026-01.hvlab:containers.node9
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -831,6 +861,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.9
     volumes:
     - node9:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -887,6 +918,8 @@ services:
     - iqn.2026-01.hvlab:containers.node10
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -908,6 +941,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.10
     volumes:
     - node10:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -964,6 +998,8 @@ services:
     - iqn.2026-01.hvlab:containers.node11
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -985,6 +1021,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.11
     volumes:
     - node11:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1041,6 +1078,8 @@ services:
     - iqn.2026-01.hvlab:containers.node12
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -1062,6 +1101,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.12
     volumes:
     - node12:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1118,6 +1158,8 @@ services:
     - iqn.2026-01.hvlab:containers.node13
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -1139,6 +1181,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.13
     volumes:
     - node13:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1195,6 +1238,8 @@ services:
     - iqn.2026-01.hvlab:containers.node14
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -1216,6 +1261,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.14
     volumes:
     - node14:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1272,6 +1318,8 @@ services:
     - iqn.2026-01.hvlab:containers.node15
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -1293,6 +1341,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.15
     volumes:
     - node15:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1349,6 +1398,8 @@ services:
     - iqn.2026-01.hvlab:containers.node16
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -1370,6 +1421,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.16
     volumes:
     - node16:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1593,4 +1645,5 @@ volumes:
   node14: {}
   node15: {}
   node16: {}
+  cluster_secret: {}
   console: {}

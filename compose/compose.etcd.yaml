@@ -205,6 +205,9 @@ services:
     - /var/lib/hvlab/nodes/node2
     - --node-folder
     - /var/lib/hvlab/nodes/node3
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
@@ -228,6 +231,7 @@ services:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.5
     volumes:
     - c1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -299,6 +303,9 @@ services:
     - /var/lib/hvlab/nodes/node2
     - --node-folder
     - /var/lib/hvlab/nodes/node3
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
@@ -322,6 +329,7 @@ services:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.6
     volumes:
     - c2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -386,6 +394,9 @@ services:
     - /var/lib/hvlab/nodes/node2
     - --node-folder
     - /var/lib/hvlab/nodes/node3
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
@@ -409,6 +420,7 @@ services:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.7
     volumes:
     - c3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -460,6 +472,8 @@ services:
     - '2147483648'
     - --kept-bytes
     - '0'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -477,6 +491,7 @@ services:
         ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
     volumes:
     - node1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -529,6 +544,8 @@ services:
     - '2147483648'
     - --kept-bytes
     - '0'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -546,6 +563,7 @@ services:
         ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
     volumes:
     - node2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -598,6 +616,8 @@ services:
     - '2147483648'
     - --kept-bytes
     - '0'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -615,6 +635,7 @@ services:
         ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
     volumes:
     - node3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -760,4 +781,5 @@ volumes:
   node1: {}
   node2: {}
   node3: {}
+  cluster_secret: {}
   console: {}

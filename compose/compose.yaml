@@ -92,6 +92,9 @@ services:
     - /var/lib/hvlab/nodes/node3
     - --node-folder
     - /var/lib/hvlab/nodes/node4
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
@@ -115,6 +118,7 @@ services:
         - api
     volumes:
     - coordinator:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -172,6 +176,8 @@ services:
     - iqn.2026-01.hvlab:containers.node1
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -193,6 +199,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     volumes:
     - node1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -249,6 +256,8 @@ services:
     - iqn.2026-01.hvlab:containers.node2
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -270,6 +279,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     volumes:
     - node2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -326,6 +336,8 @@ services:
     - iqn.2026-01.hvlab:containers.node3
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -347,6 +359,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     volumes:
     - node3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -403,6 +416,8 @@ services:
     - iqn.2026-01.hvlab:containers.node4
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
@@ -424,6 +439,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     volumes:
     - node4:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -589,4 +605,5 @@ volumes:
   node2: {}
   node3: {}
   node4: {}
+  cluster_secret: {}
   console: {}

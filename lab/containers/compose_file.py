@@ -24,6 +24,7 @@ from lab.containers.addressing import (
 )
 from lab.deploy import san as san_launching
 from lab.deploy.launch import Programs
+from lab.deploy.tokens import secret_path
 from lab.errors import LabError
 from lab.fabric.layout import Layout
 from lab.faults.clock_control import clock_path
@@ -54,6 +55,10 @@ LAB_LABEL = "hvlab.lab"
 WITNESS = "witness"
 WITNESS_VOLUME = f"{WITNESS}:{STATE / WITNESS}"
 
+SECRET_VOLUME = "cluster_secret"
+SECRET_FOLDER = STATE / "secret"
+"""The first coordinator to start creates the cluster secret here, and the nodes wait for it."""
+
 CONSOLE = "console"
 CONSOLE_MODULE = "lab.containers.console_service"
 CONSOLE_PORT = 8490
@@ -71,7 +76,9 @@ BUILD_ARGUMENTS = {
 Document = dict[str, Any]
 
 
-def document(topology: Topology, state: Path = STATE) -> Document:
+def document(
+    topology: Topology, state: Path = STATE, secret_folder: Path = SECRET_FOLDER
+) -> Document:
     """Return the compose document. Raises LabError if the topology cannot run in containers.
 
     `state` is the parent of the programs' state folders.
@@ -92,6 +99,13 @@ def document(topology: Topology, state: Path = STATE) -> Document:
     dependencies = [*san, *coordinators]
     nodes = {name: _node(topology, layout, name, state, dependencies) for name in layout.nodes}
     services = {**san, **etcd, **coordinators, **nodes}
+    secret_option = ("--secret-file", str(secret_path(secret_folder)))
+    for coordinator in coordinators.values():
+        coordinator["command"] += [*secret_option, "--create-secret"]
+        coordinator["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}")
+    for node in nodes.values():
+        node["command"] += secret_option
+        node["volumes"].append(f"{SECRET_VOLUME}:{SECRET_FOLDER}:ro")
     if folder := _witness_folder(topology, state):
         services[WITNESS] = _witness(folder)
         for node in nodes.values():
@@ -100,7 +114,7 @@ def document(topology: Topology, state: Path = STATE) -> Document:
     return {
         "services": services,
         "networks": _networks(topology),
-        "volumes": {name: {} for name in services},
+        "volumes": {name: {} for name in (*services, SECRET_VOLUME)},
     }
 
 
@@ -195,7 +209,7 @@ def document_at(topology: Topology, folder: Path, owner: str) -> Document:
     folder's UID:GID. The services have no start order and publish no ports.
     """
     escaped = str(folder).replace("$", "$$")  # compose interpolates a single $
-    spec = document(topology, Path(escaped))
+    spec = document(topology, Path(escaped), Path(escaped))
     label, omitted = {LAB_LABEL: escaped}, ("healthcheck", "depends_on", "ports")
     spec["services"].pop(WITNESS, None)
     coordinators = build_layout(topology).coordinators

@@ -12,6 +12,7 @@ from lab.containers import stores
 from lab.containers.compose_file import LAB_LABEL, document_at, dump_yaml
 from lab.containers.docker import compose_files, list_labelled, remove, run_command
 from lab.deploy.san import lun_ids, requested_portals, target_name
+from lab.deploy.tokens import ensure_cluster_secret
 from lab.errors import LabError, StartFailed
 from lab.fabric.layout import COMPOSE, Layout
 from lab.faults.clock_control import create_clock
@@ -64,6 +65,7 @@ class ContainerLaunch:
         for name, node in self.topology.nodes.items():
             if node.clock is not None:
                 create_clock(folder, name, node.clock)
+        ensure_cluster_secret(folder)
         spec, file = document_at(self.topology, folder, owner_of(folder)), folder / "compose.yaml"
         file.write_text(dump_yaml(spec), encoding="utf-8")
         write_record(self.record)

@@ -47,6 +47,7 @@ FOLDERS = {
     "tmp": (0o1777, 0),
     "prometheus": (0o700, USER_ID),
     "var/lib/hvlab": (0o700, USER_ID),
+    "var/lib/hvlab/secret": (0o700, USER_ID),
     "var/lib/hvlab/witness": (0o700, USER_ID),
 }
 """Mode and owner of each mount point; new volumes inherit them."""

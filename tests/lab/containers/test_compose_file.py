@@ -188,3 +188,17 @@ def test_the_command_prints_yaml_and_says_what_it_leaves_out(tmp_path: Path) -> 
     assert shown.exit_code == 0
     assert yaml.safe_load(shown.stdout) == document(parse_topology(SMALL))
     assert shown.stderr == "delay and loss are not applied to: wan\n"
+
+
+def test_coordinators_create_one_secret_that_nodes_can_only_read() -> None:
+    made = document(parse_topology(f"{SMALL}store: etcd\ncoordinators: 2\n"))["services"]
+    mount = "cluster_secret:/var/lib/hvlab/secret"
+    option = ["--secret-file", "/var/lib/hvlab/secret/cluster-secret"]
+
+    for name in ("c1", "c2"):
+        assert made[name]["command"][-3:] == [*option, "--create-secret"]
+        assert mount in made[name]["volumes"]
+    for name in ("one", "two"):
+        assert made[name]["command"][-2:] == option
+        assert f"{mount}:ro" in made[name]["volumes"]
+        assert made[name]["depends_on"]["c1"] == {"condition": "service_healthy"}
