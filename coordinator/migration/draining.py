@@ -94,6 +94,8 @@ def next_to_move(
     incarnation = None if held is None else held.incarnation_of(row.name)
     if incarnation is not None and queries.has_pending_handover(state, incarnation):
         return None
+    if admission.blocking_attempt(state, row.name) is not None:
+        return None
     candidates = [
         vm
         for vm in remaining_vms(state, row.name)
