@@ -22,6 +22,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       storage:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.17
@@ -109,11 +114,19 @@ services:
     - /var/lib/hvlab/nodes/node15
     - --node-folder
     - /var/lib/hvlab/nodes/node16
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.17
@@ -127,6 +140,7 @@ services:
         - api
     volumes:
     - coordinator:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -184,11 +198,18 @@ services:
     - iqn.2026-01.hvlab:containers.node1
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
@@ -200,6 +221,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     volumes:
     - node1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -256,11 +278,18 @@ services:
     - iqn.2026-01.hvlab:containers.node2
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
@@ -272,6 +301,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     volumes:
     - node2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -328,11 +358,18 @@ services:
     - iqn.2026-01.hvlab:containers.node3
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
@@ -344,6 +381,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     volumes:
     - node3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -400,11 +438,18 @@ services:
     - iqn.2026-01.hvlab:containers.node4
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
@@ -416,6 +461,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     volumes:
     - node4:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -472,11 +518,18 @@ services:
     - iqn.2026-01.hvlab:containers.node5
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
@@ -488,6 +541,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.5
     volumes:
     - node5:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -544,11 +598,18 @@ services:
     - iqn.2026-01.hvlab:containers.node6
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
@@ -560,6 +621,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.6
     volumes:
     - node6:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -616,11 +678,18 @@ services:
     - iqn.2026-01.hvlab:containers.node7
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.7
@@ -632,6 +701,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.7
     volumes:
     - node7:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -688,11 +758,18 @@ services:
     - iqn.2026-01.hvlab:containers.node8
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.8
@@ -704,6 +781,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.8
     volumes:
     - node8:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -760,11 +838,18 @@ services:
     - iqn.2026-01.hvlab:containers.node9
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.9
@@ -776,6 +861,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.9
     volumes:
     - node9:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -832,11 +918,18 @@ services:
     - iqn.2026-01.hvlab:containers.node10
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.10
@@ -848,6 +941,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.10
     volumes:
     - node10:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -904,11 +998,18 @@ services:
     - iqn.2026-01.hvlab:containers.node11
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.11
@@ -920,6 +1021,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.11
     volumes:
     - node11:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -976,11 +1078,18 @@ services:
     - iqn.2026-01.hvlab:containers.node12
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.12
@@ -992,6 +1101,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.12
     volumes:
     - node12:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1048,11 +1158,18 @@ services:
     - iqn.2026-01.hvlab:containers.node13
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.13
@@ -1064,6 +1181,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.13
     volumes:
     - node13:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1120,11 +1238,18 @@ services:
     - iqn.2026-01.hvlab:containers.node14
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.14
@@ -1136,6 +1261,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.14
     volumes:
     - node14:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1192,11 +1318,18 @@ services:
     - iqn.2026-01.hvlab:containers.node15
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.15
@@ -1208,6 +1341,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.15
     volumes:
     - node15:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1264,11 +1398,18 @@ services:
     - iqn.2026-01.hvlab:containers.node16
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.16
@@ -1280,6 +1421,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.16
     volumes:
     - node16:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -1318,6 +1460,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
@@ -1498,4 +1645,5 @@ volumes:
   node14: {}
   node15: {}
   node16: {}
+  cluster_secret: {}
   console: {}

@@ -24,6 +24,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       storage:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.5
@@ -87,11 +92,19 @@ services:
     - /var/lib/hvlab/nodes/node3
     - --node-folder
     - /var/lib/hvlab/nodes/node4
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
@@ -105,6 +118,7 @@ services:
         - api
     volumes:
     - coordinator:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -162,11 +176,18 @@ services:
     - iqn.2026-01.hvlab:containers.node1
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
@@ -178,6 +199,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.1
     volumes:
     - node1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -234,11 +256,18 @@ services:
     - iqn.2026-01.hvlab:containers.node2
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
@@ -250,6 +279,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.2
     volumes:
     - node2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -306,11 +336,18 @@ services:
     - iqn.2026-01.hvlab:containers.node3
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
@@ -322,6 +359,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.3
     volumes:
     - node3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -378,11 +416,18 @@ services:
     - iqn.2026-01.hvlab:containers.node4
     - --csv-port
     - '3344'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
@@ -394,6 +439,7 @@ services:
         ipv4_address: ${HVLAB_STORAGE_PREFIX:-10.0.8}.4
     volumes:
     - node4:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -432,6 +478,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
@@ -554,4 +605,5 @@ volumes:
   node2: {}
   node3: {}
   node4: {}
+  cluster_secret: {}
   console: {}
