@@ -11,7 +11,7 @@ LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
 .PHONY: help bytecode setup demo demo-linux test test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	bench-setup clean compose-up compose-demo compose-test compose-down
+	bench-setup linux-faults clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
@@ -78,6 +78,10 @@ chaos: $(INSTALLED) ## inject random faults: 30 minutes on real processes, 100,0
 
 chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check disks against guest writes
 	@.venv/bin/python -m lab.chaos_storage
+
+linux-faults: $(INSTALLED) ## kill and freeze every party of a Linux guest's migration: 30 cases
+	@.venv/bin/hvlab image build
+	@HVLAB_ALL_FAULTS=1 .venv/bin/pytest tests/live/test_linux_driver.py -k "fault or checker"
 
 explore: $(INSTALLED) ## explore all executions of five short scenarios, up to 15 minutes each
 	@.venv/bin/python -m lab.exploration --minutes 15
