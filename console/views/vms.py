@@ -110,7 +110,7 @@ def _hardware(details: Data) -> Iterator[tuple[str, Value]]:
     if details["address"]:
         yield "Address", details["address"]
     yield "Workload", details["workload"]
-    if details["running"]:
+    if details["running"] and details["workload"] != "linux":  # which reports no rate
         yield "Dirty Rate", format_rate(details["dirty_bytes_per_s"])
 
 

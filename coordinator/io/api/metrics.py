@@ -28,7 +28,9 @@ class VmSample(NamedTuple):
     name: str
     node: str
     steps: int
-    dirty_bytes_per_s: float
+    dirty_bytes_per_s: float | None
+    """None for a Linux guest, which reports no rate."""
+
     running: bool
 
 
@@ -129,7 +131,8 @@ def _vm_counts(snapshot: StatusSnapshot) -> Metric:
 
 def vm_sample(snapshot: StatusSnapshot, row: VmRow) -> VmSample:
     now = vm_activity(snapshot.state, row)
-    return VmSample(row.name, row.owner, now.steps, now.dirty_bytes_per_s, now.running)
+    rate = now.dirty_bytes_per_s if row.spec.guest is None else None
+    return VmSample(row.name, row.owner, now.steps, rate, now.running)
 
 
 def _vm_dirty_rates(vms: Sequence[VmSample]) -> Metric:
@@ -137,7 +140,7 @@ def _vm_dirty_rates(vms: Sequence[VmSample]) -> Metric:
         "hvlab_vm_dirty_bytes_per_second",
         "Rate at which the guest dirties memory.",
         ("vm",),
-        (([vm.name], vm.dirty_bytes_per_s) for vm in vms),
+        (([vm.name], vm.dirty_bytes_per_s) for vm in vms if vm.dirty_bytes_per_s is not None),
     )
 
 

@@ -39,7 +39,10 @@ from protocol.io.realtime import THIS_THREAD, unboost
 from protocol.names import PAGE_BYTES, POWERED_OFF, Hold
 
 LEASE_MARGIN_S = 0.1
-"""The guest is stopped this long before the lease expires, since QEMU takes time to obey."""
+"""The guest is stopped this long before the lease expires, since QEMU takes time to obey.
+
+With very short leases the margin is a quarter of the longest one seen, or the guest would never run.
+"""
 
 _POLL_S = 0.01
 _HELD_POLL_S = 0.05
@@ -73,6 +76,7 @@ class QemuWorker:
         for device in self._devices:
             device.on_spawned()
         self._ran_ns = 0
+        self._margin_s = 0.0
         self._has_state = config.boot
         """QEMU has the guest: it was booted here, or its device state was loaded."""
 
@@ -140,7 +144,9 @@ class QemuWorker:
     # ---- Running
 
     def _may_run(self, command: Command) -> bool:
-        return may_run(command.holds, self._shared.lease.end_s - LEASE_MARGIN_S, boottime())
+        end_s, now_s = self._shared.lease.end_s, boottime()
+        self._margin_s = max(self._margin_s, min(LEASE_MARGIN_S, (end_s - now_s) / 4))
+        return may_run(command.holds, end_s - self._margin_s, now_s)
 
     def _resume(self) -> None:
         assert self._has_state, "the guest was released before its device state was loaded"
