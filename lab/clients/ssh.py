@@ -30,6 +30,8 @@ OPTIONS = (
     *("IdentitiesOnly=yes", "IdentityAgent=none", "BatchMode=yes", "LogLevel=ERROR"),
     # A guest's host key does not outlast its boot, and its address never leaves the machine.
     *("StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "GlobalKnownHostsFile=/dev/null"),
+    # An idle session must notice a failover, and outlast a pause of up to ten minutes.
+    *("ServerAliveInterval=5", "ServerAliveCountMax=120"),
     # The default of newer clients takes an emulated processor much longer.
     "KexAlgorithms=^curve25519-sha256",
 )

@@ -82,7 +82,7 @@ class TerminalSession:
     def _read_input(self) -> None:
         with contextlib.suppress(RuntimeError):  # the loop has ended
             with contextlib.suppress(OSError):
-                while select.select([STDIN], [], []) and (data := os.read(STDIN, 4096)):
+                while data := _read_stdin():
                     self._loop.call_soon_threadsafe(self._on_input, data)
             self._loop.call_soon_threadsafe(self._on_input, b"")
 
@@ -111,6 +111,11 @@ class TerminalSession:
     def _note(self, text: str) -> None:
         sys.stderr.write(f"\r\n[{text}]\r\n" if self._is_interactive else f"[{text}]\n")
         sys.stderr.flush()
+
+
+def _read_stdin() -> bytes:
+    select.select([STDIN], [], [])  # another program may have left it non-blocking
+    return os.read(STDIN, 4096)
 
 
 @contextlib.contextmanager

@@ -184,7 +184,7 @@ def layout_of(topology: Topology, net_plan: Plan, ports: Ports) -> Layout:
             namespace=spaces[coordinator],
             bridge_namespace=net_plan.switch,
         )
-        for coordinator in reversed(topology.all_coordinators)  # the first on a network wins
+        for coordinator in reversed([*topology.all_coordinators])  # the first on a network wins
         for network, address in assigned[coordinator].items()
     }
     return Layout(
