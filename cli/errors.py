@@ -41,6 +41,12 @@ class TlsFailed(NoApi):
     """The TLS handshake failed, so nothing was sent. Retrying does not help."""
 
 
+class NoLinuxImage(CliError):
+    """The Linux guest image is missing or damaged, or cannot be built."""
+
+    code = "no-linux-image"
+
+
 class Inconclusive(CliError):
     """The operation may or may not have happened. Check before retrying."""
 

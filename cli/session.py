@@ -101,6 +101,9 @@ class Session(Protocol):
     def write(self, file: str, text: str, append: bool) -> None:
         """Write or append text to a file. Raises OSError."""
 
+    async def require_linux_image(self) -> None:
+        """Build the Linux guest image if the lab is on this machine and there is none yet."""
+
     async def ask(self, question: str) -> str | None:
         """Ask a question and read the answer from the terminal or a pipe.
 

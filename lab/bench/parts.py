@@ -11,7 +11,7 @@ import uvloop
 
 from cli.pwsh.io.install import NoPowerShell, require_pwsh
 from lab.bench import Part, shell
-from lab.bench.cluster import failover, history, idle_agents, scale, shared_link
+from lab.bench.cluster import failover, history, idle_agents, largest, scale, shared_link
 from lab.bench.cluster.failover import Failover
 from lab.bench.cluster.heartbeats import (
     CONTROL,
@@ -24,6 +24,7 @@ from lab.bench.cluster.idle_agents import IdleAgents
 from lab.bench.cluster.scale import IdleResult
 from lab.bench.console import browser
 from lab.bench.console import measure as console
+from lab.bench.linux import measure as linux
 from lab.bench.migration import (
     codecs,
     curves,
@@ -94,9 +95,7 @@ def run_part(
             samples = run_failovers(min(rounds, FAILOVER_ROUNDS_MAX), note)
             return table_result("failover", failover.as_data(samples), failover_table(samples))
         case Part.SCALE:
-            rest, idle = run_scale(note), run_idle_agents(note)
-            figures = {**rest.as_data(), "idle_agents": [one.as_data() for one in idle]}
-            return table_result("scale", figures, scale_table(rest, idle))
+            return run_scale_part(rounds, note)
         case Part.HISTORY:
             aged = run_history(rounds, note)
             return table_result("history", aged.as_data(), history.as_table(aged))
@@ -115,6 +114,8 @@ def run_part(
         case Part.EMULATED:
             wired = run_emulated(memory_bytes, rounds, note)
             return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
+        case Part.LINUX:
+            return run_linux(memory_bytes, min(rounds, linux.ROUNDS_MAX), note)
         case Part.CONSOLE:
             return run_console(memory_bytes, min(rounds, console.ROUNDS_MAX), note)
         case Part.SHELL:
@@ -165,7 +166,7 @@ def run_curves(memory_bytes: int, rounds: int, note: Note) -> PartResult:
 
 def run_history(rounds: int, note: Note) -> history.HistoryResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
-        size = history.Size(rounds=rounds)
+        size = history.Size(rounds=min(rounds, history.FULL.rounds))
         return uvloop.run(history.measure_history(Path(folder), note, size))
 
 
@@ -177,6 +178,17 @@ def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
 def run_emulated(memory_bytes: int, rounds: int, note: Note) -> emulated.EmulatedResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         return uvloop.run(emulated.measure_emulated(memory_bytes, rounds, Path(folder), note))
+
+
+def run_linux(memory_bytes: int, rounds: int, note: Note) -> PartResult:
+    if missing := linux.missing_requirement():
+        data: dict[str, Any] = {"not_available": missing}
+        tables = [Table("Linux guests", ("result",), [(f"not available: {missing}",)])]
+    else:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            found = uvloop.run(linux.measure_linux(memory_bytes, rounds, Path(folder), note))
+        data, tables = found.as_data(), found.tables()
+    return PartResult("linux", data, list(map(as_rich, tables)), [Section("linux", "", tables)])
 
 
 def run_console(memory_bytes: int, rounds: int, note: Note) -> PartResult:
@@ -277,6 +289,21 @@ def failover_table(found: list[Failover]) -> rich.table.Table:
     for row in failover.rows(found):
         table.add_row(*row)
     return table
+
+
+def run_scale_part(rounds: int, note: Note) -> PartResult:
+    rest, idle = run_scale(note), run_idle_agents(note)
+    with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+        large = uvloop.run(largest.measure_largest(largest.FULL, Path(folder), note))
+    aged = run_history(rounds, note)
+    figures = {
+        **rest.as_data(),
+        "idle_agents": [one.as_data() for one in idle],
+        "largest": large.as_data(),
+        "history": aged.as_data(),
+    }
+    tables = [scale_table(rest, idle), largest.as_table(large), history.as_table(aged)]
+    return PartResult("scale", figures, tables, [Section("scale", "", [*map(from_rich, tables)])])
 
 
 def run_scale(note: Callable[[str], None]) -> IdleResult:

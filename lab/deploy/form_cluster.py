@@ -1,14 +1,16 @@
 """Bring up a lab from a topology: start the processes, form the cluster and start the VMs."""
 
+import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from cli.errors import Inconclusive, RequestRefused
+from cli.errors import Inconclusive, NoLinuxImage, RequestRefused
 from cli.io.client import Client
 from cli.paths import path
+from lab.deploy.capacity import find_overload
 from lab.deploy.form_disks import add_disks
 from lab.deploy.launch import Programs
 from lab.deploy.leaders import leading_api
@@ -25,6 +27,8 @@ from lab.topology.san import witness_lun
 from lab.topology.topology import Topology
 from protocol.disks import DiskId
 from protocol.disks import witness_path as disk_path
+from protocol.linux_image.io.cache import require_image
+from protocol.linux_image.recipe import ImageError
 from protocol.units import exact_size
 
 Note = Callable[[str], None]
@@ -59,6 +63,9 @@ async def bring_up(
         known = ", ".join(name for name in FABRICS if name != COMPOSE)
         raise UnknownFabric(f"unknown fabric {fabric!r}: choose one of {known}")
     networks = FABRICS[fabric]()
+    overload = find_overload(topology, fabric)
+    if overload is not None and overload.is_fatal:
+        raise LabError(overload.message)
 
     if fresh:
         await _discard(topology, home)
@@ -74,6 +81,8 @@ async def bring_up(
         note(f"{topology.name}: starting {san}{coordinators} and {nodes}")
         for remark in networks.warnings(topology):
             note(remark)
+        if overload is not None:
+            note(f"{topology.name}: {overload.message}")
 
     with held:
         record = await start_lab(
@@ -138,6 +147,11 @@ async def provision(
     if not topology.members:
         return
     await add_disks(api, topology, luns, note)
+    if any(vm.needs_linux_image for vm in topology.vms.values()):
+        try:  # here, because a node may have no route to Debian's packages
+            await asyncio.to_thread(require_image, note=note)
+        except ImageError as error:
+            raise NoLinuxImage(error.message) from None
     await create_vms(api, topology, note)
 
 
@@ -209,16 +223,8 @@ async def create_vms(api: Client, topology: Topology, note: Note) -> None:
     """Create the topology's VMs and wait until each is online."""
     for name, vm in topology.vms.items():
         note(f"{topology.name}: creating {name} with {exact_size(vm.memory)}")
-        body = {
-            "name": name,
-            "memory": vm.memory,
-            "workload": vm.workload,
-            "fill": vm.fill,
-            "compatible": vm.compatible,
-            "start": True,
-        }
-        where = {"node": vm.node, "switch": vm.switch}
-        await api.post("/vms", {**body, **{key: name for key, name in where.items() if name}})
+        body = vm.model_dump(exclude_defaults=True, exclude={"disk"})
+        await api.post("/vms", {"name": name, "disks": [vm.disk] if vm.disk else [], **body})
     for name in topology.vms:
         await until_online(api, name)
 

@@ -73,7 +73,7 @@ class VmWorker:
         self._is_emulated = False  # idle guest with filled memory
         self._exit_reason: str | None = None
         self._guest_failure = ""
-        """A Linux worker's own account of its exit, which is complete without the exit status."""
+        """Why a Linux guest ended, if known. It says more than the worker's exit status."""
 
         self._is_kill_requested = False
 
@@ -254,6 +254,12 @@ class VmWorker:
         if self._exit_reason is None and self.pid is not None:
             self._fork_server.kill(self.pid)
 
+    def fail(self, reason: str) -> None:
+        """Kill the worker, and report that as its unexpected exit."""
+        if self._exit_reason is None and self.pid is not None:
+            self._guest_failure = reason
+            self._fork_server.kill(self.pid)
+
     async def wait_destroyed(self) -> None:
         """Wait for the worker to exit, then release the handle's resources."""
         while self._exit_reason is None:
@@ -272,10 +278,14 @@ class VmWorker:
         reply = self._control.reply
         return reply.sequence == self._sequence and reply.state is state
 
+    def raise_if_exited(self) -> None:
+        """Raise WorkerDied if the process has exited."""
+        if self._exit_reason is not None:
+            raise WorkerDied(self._describe_exit())
+
     async def _wait_until(self, done: Callable[[], bool]) -> None:
         while not self._is_emulated:
-            if self._exit_reason is not None:
-                raise WorkerDied(self._describe_exit())
+            self.raise_if_exited()
             if done():
                 return
             await self._wait_for_change()
@@ -291,7 +301,8 @@ class VmWorker:
     def _on_exit(self, description: str, status: int | None) -> None:
         self._is_emulated = self._idle and status == EXIT_DONE
         reason = "" if self._is_emulated else self._control.reason
-        self._guest_failure = reason if self.config.spec.guest is not None else ""
+        if self.config.spec.guest is not None:
+            self._guest_failure = self._guest_failure or reason
         self._exit_reason = f"{description}: {reason.rstrip('.')}" if reason else description
         self._changed.set()
         if not self._is_emulated and not self._is_kill_requested:
