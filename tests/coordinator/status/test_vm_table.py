@@ -10,9 +10,11 @@ from coordinator.groups.groups import vm_state
 from coordinator.leadership.leading import Phase
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.status.vm_table import ALL, VmTable
+from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import CLUSTER, attempt_key, vm_key
 from lab.simulation.runners.seeds import LONG_SEED_COUNT, SeedRunner
+from protocol.disks import DiskRole
 from protocol.names import ResourceState
 from tests.coordinator.driver import config
 from tests.coordinator.stage import Stage
@@ -38,7 +40,7 @@ def change_something(stage, random):
     state, cache = stage.state, stage.state.cache
     name, node = f"vm{random.randrange(12)}", random.choice("abc")
     row, agent = cache.vms.get(name), state.agents.by_node(node)
-    match random.randrange(13):
+    match random.randrange(14):
         case 0 | 1:
             stage.vm(name, node, random.choice((1, 1, 2)), epoch=random.randint(1, 2))
         case 2:
@@ -75,6 +77,9 @@ def change_something(stage, random):
             stage.attempt(random.randint(1, 2), name, target=row.owner)
         case 12:
             stage.put(attempt_key(random.randint(1, 2)), None)
+        case 13:
+            volume = DiskRow("lun1", 1, 2**30, role=DiskRole.CSV, volume="Volume1")
+            stage.put(disk_key(volume.id), random.choice((None, volume.data())))
 
 
 @pytest.mark.parametrize("seed", range(8))
