@@ -41,7 +41,7 @@ from protocol.names import PAGE_BYTES, POWERED_OFF, Hold
 LEASE_MARGIN_S = 0.1
 """The guest is stopped this long before the lease expires, since QEMU takes time to obey.
 
-With very short leases the margin is a quarter of the longest one seen, or the guest would never run.
+With very short leases it is a quarter of the longest one seen, or the guest would never run.
 """
 
 _POLL_S = 0.01
