@@ -109,6 +109,9 @@ def _hardware(details: Data) -> Iterator[tuple[str, Value]]:
     yield "Virtual Network", details["switch"] or Cell("Not connected", MUTED)
     if details["address"]:
         yield "Address", details["address"]
+    if details["guest"] == "linux":
+        yield "Guest", "Linux"
+        return
     yield "Workload", details["workload"]
     if details["running"]:
         yield "Dirty Rate", format_rate(details["dirty_bytes_per_s"])

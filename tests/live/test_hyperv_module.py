@@ -127,6 +127,16 @@ def test_what_if_changes_nothing(ps):
     assert quiet(ps, "[Hvlab.Api]::WriteCount") == [writes]
 
 
+@needs_linux_guest
+def test_new_vm_creates_a_linux_guest(ps):
+    script = """$vm = New-VM tux 128MB -Guest linux -KernelPath '/boot/my kernel' -KernelArguments debug
+        $row = hvlab vm show tux --json | ConvertFrom-Json; $row.guest; $row.kernel; $row.append
+        Remove-VM $vm -Force"""
+
+    assert quiet(ps, script) == ["linux", "/boot/my kernel", "debug"]
+    assert error_of(ps, "New-VM tux 128MB -KernelPath /boot/kernel")[0] == "bad-guest"
+
+
 def test_new_vm_is_configured_clustered_and_migrated(ps):
     assert quiet(
         ps,

@@ -104,9 +104,8 @@ async def _measure(
         await probe.wait_for_answer()
         if load == REDIS:
             clients.enter_context(redis_load(endpoint))
-        await asyncio.sleep(WARM_UP_S)
-        if variant.qemu is None:
-            await ours.forecast(variant)
+        forecast = () if variant.qemu else (ours.forecast(variant),)
+        await asyncio.gather(asyncio.sleep(WARM_UP_S), *forecast)
         watched_s = time.time()
         await asyncio.sleep(AFTER_S)
         began_s = time.time()
