@@ -43,6 +43,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.store:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.2
@@ -91,6 +96,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.store:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.3
@@ -139,6 +149,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.store:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.4
@@ -190,11 +205,19 @@ services:
     - /var/lib/hvlab/nodes/node2
     - --node-folder
     - /var/lib/hvlab/nodes/node3
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.4
@@ -208,6 +231,7 @@ services:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.5
     volumes:
     - c1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -279,11 +303,19 @@ services:
     - /var/lib/hvlab/nodes/node2
     - --node-folder
     - /var/lib/hvlab/nodes/node3
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.5
@@ -297,6 +329,7 @@ services:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.6
     volumes:
     - c2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -361,11 +394,19 @@ services:
     - /var/lib/hvlab/nodes/node2
     - --node-folder
     - /var/lib/hvlab/nodes/node3
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
+    - --create-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.6
@@ -379,6 +420,7 @@ services:
         ipv4_address: ${HVLAB_LAB_STORE_PREFIX:-10.198.77}.7
     volumes:
     - c3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret
     healthcheck:
       test:
       - CMD
@@ -430,11 +472,18 @@ services:
     - '2147483648'
     - --kept-bytes
     - '0'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.1
@@ -442,6 +491,7 @@ services:
         ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.1
     volumes:
     - node1:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -494,11 +544,18 @@ services:
     - '2147483648'
     - --kept-bytes
     - '0'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.2
@@ -506,6 +563,7 @@ services:
         ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.2
     volumes:
     - node2:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -558,11 +616,18 @@ services:
     - '2147483648'
     - --kept-bytes
     - '0'
+    - --secret-file
+    - /var/lib/hvlab/secret/cluster-secret
     init: true
     cap_drop:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       management:
         ipv4_address: ${HVLAB_MANAGEMENT_PREFIX:-10.0.1}.3
@@ -570,6 +635,7 @@ services:
         ipv4_address: ${HVLAB_MIGRATION_PREFIX:-10.0.2}.3
     volumes:
     - node3:/var/lib/hvlab
+    - cluster_secret:/var/lib/hvlab/secret:ro
     healthcheck:
       test:
       - CMD
@@ -610,6 +676,11 @@ services:
     - ALL
     security_opt:
     - no-new-privileges:true
+    logging:
+      driver: json-file
+      options:
+        max-size: 16m
+        max-file: '5'
     networks:
       lab.operators:
         ipv4_address: ${HVLAB_LAB_OPERATORS_PREFIX:-10.199.77}.11
@@ -710,4 +781,5 @@ volumes:
   node1: {}
   node2: {}
   node3: {}
+  cluster_secret: {}
   console: {}
