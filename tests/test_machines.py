@@ -67,6 +67,8 @@ def test_doctor_names_the_cost_and_remedy_of_a_missing_program(tmp_path):
     assert not checks["fio"]["available"]
     assert "disk baseline" in checks["fio"]["cost"]
     assert "package fio" in checks["fio"]["remedy"]
+    assert not checks["Linux guests"]["available"]
+    assert checks["Linux guests"]["remedy"]
 
 
 @pytest.mark.parametrize("page_bytes", [16 << 10, 64 << 10])

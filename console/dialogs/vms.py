@@ -26,7 +26,7 @@ WORKLOADS = {
     "hotspot:rate=20MB/s": "Busy: writes 20 MB/s to its memory",
     "service": "Service: answers clients (needs a virtual network)",
 }
-GUESTS = {"synthetic": "Synthetic workload", "linux": "Linux (needs QEMU on the nodes)"}
+GUESTS = {"synthetic": "None: a synthetic workload", "linux": "Linux (needs QEMU on the nodes)"}
 LINUX_FILES = {"kernel": "Kernel", "initrd": "Initramfs", "disk_image": "Disk image"}
 COMPATIBILITY = "Migrate to a physical computer with a different processor version"
 LOCAL = ANY_NODE = NO_SWITCH = ""
@@ -100,7 +100,7 @@ async def create(page: Page, on_node: str) -> None:
             disk = text_field("Virtual hard disk", "", "A size such as 64MiB, or empty for none")
         with ui.element().classes("hv-columns"):
             switch = _switch_field(switches)
-            kind = choice_field("Guest", GUESTS, "synthetic")
+            kind = choice_field("Operating system", GUESTS, "synthetic")
         guest = _GuestFields(kind)
         available = check_field("Make it highly available now")
         start = check_field("Start it after it is created")

@@ -4,6 +4,7 @@ import pytest
 
 from tests.live.cli import Cli
 from tests.support import hyperv_tables
+from tests.support.needs import needs_linux_guest
 from tests.support.pwsh import PowerShell, needs_pwsh
 
 pytestmark = [pytest.mark.live, needs_pwsh]
@@ -128,13 +129,16 @@ def test_what_if_changes_nothing(ps):
 
 
 @needs_linux_guest
-def test_new_vm_creates_a_linux_guest(ps):
-    script = """$vm = New-VM tux 128MB -Guest linux -KernelPath '/boot/my kernel' -KernelArguments debug
-        $row = hvlab vm show tux --json | ConvertFrom-Json; $row.guest; $row.kernel; $row.append
-        Remove-VM $vm -Force"""
+def test_linux_guest_of_new_vm_survives_export_and_import(ps):
+    script = r"""
+        $null = New-VM tux 64MB -Guest linux -KernelPath '/boot/my kernel' -KernelArguments debug
+        Export-VM tux C:\Temp\first; Remove-VM tux -Force
+        Import-VM C:\Temp\first\tux -Copy | Export-VM -Path C:\Temp\second; Remove-VM tux -Force
+        $guest = (Get-Content C:\Temp\second\tux\tux.json | ConvertFrom-Json).guest
+        $guest.kernel; $guest.append; $guest.boot"""
 
-    assert quiet(ps, script) == ["linux", "/boot/my kernel", "debug"]
-    assert error_of(ps, "New-VM tux 128MB -KernelPath /boot/kernel")[0] == "bad-guest"
+    assert quiet(ps, script) == ["/boot/my kernel", "debug", "kernel"]
+    assert error_of(ps, "New-VM tux 64MB -KernelPath /boot/kernel")[0] == "bad-guest"
 
 
 def test_new_vm_is_configured_clustered_and_migrated(ps):

@@ -15,7 +15,7 @@ from agent.vm.qemu.io.probe import find_qemu, probe_linux
 from lab.bench.linux.clients import GapProbe, GuestLost, fill, longest_gap_s, redis_load
 from lab.bench.linux.lab_guest import LabGuest
 from lab.bench.linux.qemu_guest import QemuGuest
-from lab.bench.linux.results import LOADS, REDIS, VARIANTS, LinuxResult, Sample, Variant
+from lab.bench.linux.results import LOADS, OURS, REDIS, VARIANTS, LinuxResult, Sample, Variant
 from lab.bench.qemu.qmp import read_version
 from lab.bench.testbed import HEADROOM_BYTES, NODES
 from lab.cluster import make_topology, running_cluster
@@ -104,7 +104,7 @@ async def _measure(
         await probe.wait_for_answer()
         if load == REDIS:
             clients.enter_context(redis_load(endpoint))
-        forecast = () if variant.qemu else (ours.forecast(variant),)
+        forecast = (ours.forecast(variant),) if variant == OURS else ()
         await asyncio.gather(asyncio.sleep(WARM_UP_S), *forecast)
         watched_s = time.time()
         await asyncio.sleep(AFTER_S)

@@ -14,6 +14,7 @@ from playwright.sync_api import expect
 
 from console.model.menus import LIVE_MIGRATE
 from tests.console.driver import Console, ConsoleLab, open_console, running_lab
+from tests.support.needs import needs_linux_guest
 
 TOPOLOGY = """\
 name: operation
@@ -172,6 +173,20 @@ def test_refusal_is_shown_and_the_input_is_kept(ui, console_lab) -> None:
     ui.choose("Location", "local disk")
     ui.finish("Create")
     expect(ui.centre).to_contain_text("Summary of web 01")
+
+
+@needs_linux_guest
+def test_linux_vm_is_created(ui, console_lab) -> None:
+    ui.action("New virtual machine")
+    ui.dialog.get_by_label("Name").fill("tux")
+    ui.choose("Operating system", "Linux")
+    ui.dialog.get_by_label("Kernel").fill("/boot/my kernel")
+    ui.finish("Create")
+
+    expect(ui.centre).to_contain_text("Summary of tux")
+    created = console_lab.data("vm", "show", "tux")
+    assert (created["guest"], created["kernel"]) == ("linux", "/boot/my kernel")
+    console_lab.data("vm", "delete", "tux")
 
 
 def test_local_vm_is_made_highly_available_after_its_files_have_moved(ui, console_lab) -> None:

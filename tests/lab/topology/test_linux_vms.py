@@ -1,0 +1,47 @@
+"""Linux VMs and virtual disks in a topology."""
+
+import pytest
+
+from lab.errors import TopologyError
+from lab.topology.topology import dump_topology, load_topology, parse_topology
+
+LAB = """\
+name: lab
+networks: {lan: {subnet: 10.0.1.0/24}}
+nodes: {node1: {memory: 1GiB}}
+"""
+SAN = "san: {luns: [{name: data1, size: 1GiB, use: volume}]}\n"
+
+
+def test_paths_are_relative_to_the_file_and_survive_a_dump(tmp_path):
+    vm = "{guest: linux, memory: 64MiB, kernel: k/bzImage, disk_image: /data.img, disk: 8MiB}"
+    (tmp_path / "lab.yaml").write_text(f"{LAB}{SAN}vms: {{web01: {vm}}}")
+
+    topology = load_topology(tmp_path / "lab.yaml")
+
+    web01 = topology.vms["web01"]
+    assert (web01.kernel, web01.disk_image) == (str(tmp_path / "k/bzImage"), "/data.img")
+    assert (web01.disk, web01.needs_linux_image) == (8 << 20, False)
+    assert parse_topology(dump_topology(topology)) == topology
+
+
+@pytest.mark.parametrize(
+    ("keys", "named"),
+    [
+        ("kernel: /k", "add guest: linux"),
+        ("guest: Linux", "did you mean 'linux'"),
+        ("guest: linux, workload: wave", "workload does not apply"),
+        ("guest: linux, boot: disk", "add disk_image"),
+        ("guest: linux, boot: disk, append: quiet, disk_image: x", "append does not apply"),
+        ("guest: linux, disk: 64MiB", "use: volume"),
+        ("guest: linux, disk: 1000", "multiple of"),
+    ],
+)
+def test_key_that_cannot_work_is_named(keys, named):
+    with pytest.raises(TopologyError, match=named):
+        parse_topology(f"{LAB}vms: {{web01: {{memory: 256MiB, {keys}}}}}")
+
+
+def test_built_in_linux_needs_its_memory():
+    with pytest.raises(TopologyError, match="128MiB"):
+        parse_topology(f"{LAB}vms: {{web01: {{memory: 64MiB, guest: linux}}}}")
