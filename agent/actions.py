@@ -213,7 +213,7 @@ class MapMemory:
 
 @dataclass(frozen=True, slots=True)
 class ObserveGuests:
-    """Sample every guest. One `GuestObserved` per guest is delivered before this action returns."""
+    """Sample the guests. Each that may have changed has a `GuestObserved` before this returns."""
 
 
 @dataclass(frozen=True, slots=True)

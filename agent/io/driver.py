@@ -312,7 +312,7 @@ class Driver:
             case actions.DestroyVm(vm, moved):
                 self._spawn(self._destroy(vm, moved, self._closing.pop(vm, [])))
             case actions.ObserveGuests():
-                self._feed_batch(list(self._vms.observe()))
+                self._feed_batch(list(self._vms.observe(skip_unchanged=True)))
             case actions.SampleWrites():
                 self._sampler.sample(action)
             case RunMeasurement():

@@ -44,7 +44,7 @@ from protocol.disks import DiskId
 from protocol.names import AttemptId, ClusterId, NetworkName, NodeName, Timing, VmName
 from protocol.naming import name_key
 
-K = TypeVar("K", bound=str)
+K = TypeVar("K")
 V = TypeVar("V")
 
 PREFIXES = (
@@ -248,4 +248,4 @@ def _set_row(
     if new is not None:
         rows[key] = new
     if indexes is not None:
-        indexes.replace(key, old, new)
+        indexes.replace(str(key), old, new)

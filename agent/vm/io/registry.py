@@ -372,15 +372,22 @@ class VmManager:
             if vm.worker is not None:
                 vm.worker.wake()
 
-    def observe(self) -> Iterator[GuestObserved]:
-        """Yield the status of every guest, with its write rate since the previous call."""
-        for name, vm in sorted(self._vms.items()):
+    def observe(self, *, skip_unchanged: bool = False) -> Iterator[GuestObserved]:
+        """Yield the status of every guest, with its write rate since the previous call.
+
+        `skip_unchanged` omits the idle guests whose status cannot have changed since then.
+        """
+        skips_steady = skip_unchanged and boottime() < self._lease.end_s
+        for name, vm in list(self._vms.items()):
             worker = vm.worker
-            if worker is None or vm.create_task is not None or vm.is_ending:
+            if worker is None or (skips_steady and worker.is_steady):
+                continue
+            if vm.create_task is not None or vm.is_ending:
                 continue
             now_s, written = boottime(), worker.bytes_written
             since_s = max(now_s - vm.rate_start_s, 1e-3)
             rate = max(0.0, (written - vm.rate_start_bytes) / since_s)
             vm.reset_rate(written)
             running = worker.state is WorkerState.RUNNING
+            worker.mark_observed(running and not rate)
             yield GuestObserved(name, running, worker.steps, rate)

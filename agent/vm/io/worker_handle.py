@@ -51,6 +51,9 @@ class VmWorker:
         self.config = config
         self.pid: int | None = None
         self.holds = Hold.NONE
+        self.is_steady = False
+        """It is an idle guest without a process, and was seen running with its current holds."""
+
         self._throttle = 0.0
         self._epoch = Epoch(0)
         self._fork_server = fork_server
@@ -151,6 +154,9 @@ class VmWorker:
         runs = may_run(self.holds, self._lease.end_s, boottime())
         return WorkerState.RUNNING if runs else WorkerState.PAUSED
 
+    def mark_observed(self, runs_without_writing: bool) -> None:
+        self.is_steady = self._is_emulated and runs_without_writing
+
     def set_holds(self, holds: Hold, epoch: Epoch | None = None) -> None:
         """Replace the guest's holds. They take effect at the next step boundary."""
         if (
@@ -159,7 +165,7 @@ class VmWorker:
             and self._exit_reason is None
         ):
             boost(self.pid, BoostPriority.WORKER)  # before the command, as its reply ends the boost
-        self.holds = holds
+        self.holds, self.is_steady = holds, False
         if epoch is not None:
             self._epoch = epoch
         if self._command_fd >= 0:

@@ -42,6 +42,25 @@ async def test_a_vm_is_created_observed_and_destroyed(tmp_path: Path) -> None:
         assert not any(isinstance(event, VmFailed) for event in one.events)
 
 
+async def test_an_idle_guest_is_observed_again_only_when_its_holds_or_the_lease_change(tmp_path):
+    def observed():
+        return [seen.running for seen in one.vms.observe(skip_unchanged=True)]
+
+    async with machine(tmp_path) as one:
+        await with_guest(one, spec_of(1 << 20, Workload("idle"), Fill.ZERO))
+        async with asyncio.timeout(30):
+            while observed():  # noqa: ASYNC110 - its worker exits without an event
+                await asyncio.sleep(0)
+
+        end_s = one.lease.end_s
+        one.lease.end_s = 0.0
+        assert observed() == [False]
+        one.lease.end_s = end_s
+        assert (observed(), observed()) == ([True], [])
+        one.vms.set_holds(VM, E, Hold.OPERATOR)
+        assert observed() == [False]
+
+
 async def test_destroying_what_is_not_there_is_done_at_once(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         await one.vms.destroy(VM)
