@@ -4,6 +4,7 @@ import asyncio
 import json
 
 from lab.bench.cluster import history
+from lab.deploy.launch import Programs
 from lab.polling import until
 from protocol.io.log_rotation import old_log
 from tests.live.cli import Cli
@@ -12,12 +13,10 @@ from tests.live.cluster import live_cluster
 OLD_RECORDS = 1100
 
 
-async def test_aged_lab_migrates_lists_every_record_and_rotates_its_logs(
-    tmp_path, story, monkeypatch
-):
-    monkeypatch.setenv("HVLAB_LOG_SIZE", "1KiB")
+async def test_aged_lab_migrates_lists_every_record_and_rotates_its_logs(tmp_path, story):
+    programs = Programs(coordinator=(*Programs().coordinator, "--log-size", "1KiB"))
     cli = Cli(tmp_path, "")
-    async with live_cluster(2, tmp_path, story) as cluster:
+    async with live_cluster(2, tmp_path, story, programs) as cluster:
         await cluster.create(history.VM, "1MiB", "node1")
         await history.migrate(cluster)
         await history.restart(cluster, OLD_RECORDS)

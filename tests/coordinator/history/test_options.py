@@ -20,6 +20,12 @@ def test_zero_turns_compaction_and_rotation_off(tmp_path):
     assert settings().log_rotation is None
 
 
+def test_log_size_comes_from_the_environment(tmp_path, monkeypatch):
+    monkeypatch.setenv("HVLAB_LOG_SIZE", "100MiB")
+
+    assert settings("--rotate-logs", str(tmp_path)).log_rotation.size_bytes == 100 << 20
+
+
 @pytest.mark.parametrize(
     ("option", "value"),
     [
