@@ -10,10 +10,11 @@ from itertools import pairwise
 
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.vm.qemu.io.probe import probe_linux
+from cli.errors import NoLinuxImage
 from lab.clients.ssh import wait_for_ssh
 from lab.demo.checks import Check, evaluate
 from lab.demo.driver import Data, DemoDriver
-from lab.errors import LabError, NoLinuxImage
+from lab.errors import LabError
 from lab.polling import until
 from protocol.errors import ClusterError
 from protocol.linux_image.io.cache import require_image
@@ -26,7 +27,7 @@ STATE_COMMAND = "echo \"shell $$ remembers $word, up $(cut -d' ' -f1 /proc/uptim
 
 
 def prepare(note: Callable[[str], None]) -> None:
-    """Check the machine and build the guest image if needed. Raises LabError."""
+    """Check the machine and build the guest image if needed. Raises LabError or NoLinuxImage."""
     if problem := probe_linux(MAP if probe_kernel() else KERNEL):
         raise LabError(f"this machine cannot run Linux guests: {problem}")
     try:
