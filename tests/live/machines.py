@@ -1,0 +1,163 @@
+"""Machines made of namespaces. Each has its own network stack, home folder and uptime.
+
+One of them, the workstation, has the switches and reaches the others with `ssh` and `scp`, which
+are small scripts here. Nothing is added to the network of the machine that runs the test.
+"""
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from ipaddress import ip_interface
+from pathlib import Path
+
+import psutil
+from pyroute2 import IPRoute
+
+from hvlab._root import child_environment
+from lab.netns.namespaces import run_in_namespace
+
+WITHIN_S = 180.0
+# The machine lasts until its standard input closes, so it cannot outlive the test.
+BOOT = """
+mount -t tmpfs -o mode=700 home "$HOME" && mount -t tmpfs shm /dev/shm && echo up && read line
+"""
+SSH = """#!/bin/sh
+pid=$(cat "$(dirname "$0")/$1.pid") && shift
+exec nsenter -t "$pid" -n -m -p -T env -u HVLAB_API -u HVLAB_TOKEN -u HVLAB_CA_FILE sh -c "cd; $*"
+"""
+SCP = """#!/bin/bash
+set -o pipefail
+[ "$1" = -r ] && tar -C "$(dirname "$2")" -c "$(basename "$2")" | ssh "${3%:}" tar -x
+"""
+
+
+class Machines:
+    def __init__(self, folder: Path, stack: contextlib.ExitStack):
+        self._folder, self._stack, self._pids = folder, stack, {}
+        for name in ("home", "bin"):
+            (folder / name).mkdir()
+        for name, script in (("ssh", SSH), ("scp", SCP)):
+            (folder / "bin" / name).write_text(script)
+            (folder / "bin" / name).chmod(0o755)
+        kept = {key: value for key, value in os.environ.items() if not key.startswith("HVLAB_")}
+        path = [str(folder / "bin"), str(Path(sys.executable).parent), os.environ["PATH"]]
+        self._env = child_environment(kept) | {
+            "HOME": str(folder / "home"),
+            "TMPDIR": str(folder / "home"),
+            "PATH": os.pathsep.join(path),
+        }
+        self._workstation = self._boot("--net", "--mount").pid
+
+    def add_network(self, number: int, workstation_address: str) -> None:
+        def work(route):
+            route.link("add", ifname=f"switch{number}", kind="bridge")
+            _configure(route, f"switch{number}", workstation_address)
+
+        _in_network(self._workstation, work)
+
+    def add_host(self, name: str, addresses: list[str], uptime_offset_s: int) -> None:
+        """`addresses` has one address with its prefix length for each network."""
+        offset = str(uptime_offset_s)
+        unshare = self._boot(
+            *("--net", "--mount-proc", "--pid", "--fork", "--kill-child"),
+            *("--time", "--boottime", offset, "--monotonic", offset),
+        )
+        (init,) = psutil.Process(unshare.pid).children()
+        self._pids[name] = init.pid
+        (self._folder / "bin" / f"{name}.pid").write_text(str(init.pid))
+
+        def plug_in(route):
+            for number in range(len(addresses)):
+                peer = {"ifname": f"eth{number}", "net_ns_pid": init.pid}
+                route.link("add", ifname=f"{name}{number}", kind="veth", peer=peer)
+                port, switch = _index(route, f"{name}{number}"), _index(route, f"switch{number}")
+                route.link("set", index=port, master=switch, state="up")
+
+        def configure(route):
+            for number, address in enumerate(addresses):
+                _configure(route, f"eth{number}", address)
+
+        _in_network(self._workstation, plug_in)
+        _in_network(init.pid, configure)
+
+    def run(self, script: str, check=True) -> str:
+        """Run a bash script in the workstation's home folder, and return its output."""
+        argv = ["nsenter", "-t", str(self._workstation), "-n", "-m", "bash", "-eo", "pipefail"]
+        with subprocess.Popen(
+            [*argv, "-c", f"cd\n{script}"],
+            env=self._env,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            start_new_session=True,
+        ) as bash:
+            try:
+                output, _ = bash.communicate(timeout=WITHIN_S)
+            except subprocess.TimeoutExpired:
+                os.killpg(bash.pid, signal.SIGKILL)
+                raise
+        assert not (check and bash.returncode), f"{script}\n{output}"
+        return output
+
+    def in_workstation(self, work):
+        """Call `work` on the workstation's network."""
+        return run_in_namespace(f"/proc/{self._workstation}/ns/net", work)
+
+    def processes(self, host: str) -> list[psutil.Process]:
+        return psutil.Process(self._pids[host]).children(recursive=True)
+
+    def switch_off(self, host: str) -> None:
+        """Kill a host's processes with its cables out, so that no peer sees a connection close."""
+        self.set_cables(host, "down")
+        for process in self.processes(host):
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.kill()
+
+    def set_cables(self, host: str, state: str) -> None:
+        def work(route):
+            for link in list(route.get_links()):
+                if link.get("ifname")[:-1] == host:
+                    route.link("set", index=link["index"], state=state)
+
+        _in_network(self._workstation, work)
+
+    def _boot(self, *options: str) -> subprocess.Popen:
+        process = subprocess.Popen(
+            ["unshare", *options, "bash", "-c", BOOT],
+            env=self._env,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
+        self._stack.enter_context(process)
+        assert process.stdout.readline() == "up\n"
+        return process
+
+
+def _in_network(pid: int, work) -> None:
+    def with_route():
+        with IPRoute() as route:
+            route.link("set", index=_index(route, "lo"), state="up")
+            work(route)
+
+    run_in_namespace(f"/proc/{pid}/ns/net", with_route)
+
+
+def _index(route, name: str) -> int:
+    return route.link_lookup(ifname=name)[0]
+
+
+def _configure(route, name: str, address: str) -> None:
+    interface, index = ip_interface(address), _index(route, name)
+    route.addr("add", index=index, address=str(interface.ip), prefixlen=interface.network.prefixlen)
+    route.link("set", index=index, state="up")
+
+
+@contextlib.contextmanager
+def running_machines(folder: Path) -> Iterator[Machines]:
+    with contextlib.ExitStack() as stack:
+        yield Machines(folder, stack)
