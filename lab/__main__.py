@@ -29,6 +29,7 @@ COMMAND_MODULES = {
     "lab.commands.token": ("token",),
     "lab.commands.secret": ("secret",),
     "lab.commands.topologies": ("topology",),
+    "lab.commands.hosts": ("hosts",),
     "lab.commands.simulations": ("sim",),
     "lab.commands.demo": ("demo",),
     "lab.commands.bench": ("bench",),

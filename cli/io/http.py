@@ -16,7 +16,7 @@ import h11
 
 from cli.errors import Inconclusive, NoApi, TlsFailed, UsageError, error_for_response
 from cli.sse import EventReader, ServerEvent, StreamTooLong
-from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, send_alert
+from protocol.io.tls import CA_VARIABLE, client_context, explain_handshake, repeat_handshake
 from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 CONNECT_TIMEOUT_S, CLOSE_TIMEOUT_S = 15.0, 1.0
@@ -103,7 +103,7 @@ class Http:
                 )
         except ssl.SSLError as exc:
             if tls is not None and isinstance(exc, ssl.SSLCertVerificationError):
-                await asyncio.to_thread(send_alert, tls, url.hostname or "", url.port or 443)
+                await asyncio.to_thread(repeat_handshake, tls, url.hostname or "", url.port or 443)
             reason = explain_handshake(exc, CA_VARIABLE)
             raise TlsFailed(f"cannot connect to the API at {redact(base)}: {reason}") from exc
         except OSError as exc:

@@ -17,7 +17,7 @@ CA_VARIABLE = "HVLAB_CA_FILE"
 """Names the file with the CA certificates that API clients trust, instead of the system's."""
 
 FILE_BYTES_MAX = 4 * MIB
-ALERT_TIMEOUT_S = 2.0
+ALERT_TIMEOUT_S = 1.0
 DER_SEQUENCE = b"\x30\x82"
 PEM_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----")
 
@@ -74,16 +74,24 @@ def explain_handshake(error: ssl.SSLError, ca_setting: str) -> str:
     return f"the TLS handshake failed ({reason})"
 
 
-def send_alert(context: ssl.SSLContext, host: str, port: int) -> None:
-    """Tell a server that its certificate was refused, by repeating the handshake. Blocks.
+def repeat_handshake(context: ssl.SSLContext, host: str, port: int) -> ssl.SSLError | None:
+    """Connect to an HTTPS server again, blocking. Return its alert if it refuses our certificate.
 
-    asyncio closes the connection without sending the alert, so the server cannot log the cause.
+    asyncio loses alerts in both directions: it does not send ours when it refuses a certificate,
+    and in TLS 1.3 it often reports the server's as a lost connection. That hides the cause.
     """
-    with (
-        contextlib.suppress(OSError),
-        socket.create_connection((host, port), ALERT_TIMEOUT_S) as sock,
-    ):
-        context.wrap_socket(sock, server_hostname=host).close()
+    try:
+        with (
+            socket.create_connection((host, port), ALERT_TIMEOUT_S) as sock,
+            context.wrap_socket(sock, server_hostname=host) as connection,
+        ):
+            with contextlib.suppress(OSError):
+                connection.sendall(b"HEAD / HTTP/1.0\r\n\r\n")
+            connection.recv(1)
+    except OSError as exc:
+        if isinstance(exc, ssl.SSLError) and is_certificate_alert(exc):
+            return exc
+    return None
 
 
 def is_certificate_alert(error: ssl.SSLError) -> bool:

@@ -266,11 +266,15 @@ async def test_the_console_follows_a_follower_to_the_leader(follower):
         status = feed.state.status
         return bool(status.get("leader") and not status["leader_api"]) or None
 
-    task = asyncio.create_task(feed.run())
+    def watcher():
+        pass
+
+    feed.watch(watcher)
     try:
         assert await until("the console did not find the leader", is_at_leader, WITHIN_S)
     finally:
-        task.cancel()
+        task = feed._task
+        feed.unwatch(watcher)
         await asyncio.wait([task])
 
 

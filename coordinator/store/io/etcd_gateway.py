@@ -18,7 +18,13 @@ import aiohttp
 
 from coordinator.store.interface import StoreFull
 from protocol.errors import StoreError, StoreIndefinite
-from protocol.io.tls import client_context, explain_handshake, is_certificate_alert, reason_of
+from protocol.io.tls import (
+    client_context,
+    explain_handshake,
+    is_certificate_alert,
+    reason_of,
+    repeat_handshake,
+)
 
 Data = dict[str, Any]
 
@@ -42,6 +48,8 @@ DEFINITE_ERRORS = (
 
 TOKEN_ERRORS = ("invalid auth token", "revision of auth store is old", "user name is empty")
 """The token has expired or is missing. etcd returns these before changing anything."""
+
+WITHOUT_EFFECT = ("kv/range", "auth/authenticate")
 
 LOGIN_TIMEOUT_S = 5.0
 """Longer than other calls, because etcd hashes the password with bcrypt."""
@@ -127,9 +135,9 @@ class Gateway:
 
         # Load CA certificates here, since aiohttp may have been imported without them.
         uses_tls = any(url.startswith("https:") for url in self._endpoints)
-        ssl_context = (credentials.tls or client_context(None)) if uses_tls else True
+        self._tls = (credentials.tls or client_context(None)) if uses_tls else None
         # trust_env stays off, so that proxy variables in the environment are ignored.
-        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=ssl_context))
+        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls or True))
 
     async def close(self) -> None:
         await self._session.close()
@@ -271,11 +279,19 @@ class Gateway:
                 url, json=body, timeout=timeout, headers=_authorization(token)
             ) as response:
                 content = await response.read()
+        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as exc:
+            if isinstance(exc.__cause__, ssl.SSLError):
+                if isinstance(exc.__cause__, ssl.SSLCertVerificationError):
+                    await self._repeat_handshake(endpoint)  # so that etcd logs the cause too
+                raise self._denied(endpoint, _tls_cause(exc.__cause__)) from exc
+            raise _NotSent(f"{url}: {exc}") from exc
         except (TimeoutError, aiohttp.ClientError, OSError) as exc:
-            if cause := _tls_refusal(exc):
-                raise self._denied(endpoint, cause) from exc
-            if isinstance(exc, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError):
-                raise _NotSent(f"{url}: {exc}") from exc
+            if not isinstance(exc, TimeoutError) and (
+                alert := await self._repeat_handshake(endpoint)
+            ):
+                denied = self._denied(endpoint, _tls_cause(alert))
+                # The alert is of another connection, so it proves nothing about a write.
+                raise (denied if path in WITHOUT_EFFECT else StoreIndefinite(str(denied))) from exc
             reason = str(exc) or "timed out"
             raise StoreIndefinite(f"{url} did not respond: {reason}") from exc
         if response.status == 400 and content.startswith(b"CommonName of client"):
@@ -296,6 +312,14 @@ class Gateway:
             return _unwrap(reply)
         raise self._error(endpoint, str(reply.get("error") or reply.get("message", content[:100])))
 
+    async def _repeat_handshake(self, endpoint: str) -> ssl.SSLError | None:
+        url = urlsplit(endpoint)
+        if self._tls is None or url.scheme != "https":
+            return None
+        return await asyncio.to_thread(
+            repeat_handshake, self._tls, url.hostname or "", url.port or 443
+        )
+
     def _error(self, endpoint: str, reason: str) -> Exception:
         """Return the exception for an error response."""
         if NO_SPACE_ERROR in reason:
@@ -307,7 +331,7 @@ class Gateway:
             return _TokenRefused(reason)
         if "permission denied" in reason:
             user = self._credentials.user
-            if not user:  # the gateway then acts under the name in etcd's own certificate
+            if not user:
                 return _TokenRefused(reason)
             return self._denied(
                 endpoint,
@@ -329,26 +353,13 @@ def _failure(summary: str, errors: Sequence[Exception]) -> StoreError:
     return next(denied, StoreError(f"{summary}: {errors[-1]}"))
 
 
-def _tls_refusal(error: BaseException) -> str:
-    """Return the cause if either side refused the TLS handshake, and otherwise "".
-
-    In TLS 1.3 the server's refusal arrives after the client has sent its request, which the server
-    has then not read.
-    """
-    cause = error.__cause__
-    while isinstance(cause, aiohttp.ClientError):
-        cause = cause.__cause__
-    if not isinstance(cause, ssl.SSLError):
-        return ""
-    if is_certificate_alert(cause):
-        reason = reason_of(cause)
-        return (
-            f"it refused this coordinator's client certificate ({reason}): pass --etcd-cert and "
-            "--etcd-key, signed by a CA that etcd trusts"
-        )
-    if isinstance(error, aiohttp.ClientSSLError):
-        return explain_handshake(cause, "--etcd-ca")
-    return ""
+def _tls_cause(error: ssl.SSLError) -> str:
+    if not is_certificate_alert(error):
+        return explain_handshake(error, "--etcd-ca")
+    return (
+        f"it refused this coordinator's client certificate ({reason_of(error)}): pass --etcd-cert "
+        "and --etcd-key, signed by a CA that etcd trusts"
+    )
 
 
 def _unwrap(reply: Data) -> Data:
