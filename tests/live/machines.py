@@ -19,7 +19,7 @@ from pyroute2 import IPRoute
 from hvlab._root import child_environment
 from lab.netns.namespaces import run_in_namespace
 
-WITHIN_S = 180.0
+WITHIN_S = 120.0
 # The machine lasts until its standard input closes, so it cannot outlive the test.
 BOOT = """
 mount -t tmpfs -o mode=700 home "$HOME" && mount -t tmpfs shm /dev/shm && echo up && read line

@@ -34,7 +34,7 @@ from tests.support.tls_files import HOST, PrivateCa, private_file
 
 pytestmark = needs_program("etcd", "etcd-server")
 
-WITHIN_S = 120.0
+WITHIN_S = 60.0
 PASSWORD = 'pä ss"word'
 
 
