@@ -135,8 +135,9 @@ class Client:
         return await self._http.request(url, "GET", STATUS, None, None)
 
     async def _find_leader(self) -> None:
-        """Move the leader's URL to the front, if there is a leader."""
+        """Move the leader's URL to the front, or else that of a coordinator that answers."""
         self._leader_is_first = False
+        answering = None
         for url in tuple(self._urls):
             try:
                 async with asyncio.timeout(LEADER_PROBE_TIMEOUT_S):
@@ -147,6 +148,9 @@ class Client:
                 self._urls.rotate(-self._urls.index(url))
                 self._leader_is_first = True
                 return
+            answering = answering or url
+        if answering is not None:  # a host that is off would take the whole connect timeout
+            self._urls.rotate(-self._urls.index(answering))
 
     async def rejected_elsewhere(self) -> list[dict[str, Any]]:
         """Return the authentication failures of every coordinator but the current one.

@@ -19,6 +19,7 @@ RETRY_TIMEOUT_S = 3.0
 RESPONSE_TIMEOUT_S = 75.0
 """Longer than the 60 s after which the coordinator itself reports an unknown outcome."""
 
+CONNECT_TIMEOUT_S = 5.0
 RETRY_INTERVAL_S = 0.1
 CA_FILE_BYTES_MAX = 4 * 2**20
 MISDIRECTED = 421
@@ -46,13 +47,16 @@ class Api:
     async def _request(self, method: str, path: str, **content: Any) -> Any:
         loop = asyncio.get_running_loop()
         deadline = loop.time() + self._timeout_s
+        untried = len(self._urls)  # a host that is off can use up the whole timeout
         while True:
             status, data = await self._request_once(
                 method, f"{self._urls[0]}/api/v1{path}", content
             )
             if 0 < status < 400:
                 return data
-            if (status and status not in RETRYABLE_STATUSES) or loop.time() >= deadline:
+            untried -= 1
+            is_late = untried <= 0 and loop.time() >= deadline
+            if (status and status not in RETRYABLE_STATUSES) or is_late:
                 raise _error(status, data)
             self._urls.rotate(-1)
             if status == MISDIRECTED:
@@ -79,7 +83,7 @@ class Api:
         connector = aiohttp.TCPConnector(
             force_close=True, ssl=_tls_context() if url.lower().startswith("https:") else True
         )
-        timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S)
+        timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, sock_connect=CONNECT_TIMEOUT_S)
         try:
             async with (
                 aiohttp.ClientSession(connector=connector, timeout=timeout) as session,
@@ -93,6 +97,8 @@ class Api:
                 f"the certificate of the API at {url} is not trusted ({reason}): set HVLAB_CA_FILE "
                 "to the certificate of its CA, and use an address that it lists"
             )
+        except aiohttp.ConnectionTimeoutError:
+            return 0, f"cannot reach the API at {url}: timed out"
         except aiohttp.ClientConnectorError as exc:
             return 0, f"cannot reach the API at {url}: {exc.os_error.strerror}"
         except (aiohttp.ClientError, TimeoutError, ValueError) as exc:

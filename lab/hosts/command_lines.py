@@ -113,7 +113,9 @@ def _etcd(topology: Topology, member: etcd.Member, members: Sequence[etcd.Member
         *file_options(cert_file=files.CERTIFICATE, key_file=files.KEY, trusted_ca_file=files.CA),
         *file_options(peer_cert_file=files.CERTIFICATE, peer_key_file=files.KEY),
         *file_options(peer_trusted_ca_file=files.CA),
-        *("--client-cert-auth", "--peer-client-cert-auth"),
+        # --trusted-ca-file makes etcd demand a client certificate. --client-cert-auth would add
+        # only a warning in its log for each request to the JSON gateway.
+        "--peer-client-cert-auth",
     )
     return Program(member.name, "etcd", options, (member.client, member.peer))
 

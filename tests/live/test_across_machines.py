@@ -10,8 +10,11 @@ import pytest
 
 from cli.errors import CliError
 from cli.io.client import Client
+from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd_gateway import AccessDenied, Credentials
 from lab.polling import Poll
 from lab.topology.topology import parse_topology
+from protocol.io.tls import client_context
 from tests.live.cli import ROOT
 from tests.live.machines import WITHIN_S, running_machines
 from tests.live.test_doc_commands import SH_BLOCK
@@ -37,7 +40,7 @@ def machines(tmp_path):
         machines.run(f"printf %s {shlex.quote(TOPOLOGY)} > cluster.yaml")
         yield machines
         for name in topology.hosts:  # shown if the test has failed
-            print(machines.run(f"ssh {name} 'tail -n 40 {name}/logs/*.log'", check=False))  # noqa: T201
+            print(machines.run(f"ssh {name} 'tail -n 40 {name}/logs/*.log'", check=False))
 
 
 def expect(machines, path, holds):
@@ -64,6 +67,11 @@ def is_healthy(status):
     states = [one["state"] for one in (*status["nodes"], *status["groups"], *status["volumes"])]
     is_leader = status["leader"] and not status["leader_api"]
     return is_leader and {state.lower() for state in states} == {"up", "online"}
+
+
+async def open_etcd_without_certificate(folder):
+    credentials = Credentials(tls=client_context(folder / "ca.pem"))
+    await EtcdStore.open([f"https://10.0.1.{n}:2379" for n in (11, 12, 13)], "hvlab", credentials)
 
 
 def command_line(process):
@@ -93,12 +101,15 @@ def test_the_page_forms_a_cluster_that_survives_a_host_and_its_leader(
     (tmp_path / "ca.pem").write_text(machines.run("cat site/admin/ca.pem"))
     monkeypatch.setenv("HVLAB_CA_FILE", str(tmp_path / "ca.pem"))
     monkeypatch.setenv("HVLAB_TOKEN", machines.run("cat site/admin/api-token"))
+    with pytest.raises(AccessDenied, match="client certificate"):
+        machines.in_workstation(lambda: asyncio.run(open_etcd_without_certificate(tmp_path)))
+
     machines.run(ENV + use)
     moved = expect(machines, "/attempts", lambda rows: rows and rows[0]["ended_at"])[0]
     assert (moved["outcome"], moved["target"]) == ("completed", "node1")
 
     machines.switch_off("alpha")
-    expect(machines, "/vms/books", lambda vm: (vm["owner"], vm["state"]) == ("node2", "Online"))
+    expect(machines, "/vms/books", lambda vm: (vm["node"], vm["state"]) == ("node2", "Online"))
     machines.set_cables("alpha", "up")
     machines.run(restart)
     before = expect(machines, "/status", is_healthy)
@@ -109,8 +120,8 @@ def test_the_page_forms_a_cluster_that_survives_a_host_and_its_leader(
     assert expect(machines, "/vms/books", bool)["epoch"] == epoch
 
     assert "beta stopped e2, c2, node2" in machines.run(ENV + maintain)
-    expect(machines, "/vms/books", lambda vm: (vm["owner"], vm["state"]) == ("node1", "Online"))
+    expect(machines, "/vms/books", lambda vm: (vm["node"], vm["state"]) == ("node1", "Online"))
     assert not [one for one in machines.processes("beta") if "--state-dir" in command_line(one)]
-    logs = machines.run("for host in alpha beta gamma; do ssh $host \"cat $host/logs/*\"; done")
+    logs = machines.run('for host in alpha beta gamma; do ssh $host "cat $host/logs/*"; done')
     assert "Traceback" not in logs
     assert "no-cluster-secret" not in logs

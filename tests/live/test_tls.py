@@ -266,9 +266,11 @@ async def test_the_console_follows_a_follower_to_the_leader(follower):
         status = feed.state.status
         return bool(status.get("leader") and not status["leader_api"]) or None
 
-    def watcher():
-        pass
+    class Watcher:
+        def refresh(self):
+            pass
 
+    watcher = Watcher()
     feed.watch(watcher)
     try:
         assert await until("the console did not find the leader", is_at_leader, WITHIN_S)
@@ -280,12 +282,12 @@ async def test_the_console_follows_a_follower_to_the_leader(follower):
 
 @needs_pwsh
 def test_powershell_follows_a_follower_and_refuses_another_ca(site, coordinators, follower):
-    post = "try { [Hvlab.Api]::Lab.Post([Runtime.CompilerServices.FormattableStringFactory]"
-    post += "::Create('/cluster/start'), $null) } catch { $_.Exception.InnerException.Code }"
+    path = "[Runtime.CompilerServices.FormattableStringFactory]::Create('/cluster/start')"
     with PowerShell(follower) as pwsh:
-        assert pwsh.one(post) == "no-cluster"
+        refused = pwsh.run(f"[Hvlab.Api]::Lab.Post({path}, $null)")
         result = pwsh.run(f"$env:HVLAB_CA_FILE = '{site.other_ca.file}'; Get-Cluster")
 
+    assert "no cluster" in refused.errors[0]["message"].lower()
     assert "HVLAB_CA_FILE" in result.errors[0]["message"]
 
 

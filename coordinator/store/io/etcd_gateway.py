@@ -28,7 +28,7 @@ from protocol.io.tls import (
 
 Data = dict[str, Any]
 
-CONNECT_TIMEOUT_S = 0.5
+CONNECT_TIMEOUT_S, TLS_CONNECT_TIMEOUT_S = 0.5, 1.5
 RESPONSE_TIMEOUT_S = 2.0
 """A healthy etcd responds in milliseconds, or in about a second during a leader election."""
 
@@ -136,6 +136,7 @@ class Gateway:
         # Load CA certificates here, since aiohttp may have been imported without them.
         uses_tls = any(url.startswith("https:") for url in self._endpoints)
         self._tls = (credentials.tls or client_context(None)) if uses_tls else None
+        self._connect_timeout_s = TLS_CONNECT_TIMEOUT_S if uses_tls else CONNECT_TIMEOUT_S
         # trust_env stays off, so that proxy variables in the environment are ignored.
         self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls or True))
 
@@ -149,12 +150,12 @@ class Gateway:
     async def read(self, path: str, body: Mapping[str, Any]) -> Data:
         """Send a read to each member in turn. Raises StoreError if none responds."""
         errors: list[Exception] = []
-        for _ in self._endpoints:
+        for endpoint in self._in_turn():
             try:
-                return await self._call(path, body)
+                return await self._call(endpoint, path, body)
             except (_NotSent, AccessDenied, StoreIndefinite) as exc:
                 errors.append(exc)
-                self._next_endpoint()
+                self._leave(endpoint)
         raise _failure("etcd is not responding", errors)
 
     async def write(
@@ -162,14 +163,14 @@ class Gateway:
     ) -> Data:
         """Send a write. Try the next member only if the request was never delivered."""
         errors: list[Exception] = []
-        for _ in self._endpoints:
+        for endpoint in self._in_turn():
             try:
-                return await self._call(path, body, timeout_s)
+                return await self._call(endpoint, path, body, timeout_s)
             except (_NotSent, AccessDenied) as exc:
                 errors.append(exc)
-                self._next_endpoint()
+                self._leave(endpoint)
             except StoreIndefinite:
-                self._next_endpoint()
+                self._leave(endpoint)
                 raise
         raise _failure("no etcd member is reachable", errors)
 
@@ -178,7 +179,7 @@ class Gateway:
     ) -> AsyncGenerator[Data, None]:
         """Yield one member's stream until it breaks or is idle for `idle_timeout_s`."""
         timeout = aiohttp.ClientTimeout(
-            total=None, sock_connect=CONNECT_TIMEOUT_S, sock_read=idle_timeout_s
+            total=None, sock_connect=self._connect_timeout_s, sock_read=idle_timeout_s
         )
         # Make a member without a leader end the stream instead of staying silent forever.
         headers = {"Grpc-Metadata-hasleader": "true"}
@@ -213,14 +214,22 @@ class Gateway:
             raise StoreError("the store is closed")
         return f"{endpoint}/v3/{path}"
 
-    def _next_endpoint(self) -> None:
-        self._call_index = (self._call_index + 1) % len(self._endpoints)
+    def _in_turn(self) -> list[str]:
+        return self._endpoints[self._call_index :] + self._endpoints[: self._call_index]
+
+    def _leave(self, endpoint: str) -> None:
+        """Move on from a member that failed, unless a concurrent call has done so already."""
+        if self._endpoints[self._call_index] == endpoint:
+            self._call_index = (self._call_index + 1) % len(self._endpoints)
 
     async def _call(
-        self, path: str, body: Mapping[str, Any], timeout_s: float = RESPONSE_TIMEOUT_S
+        self,
+        endpoint: str,
+        path: str,
+        body: Mapping[str, Any],
+        timeout_s: float = RESPONSE_TIMEOUT_S,
     ) -> Data:
-        """Call the current member. If the token has expired, log in and repeat the call."""
-        endpoint = self._endpoints[self._call_index]
+        """Call one member. If the token has expired, log in and repeat the call."""
         for _ in range(2):
             token = await self._valid_token(endpoint)
             try:
@@ -273,7 +282,7 @@ class Gateway:
         self, endpoint: str, path: str, body: Mapping[str, Any], timeout_s: float, token: str
     ) -> Data:
         url = self._url(endpoint, path)
-        timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=CONNECT_TIMEOUT_S)
+        timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=self._connect_timeout_s)
         try:
             async with self._session.post(
                 url, json=body, timeout=timeout, headers=_authorization(token)
