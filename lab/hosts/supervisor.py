@@ -16,9 +16,11 @@ from pathlib import Path
 
 import psutil
 
+from coordinator.history.io.log_rotator import rotate_periodically
 from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
+from protocol.io.log_rotation import LogRotation
 from protocol.naming import escape_controls
 
 LOCK = Path(STATE) / "supervisor.lock"
@@ -107,7 +109,8 @@ async def supervise(folder: Path, on_started: Callable[[], None]) -> None:
             await _until_listening(children)
             _log(f"started {', '.join(child.program.name for child in children)}")
             on_started()
-            await asyncio.gather(*(child.keep_running() for child in children))
+            rotation = rotate_periodically(LogRotation(folder / LOGS))
+            await asyncio.gather(rotation, *(child.keep_running() for child in children))
         except asyncio.CancelledError:
             _log("stopping")
         finally:

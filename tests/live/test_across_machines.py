@@ -66,7 +66,7 @@ def expect(machines, path, holds):
 def is_healthy(status):
     states = [one["state"] for one in (*status["nodes"], *status["groups"], *status["volumes"])]
     is_leader = status["leader"] and not status["leader_api"]
-    return is_leader and {state.lower() for state in states} == {"up", "online"}
+    return is_leader and {state.lower() for state in states} == {"up", "online", "direct"}
 
 
 async def open_etcd_without_certificate(folder):
@@ -94,6 +94,8 @@ def test_the_page_forms_a_cluster_that_survives_a_host_and_its_leader(
 
     assert "gamma started e3, san, c3" in machines.run(start)
     assert machines.run("ssh beta ls -d alpha beta site", check=False).count("No such file") == 2
+    misplaced = machines.run("hvlab hosts start site/alpha", check=False)
+    assert "does not have the address 10.0.1.11" in misplaced
     status = machines.run(form)
     assert "Cluster campus: quorum" in status
     assert "AUTHENTICATION FAILED" not in status

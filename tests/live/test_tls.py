@@ -267,6 +267,9 @@ async def test_the_console_follows_a_follower_to_the_leader(follower):
         return bool(status.get("leader") and not status["leader_api"]) or None
 
     class Watcher:
+        def needs(self):
+            return ()
+
         def refresh(self):
             pass
 
@@ -289,6 +292,7 @@ def test_powershell_follows_a_follower_and_refuses_another_ca(site, coordinators
 
     assert "no cluster" in refused.errors[0]["message"].lower()
     assert "HVLAB_CA_FILE" in result.errors[0]["message"]
+    assert uvloop.run(site.logged(coordinators[follower], "authentication-failed", "CA_FILE"))
 
 
 def test_an_untrusted_certificate_is_explained_on_both_sides(site, coordinators, follower, cli):

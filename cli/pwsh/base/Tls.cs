@@ -1,5 +1,7 @@
 using System.IO;
+using System.Net;
 using System.Net.Security;
+using System.Net.Sockets;
 using System.Security.Authentication;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
@@ -10,12 +12,13 @@ namespace Hvlab;
 static class Tls
 {
     const string CaVariable = "HVLAB_CA_FILE";
-    const int FileBytesMax = 4 << 20;
+    const int FileBytesMax = 4 << 20, AlertTimeoutMs = 1000;
 
     /// <summary>Performs the handshake. Throws an IOException that names the cause and the remedy.</summary>
-    public static Stream Start(Stream plain, string host)
+    public static Stream Start(NetworkStream plain, string host)
     {
         string problem = null;
+        var server = plain.Socket.RemoteEndPoint;
         var stream = new SslStream(plain);
         try
         {
@@ -31,8 +34,22 @@ static class Tls
         {
             stream.Dispose();
             if (error is HvlabException) throw;
+            if (problem != null) SendAlert(server);
             throw new IOException(problem ?? $"the TLS handshake failed ({error.GetBaseException().Message}): if it does not speak TLS, use an http:// URL");
         }
+    }
+
+    /// <summary>Lets the server log the refusal. On Linux, SslStream only closes the connection.</summary>
+    static void SendAlert(EndPoint server)
+    {
+        byte[] badCertificate = [21, 3, 3, 0, 2, 2, 42];
+        using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { SendTimeout = AlertTimeoutMs };
+        try
+        {
+            socket.Connect(server);
+            socket.Send(badCertificate);
+        }
+        catch (SocketException) { }
     }
 
     static string Explain(SslPolicyErrors errors, X509Chain chain)

@@ -17,7 +17,7 @@ HANDSHAKES_MAX = 128
 """Beyond this many unfinished handshakes, the oldest is dropped."""
 
 ACCEPT_RETRY_S = 0.5
-HANDSHAKE_RECORD = b"\x16"
+ALERT_RECORD, HANDSHAKE_RECORD = b"\x15", b"\x16"
 DRAIN_BYTES_MAX = 128 * 1024
 
 PLAIN_HTTP = "it sent plain HTTP, but this API uses TLS: use an https:// URL"
@@ -90,6 +90,8 @@ class TlsListener:
                 first = await self._first_byte(connection)
                 if first == HANDSHAKE_RECORD:
                     await self._handshake(connection, peer)
+                elif first == ALERT_RECORD:  # from cli/pwsh/base/Tls.cs
+                    self._on_failure(peer, NOT_TRUSTED)
                 elif first:  # a health check or port scan sends nothing, and is not reported
                     self._on_failure(peer, PLAIN_HTTP)
                     await self._refuse_plain_http(connection)
