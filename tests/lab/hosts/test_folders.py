@@ -2,6 +2,7 @@
 
 import json
 import stat
+from pathlib import Path
 
 import pytest
 
@@ -77,6 +78,14 @@ def test_the_coordinator_accepts_a_moved_folder_for_an_existing_etcd(tmp_path):
     assert settings.etcd_credentials.read_password() == "secret"
     assert settings.state_dir == folder / "state/coordinator"
     assert settings.api_tls is not None
+    assert settings.etcd_compaction_s == 0
+
+
+def test_a_manifest_of_version_1_is_read():
+    (program,) = read_manifest(Path(__file__).parent / "version1").programs
+
+    assert (program.name, program.kind, program.listens) == ("san", "san", ("192.0.2.13:3260",))
+    assert program.options_in(Path("/srv/gamma"))[-1] == "/srv/gamma/chap.json"
 
 
 @pytest.mark.parametrize(
