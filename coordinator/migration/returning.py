@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
 from coordinator.groups import vm_checks
-from coordinator.groups.placement import eligible_nodes
+from coordinator.groups.placement import Candidates
 from coordinator.migration import admission, queue
 from coordinator.migration.attempts import Open
 from coordinator.migration.failback import FailBackOffline, in_window, local_hour
@@ -124,6 +124,6 @@ class ResumeFailback:
             if not isinstance(checked, Declined) or checked.code in queue.TEMPORARY_REFUSALS:
                 refused.pop(vm.name, None)
                 return True
-        elif node in eligible_nodes(state, vm.spec.memory_bytes, state.cache.group(vm.name)):
+        elif node in Candidates(state, vm.spec.memory_bytes, state.cache.group(vm.name)):
             writer.put(FailBackOffline(vm.name, node, f"node {node} was resumed with failback"))
         return state.now - refused.setdefault(vm.name, state.now) < PATIENCE_S
