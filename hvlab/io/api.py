@@ -81,7 +81,7 @@ class Api:
         # Use a new connection for each request. If a reused connection closes, there is no way to
         # know whether the request arrived.
         connector = aiohttp.TCPConnector(
-            force_close=True, ssl=_tls_context() if url.lower().startswith("https:") else True
+            ssl=_tls_context() if url.lower().startswith("https:") else True
         )
         timeout = aiohttp.ClientTimeout(total=RESPONSE_TIMEOUT_S, sock_connect=CONNECT_TIMEOUT_S)
         try:

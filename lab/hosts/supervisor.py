@@ -16,7 +16,7 @@ from pathlib import Path
 
 import psutil
 
-from coordinator.history.io.log_rotator import rotate_periodically
+from coordinator.history.io.log_rotator import rotating
 from hvlab._root import child_environment
 from lab.errors import LabError
 from lab.hosts.manifest import LOGS, STATE, Manifest, Program, read_manifest
@@ -109,8 +109,8 @@ async def supervise(folder: Path, on_started: Callable[[], None]) -> None:
             await _until_listening(children)
             _log(f"started {', '.join(child.program.name for child in children)}")
             on_started()
-            rotation = rotate_periodically(LogRotation(folder / LOGS))
-            await asyncio.gather(rotation, *(child.keep_running() for child in children))
+            async with rotating(LogRotation(folder / LOGS)):
+                await asyncio.gather(*(child.keep_running() for child in children))
         except asyncio.CancelledError:
             _log("stopping")
         finally:

@@ -8,6 +8,7 @@ import subprocess
 import sys
 from dataclasses import replace
 
+import psutil
 import pytest
 import uvloop
 from cryptography import x509
@@ -161,10 +162,24 @@ def follower(coordinators, trusting):
     return uvloop.run(until("there is no leader", find, WITHIN_S))
 
 
+@pytest.fixture
+async def tls_shutdowns():
+    """Keep the loop running until closed connections are gone, which takes a round trip in TLS."""
+    before = psutil.Process().num_fds()
+    yield
+
+    async def are_gone():
+        return psutil.Process().num_fds() <= before or None
+
+    await until("a connection is still open", are_gone, WITHIN_S)
+
+
 # ---- etcd
 
 
-async def test_calls_and_watches_log_in_again_when_the_token_is_no_longer_valid(site):
+async def test_calls_and_watches_log_in_again_when_the_token_is_no_longer_valid(
+    site, tls_shutdowns
+):
     store = await EtcdStore.open([site.etcd_url], "watcher", site.credentials("watcher"))
 
     async def revoke_tokens():
@@ -207,7 +222,7 @@ REFUSALS = {
 
 
 @pytest.mark.parametrize("cause", REFUSALS)
-async def test_a_refusal_by_etcd_names_its_cause(site, cause):
+async def test_a_refusal_by_etcd_names_its_cause(site, cause, tls_shutdowns):
     seen = []
     credentials = replace(REFUSALS[cause](site), on_denied=lambda *row: seen.append(row))
 
@@ -250,7 +265,7 @@ def test_the_cli_follows_a_follower_to_the_leader(follower, cli):
     assert (code, json.loads(out)["error"]["code"]) == (EXIT_FAILED, "no-cluster")
 
 
-async def test_the_package_follows_a_follower_to_the_leader(follower):
+async def test_the_package_follows_a_follower_to_the_leader(follower, tls_shutdowns):
     async with Lab.connect(follower) as lab:
         assert await lab.run("vm", "list") == []
         with pytest.raises(Refused) as refusal:
@@ -259,7 +274,7 @@ async def test_the_package_follows_a_follower_to_the_leader(follower):
     assert refusal.value.code == "no-cluster"
 
 
-async def test_the_console_follows_a_follower_to_the_leader(follower):
+async def test_the_console_follows_a_follower_to_the_leader(follower, tls_shutdowns):
     feed = Feed(lambda: [follower])
 
     async def is_at_leader():
@@ -286,9 +301,10 @@ async def test_the_console_follows_a_follower_to_the_leader(follower):
 @needs_pwsh
 def test_powershell_follows_a_follower_and_refuses_another_ca(site, coordinators, follower):
     path = "[Runtime.CompilerServices.FormattableStringFactory]::Create('/cluster/start')"
+    post = f"[Hvlab.Api]::Lab.Post({path}, $null)"
     with PowerShell(follower) as pwsh:
-        refused = pwsh.run(f"[Hvlab.Api]::Lab.Post({path}, $null)")
-        result = pwsh.run(f"$env:HVLAB_CA_FILE = '{site.other_ca.file}'; Get-Cluster")
+        refused = pwsh.run(post)
+        result = pwsh.run(f"$env:HVLAB_CA_FILE = '{site.other_ca.file}'; {post}")
 
     assert "no cluster" in refused.errors[0]["message"].lower()
     assert "HVLAB_CA_FILE" in result.errors[0]["message"]
@@ -312,7 +328,7 @@ def test_an_untrusted_certificate_is_explained_on_both_sides(site, coordinators,
     assert uvloop.run(site.logged(coordinators[follower], "authentication-failed", "CA_FILE"))
 
 
-async def test_the_package_refuses_another_ca(site, follower, monkeypatch):
+async def test_the_package_refuses_another_ca(site, follower, monkeypatch, tls_shutdowns):
     monkeypatch.setenv("HVLAB_CA_FILE", str(site.other_ca.file))
 
     with pytest.raises(Unreachable, match="HVLAB_CA_FILE"):
