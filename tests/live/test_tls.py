@@ -8,7 +8,6 @@ import subprocess
 import sys
 from dataclasses import replace
 
-import psutil
 import pytest
 import uvloop
 from cryptography import x509
@@ -28,6 +27,7 @@ from lab.deploy import etcd
 from lab.polling import until
 from protocol.errors import StoreError
 from protocol.io.tls import client_context
+from tests.conftest import open_descriptors
 from tests.live.cli import Cli
 from tests.support.needs import needs_program
 from tests.support.pwsh import PowerShell, needs_pwsh
@@ -165,11 +165,11 @@ def follower(coordinators, trusting):
 @pytest.fixture
 async def tls_shutdowns():
     """Keep the loop running until closed connections are gone, which takes a round trip in TLS."""
-    before = psutil.Process().num_fds()
+    before = len(open_descriptors())  # counted, because uvloop replaces its own with each run
     yield
 
     async def are_gone():
-        return psutil.Process().num_fds() <= before or None
+        return len(open_descriptors()) <= before or None
 
     await until("a connection is still open", are_gone, WITHIN_S)
 

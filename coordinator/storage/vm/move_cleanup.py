@@ -176,8 +176,11 @@ class OrphanCleanup:
             for vhd in detached[disk] if _has_left(state, DiskId(disk)) else ():
                 self._context.writer.put(ForgetDetachedVhd(vhd))
         for orphans in list(state.cache.orphaned_files.values()):
+            # `gone_at` may be from an earlier leader on a host whose wall clock lags this one's.
             is_expired = (
-                orphans.gone_at is not None and state.wall - orphans.gone_at >= REUSE_GRACE_S
+                orphans.gone_at is not None
+                and min(state.wall - orphans.gone_at, state.now - state.leading_since)
+                >= REUSE_GRACE_S
             )
             if is_expired or orphans.disk not in state.cache.disks:
                 self._context.writer.put(ForgetOrphans(orphans))
