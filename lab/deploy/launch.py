@@ -35,6 +35,9 @@ from lab.topology.installation import agent_options
 from lab.topology.san import SAN, witness_lun
 from lab.topology.topology import Topology, dump_topology
 
+STARTS_PER_TIMEOUT = 16
+"""Processes that start together share the processors, so more than these get more time."""
+
 ROLE_NUMBERS = {"None": 0, "Cluster": 1, "ClusterAndClient": 3}
 
 
@@ -229,11 +232,11 @@ class Launch:
 
     async def _all_ready(self, spawned: Sequence[SpawnedProcess]) -> list[dict[str, Any]]:
         """Wait for all ready lines. If several processes fail, raise the first error."""
+        within_s = self.ready_within_s * max(1, len(spawned) / STARTS_PER_TIMEOUT)
         try:
             async with asyncio.TaskGroup() as group:
                 waits = [
-                    group.create_task(wait_until_ready(started, self.ready_within_s))
-                    for started in spawned
+                    group.create_task(wait_until_ready(started, within_s)) for started in spawned
                 ]
         except BaseExceptionGroup as several:
             # Not `except*`: before Python 3.11.4 it wraps a raised exception in another group.
