@@ -6,11 +6,9 @@ switch, which delivers it wherever the guest continues.
 """
 
 import contextlib
-import fcntl
 import select
 import socket
 import subprocess
-import termios
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -211,10 +209,17 @@ class SwitchLink:
         self._is_running = self._is_feeding = True
         self.service({})
 
-    def quiesce(self) -> bool:
-        """Stop feeding QEMU, and return whether it has read everything."""
+    def quiesce(self) -> None:
+        """Stop feeding QEMU, and take back what it has not read yet.
+
+        Call it before QEMU is stopped: a frame that it read afterwards would not be saved.
+        """
         self._is_feeding = False
-        return not any(fcntl.ioctl(self._ours, termios.TIOCOUTQ, bytes(4)))
+        unread = []
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                unread.append(self.qemu_end.recv(PAYLOAD_BYTES_MAX, socket.MSG_DONTWAIT))
+        self._input.extendleft(reversed(unread))
 
     def detach(self) -> None:
         """Forward the stopped guest's last output, and return its unread input to the switch."""
@@ -225,19 +230,10 @@ class SwitchLink:
         self._is_running = self._is_feeding = False
         if self._attachment is None:
             return
-        unread = [*self._take_back(), *self._input]
+        self._queue(*map(Unread, self._input), Detach(self._received))
         self._input.clear()
-        self._queue(*map(Unread, unread), Detach(self._received))
         self._attachment, self._is_confirmed = None, False
         self._send()
-
-    def _take_back(self) -> list[bytes]:
-        """Remove the input that is still in QEMU's socket."""
-        unread = []
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                unread.append(self.qemu_end.recv(PAYLOAD_BYTES_MAX, socket.MSG_DONTWAIT))
-        return unread
 
     def _read_guest(self) -> bool:
         """Read a batch of the guest's output, and return whether more may be waiting."""

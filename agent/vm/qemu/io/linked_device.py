@@ -33,6 +33,10 @@ class LinkedDevice(Device):
     def service(self, ready: Mapping[int, int]) -> None:
         self._link.service(ready)
 
+    def quiesce(self) -> bool:
+        self._link.quiesce()
+        return True
+
     def on_stopped(self) -> None:
         self._link.detach()
 

@@ -32,7 +32,3 @@ class NetworkAdapter(LinkedDevice):
 
     def arguments(self) -> list[str]:
         return adapter_arguments(self.qemu_fd, self._mac)
-
-    def quiesce(self) -> bool:
-        """Wait until QEMU has read every frame: one that it reads after `stop` is not saved."""
-        return self._link.quiesce()

@@ -17,8 +17,3 @@ class SerialPort(LinkedDevice):
 
     def arguments(self) -> list[str]:
         return ["-chardev", f"socket,id=serial,fd={self.qemu_fd}", "-serial", "chardev:serial"]
-
-    def quiesce(self) -> bool:
-        """Do not wait: what a stopped QEMU still reads is in the UART, whose state is saved."""
-        self._link.quiesce()
-        return True

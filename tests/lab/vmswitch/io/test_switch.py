@@ -104,7 +104,8 @@ async def test_frames_cross_a_migration_once_and_in_order(rig):
     assert await rig.receive(source) == frames[0]
     client.qemu_end.send(frames[1])
     await rig.until(lambda: has_input(source))
-    assert not source.quiesce()
+    source.quiesce()
+    assert not has_input(source)
     client.qemu_end.send(frames[2])
     source.qemu_end.send(last_words := frame(WEB, CLIENT, b"sent just before the pause"))
     source.detach()
@@ -154,6 +155,7 @@ async def test_terminal_gets_scrollback_and_follows_the_guest(rig):
     following = asyncio.create_task(console.follow(output.extend, nodes.append))
     try:
         await rig.until(lambda: output == b"booted " and has_input(source))
+        source.quiesce()
         source.detach()
         await rig.until(lambda: nodes[-1] == "")
         console.send(b"typed in the pause")
