@@ -5,7 +5,7 @@ import pytest
 from coordinator.config import Network
 from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import Declined
-from protocol.names import NetworkName, VmSpec, Workload
+from protocol.names import LinuxGuest, NetworkName, VmSpec, Workload
 from tests.coordinator.ground import spec
 from tests.coordinator.stage import SQL, Stage
 
@@ -74,3 +74,16 @@ def test_where_it_can_have_none_the_refusal_says_what_would_help(
     stage: Stage, wanted: VmSpec, says: str
 ) -> None:
     assert says in refused(stage, wanted)
+
+
+def test_linux_guest_gets_an_address_only_where_a_vm_switch_serves_it() -> None:
+    linux = replace(spec(), workload=Workload("linux"), guest=LinuxGuest(), address="10.9.9.9")
+    stage = stage_on("10.0.1.0/24", addresses="127.9.1.{}")
+    assert given(stage, linux) == ""
+    inner, lan = stage.state.config.networks
+    networks = (
+        replace(inner, linux_vms="127.9.101.0/24"),
+        replace(lan, linux_vms="127.9.102.0/24"),
+    )
+    stage.state.config = replace(stage.state.config, networks=networks)
+    assert given(stage, linux) == "127.9.102.254"
