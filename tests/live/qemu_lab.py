@@ -18,8 +18,8 @@ from protocol.names import Hold
 
 VM = "lin"
 WITHIN_S = 180.0
-CRAWL = "100kB/s"
-"""At this rate the first round outlasts every test."""
+CRAWL = "1MB/s"
+"""At this rate the first round takes well over a minute."""
 
 WRITER = "n=0; while n=$((n+1)); echo $n >>{} && sync; do echo $n; usleep 50000; done"
 """Appends numbers to a file, and prints each once it is on the disk."""
@@ -120,7 +120,7 @@ class LinuxLab(Cluster):
             try:
                 return (await self.api.post(f"/vms/{VM}/migrate", body))["attempt"]
             except RequestRefused as refusal:
-                if refusal.code in ("bad-request", "bad-policy"):
+                if refusal.code.startswith("bad-"):
                     raise
                 return None  # a node is still rejoining, or cleaning up
 

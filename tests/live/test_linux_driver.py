@@ -206,7 +206,7 @@ async def test_guest_that_reboots_stays_online(lab):
     await asyncio.wait_for(shell.process.wait(), WITHIN_S)
 
     assert await (await lab.shell()).boot_id() != boot
-    assert (await lab.vm(VM))["epoch"] == epoch
+    assert (await lab.vm(VM))["epoch"] == epoch, (await lab.events())[-4:]
 
 
 async def test_guest_that_powers_off_goes_offline_and_gets_the_common_processor(lab):

@@ -3,6 +3,7 @@
 import contextlib
 import ctypes
 import os
+import re
 import signal
 import socket
 import stat
@@ -48,7 +49,7 @@ class QemuProcess:
         if program is None:
             raise Refused(f"{PROGRAM} is no longer installed: install QEMU 7.2 or later.")
         kernel, initrd, image_arguments = boot_files(spec.guest)
-        self._memory_fd = memory_fd
+        self._memory_fd, self._kernel = memory_fd, kernel
         self._output_fd = memfd_create("qemu-output")
         self._is_frozen = False
         ours, theirs = socket.socketpair()
@@ -115,6 +116,8 @@ class QemuProcess:
         else:
             ending = f"QEMU exited with status {status}"
         errors = self._last_errors()
+        if self._kernel is not None and re.search("kernel|ELF", errors):
+            errors += f". Check that {str(self._kernel)!r} is an x86-64 Linux kernel"
         return f"{ending}: {errors}" if errors else ending
 
     def _last_errors(self) -> str:
