@@ -198,7 +198,7 @@ async def test_saved_guest_continues(lab):
     assert await (await lab.shell()).boot_id() == boot
 
 
-async def test_guest_that_reboots_stays_online(lab):
+async def test_restored_guest_that_reboots_stays_online(lab):
     shell = await lab.shell()
     boot, epoch = await shell.boot_id(), (await lab.vm(VM))["epoch"]
 

@@ -47,6 +47,9 @@ def qemu_arguments(
         *("-object", f"{backend},mem-path={_path(fds.memory)}"),
         *("-chardev", f"socket,id=monitor,fd={fds.monitor}"),
         *("-mon", "chardev=monitor,mode=control"),
+        # The worker turns announcements off. QEMU 7.2 then frees their timer when it loads a state,
+        # and crashes at the guest's next reboot, unless the adapter does not offer them.
+        *("-global", "virtio-net-device.guest_announce=off"),
         *("-device", "virtio-rng-pci,addr=0x6"),  # without it, a boot waits for entropy
         *(() if fds.kernel is None else ("-kernel", _path(fds.kernel), "-append", append)),
         *(() if fds.initrd is None else ("-initrd", _path(fds.initrd))),
