@@ -18,11 +18,17 @@ import aiohttp
 
 from coordinator.store.interface import StoreFull
 from protocol.errors import StoreError, StoreIndefinite
-from protocol.io.tls import client_context, explain_handshake, is_certificate_alert, reason_of
+from protocol.io.tls import (
+    client_context,
+    explain_handshake,
+    is_certificate_alert,
+    reason_of,
+    repeat_handshake,
+)
 
 Data = dict[str, Any]
 
-CONNECT_TIMEOUT_S = 0.5
+CONNECT_TIMEOUT_S, TLS_CONNECT_TIMEOUT_S = 0.5, 1.5
 RESPONSE_TIMEOUT_S = 2.0
 """A healthy etcd responds in milliseconds, or in about a second during a leader election."""
 
@@ -42,6 +48,8 @@ DEFINITE_ERRORS = (
 
 TOKEN_ERRORS = ("invalid auth token", "revision of auth store is old", "user name is empty")
 """The token has expired or is missing. etcd returns these before changing anything."""
+
+WITHOUT_EFFECT = ("kv/range", "auth/authenticate")
 
 LOGIN_TIMEOUT_S = 5.0
 """Longer than other calls, because etcd hashes the password with bcrypt."""
@@ -127,9 +135,10 @@ class Gateway:
 
         # Load CA certificates here, since aiohttp may have been imported without them.
         uses_tls = any(url.startswith("https:") for url in self._endpoints)
-        ssl_context = (credentials.tls or client_context(None)) if uses_tls else True
+        self._tls = (credentials.tls or client_context(None)) if uses_tls else None
+        self._connect_timeout_s = TLS_CONNECT_TIMEOUT_S if uses_tls else CONNECT_TIMEOUT_S
         # trust_env stays off, so that proxy variables in the environment are ignored.
-        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=ssl_context))
+        self._session = aiohttp.ClientSession(connector=aiohttp.TCPConnector(ssl=self._tls or True))
 
     async def close(self) -> None:
         await self._session.close()
@@ -141,12 +150,12 @@ class Gateway:
     async def read(self, path: str, body: Mapping[str, Any]) -> Data:
         """Send a read to each member in turn. Raises StoreError if none responds."""
         errors: list[Exception] = []
-        for _ in self._endpoints:
+        for endpoint in self._in_turn():
             try:
-                return await self._call(path, body)
+                return await self._call(endpoint, path, body)
             except (_NotSent, AccessDenied, StoreIndefinite) as exc:
                 errors.append(exc)
-                self._next_endpoint()
+                self._leave(endpoint)
         raise _failure("etcd is not responding", errors)
 
     async def write(
@@ -154,14 +163,14 @@ class Gateway:
     ) -> Data:
         """Send a write. Try the next member only if the request was never delivered."""
         errors: list[Exception] = []
-        for _ in self._endpoints:
+        for endpoint in self._in_turn():
             try:
-                return await self._call(path, body, timeout_s)
+                return await self._call(endpoint, path, body, timeout_s)
             except (_NotSent, AccessDenied) as exc:
                 errors.append(exc)
-                self._next_endpoint()
+                self._leave(endpoint)
             except StoreIndefinite:
-                self._next_endpoint()
+                self._leave(endpoint)
                 raise
         raise _failure("no etcd member is reachable", errors)
 
@@ -170,7 +179,7 @@ class Gateway:
     ) -> AsyncGenerator[Data, None]:
         """Yield one member's stream until it breaks or is idle for `idle_timeout_s`."""
         timeout = aiohttp.ClientTimeout(
-            total=None, sock_connect=CONNECT_TIMEOUT_S, sock_read=idle_timeout_s
+            total=None, sock_connect=self._connect_timeout_s, sock_read=idle_timeout_s
         )
         # Make a member without a leader end the stream instead of staying silent forever.
         headers = {"Grpc-Metadata-hasleader": "true"}
@@ -205,14 +214,22 @@ class Gateway:
             raise StoreError("the store is closed")
         return f"{endpoint}/v3/{path}"
 
-    def _next_endpoint(self) -> None:
-        self._call_index = (self._call_index + 1) % len(self._endpoints)
+    def _in_turn(self) -> list[str]:
+        return self._endpoints[self._call_index :] + self._endpoints[: self._call_index]
+
+    def _leave(self, endpoint: str) -> None:
+        """Move on from a member that failed, unless a concurrent call has done so already."""
+        if self._endpoints[self._call_index] == endpoint:
+            self._call_index = (self._call_index + 1) % len(self._endpoints)
 
     async def _call(
-        self, path: str, body: Mapping[str, Any], timeout_s: float = RESPONSE_TIMEOUT_S
+        self,
+        endpoint: str,
+        path: str,
+        body: Mapping[str, Any],
+        timeout_s: float = RESPONSE_TIMEOUT_S,
     ) -> Data:
-        """Call the current member. If the token has expired, log in and repeat the call."""
-        endpoint = self._endpoints[self._call_index]
+        """Call one member. If the token has expired, log in and repeat the call."""
         for _ in range(2):
             token = await self._valid_token(endpoint)
             try:
@@ -265,17 +282,25 @@ class Gateway:
         self, endpoint: str, path: str, body: Mapping[str, Any], timeout_s: float, token: str
     ) -> Data:
         url = self._url(endpoint, path)
-        timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=CONNECT_TIMEOUT_S)
+        timeout = aiohttp.ClientTimeout(total=timeout_s, sock_connect=self._connect_timeout_s)
         try:
             async with self._session.post(
                 url, json=body, timeout=timeout, headers=_authorization(token)
             ) as response:
                 content = await response.read()
+        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as exc:
+            if isinstance(exc.__cause__, ssl.SSLError):
+                if isinstance(exc.__cause__, ssl.SSLCertVerificationError):
+                    await self._repeat_handshake(endpoint)  # so that etcd logs the cause too
+                raise self._denied(endpoint, _tls_cause(exc.__cause__)) from exc
+            raise _NotSent(f"{url}: {exc}") from exc
         except (TimeoutError, aiohttp.ClientError, OSError) as exc:
-            if cause := _tls_refusal(exc):
-                raise self._denied(endpoint, cause) from exc
-            if isinstance(exc, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError):
-                raise _NotSent(f"{url}: {exc}") from exc
+            if not isinstance(exc, TimeoutError) and (
+                alert := await self._repeat_handshake(endpoint)
+            ):
+                denied = self._denied(endpoint, _tls_cause(alert))
+                # The alert is of another connection, so it proves nothing about a write.
+                raise (denied if path in WITHOUT_EFFECT else StoreIndefinite(str(denied))) from exc
             reason = str(exc) or "timed out"
             raise StoreIndefinite(f"{url} did not respond: {reason}") from exc
         if response.status == 400 and content.startswith(b"CommonName of client"):
@@ -296,6 +321,14 @@ class Gateway:
             return _unwrap(reply)
         raise self._error(endpoint, str(reply.get("error") or reply.get("message", content[:100])))
 
+    async def _repeat_handshake(self, endpoint: str) -> ssl.SSLError | None:
+        url = urlsplit(endpoint)
+        if self._tls is None or url.scheme != "https":
+            return None
+        return await asyncio.to_thread(
+            repeat_handshake, self._tls, url.hostname or "", url.port or 443
+        )
+
     def _error(self, endpoint: str, reason: str) -> Exception:
         """Return the exception for an error response."""
         if NO_SPACE_ERROR in reason:
@@ -307,7 +340,7 @@ class Gateway:
             return _TokenRefused(reason)
         if "permission denied" in reason:
             user = self._credentials.user
-            if not user:  # the gateway then acts under the name in etcd's own certificate
+            if not user:
                 return _TokenRefused(reason)
             return self._denied(
                 endpoint,
@@ -329,26 +362,13 @@ def _failure(summary: str, errors: Sequence[Exception]) -> StoreError:
     return next(denied, StoreError(f"{summary}: {errors[-1]}"))
 
 
-def _tls_refusal(error: BaseException) -> str:
-    """Return the cause if either side refused the TLS handshake, and otherwise "".
-
-    In TLS 1.3 the server's refusal arrives after the client has sent its request, which the server
-    has then not read.
-    """
-    cause = error.__cause__
-    while isinstance(cause, aiohttp.ClientError):
-        cause = cause.__cause__
-    if not isinstance(cause, ssl.SSLError):
-        return ""
-    if is_certificate_alert(cause):
-        reason = reason_of(cause)
-        return (
-            f"it refused this coordinator's client certificate ({reason}): pass --etcd-cert and "
-            "--etcd-key, signed by a CA that etcd trusts"
-        )
-    if isinstance(error, aiohttp.ClientSSLError):
-        return explain_handshake(cause, "--etcd-ca")
-    return ""
+def _tls_cause(error: ssl.SSLError) -> str:
+    if not is_certificate_alert(error):
+        return explain_handshake(error, "--etcd-ca")
+    return (
+        f"it refused this coordinator's client certificate ({reason_of(error)}): pass --etcd-cert "
+        "and --etcd-key, signed by a CA that etcd trusts"
+    )
 
 
 def _unwrap(reply: Data) -> Data:
