@@ -25,7 +25,6 @@ COMMAND_MODULES = {
     "lab.commands.records": ("record", "check"),
     "lab.commands.stores": ("cluster",),
     "lab.commands.networks": ("network",),
-    "lab.commands.image": ("image",),
     "lab.commands.inventory": ("inventory",),
     "lab.commands.token": ("token",),
     "lab.commands.secret": ("secret",),
@@ -35,7 +34,7 @@ COMMAND_MODULES = {
     "lab.commands.demo": ("demo",),
     "lab.commands.bench": ("bench",),
     "lab.commands.completion": ("completion", "complete-line"),
-    "lab.commands.doctor": ("doctor",),
+    "lab.commands.machine": ("doctor", "image"),
 }
 
 

@@ -4,7 +4,7 @@ import lzma
 import re
 import struct
 
-import lz4.block
+import lz4.block  # type: ignore[import-untyped]
 import zstandard
 
 _PT_LOAD, _PT_DYNAMIC, _DT_NEEDED, _DT_STRTAB = 1, 2, 1, 5

@@ -108,7 +108,7 @@ class _Machine:
         image = guest.image
         with frames, monitor, image.kernel.open("rb") as kernel, image.initrd.open("rb") as initrd:
             fds = Descriptors(-1, monitor.fileno(), kernel.fileno(), initrd.fileno())
-            self.process = subprocess.Popen(
+            self.process: subprocess.Popen[bytes] = subprocess.Popen(
                 [*prefix, guest.program, *_arguments(guest, fds, frames.fileno(), bool(source))],
                 stdin=subprocess.DEVNULL,
                 stderr=subprocess.DEVNULL,

@@ -84,6 +84,9 @@ class VmHandlers:
         body: requests.CreateBody = call.body
         if refusal := check_guest(body):
             return refusal
+        if body.boot == "disk" and not (body.disk_image or body.attach):
+            message = "There is nothing on the disk to boot: give a disk image, or attach a disk."
+            return error(INVALID, "bad-guest", message)
         if body.disk_image:
             try:
                 body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)

@@ -1,5 +1,8 @@
-"""`hvlab image`: build and describe the image of the built-in Linux guest."""
+"""The commands about this machine: `hvlab doctor` and `hvlab image`."""
 
+import mmap
+import platform
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
 
@@ -20,6 +23,37 @@ Folder = Annotated[
         help="The image's folder. Default: $HVLAB_LINUX_IMAGE, or else your cache.",
     ),
 ]
+
+
+def doctor(as_json: Json = False) -> None:
+    """List the optional features of this machine, and what each missing one costs.
+
+    The default lab needs none of them, so the exit code is 0 even if some are missing.
+    """
+    from lab.doctor import check_machine
+
+    checks = check_machine()
+    if as_json:
+        print_json(
+            {
+                "kernel": platform.release(),
+                "machine": platform.machine(),
+                "page_bytes": mmap.PAGESIZE,
+                "python": platform.python_version(),
+                "checks": [{**asdict(one), "available": one.problem is None} for one in checks],
+            }
+        )
+        return
+    typer.echo(
+        f"Linux {platform.release()} on {platform.machine()}, {mmap.PAGESIZE // 1024} KiB pages, "
+        f"Python {platform.python_version()}"
+    )
+    for check in checks:
+        if check.problem is None:
+            typer.echo(f"ok       {check.name}")
+        else:
+            typer.echo(f"missing  {check.name}: {check.problem}")
+            typer.echo(f"         Effect: {check.cost}.\n         Remedy: {check.remedy}.")
 
 
 @group.command(
@@ -79,4 +113,5 @@ def _describe(image: LinuxImage, as_json: bool) -> None:
 
 
 def add_to(app: typer.Typer) -> None:
+    app.command(epilog=examples("hvlab doctor", "hvlab doctor --json"))(doctor)
     app.add_typer(group, name="image")
