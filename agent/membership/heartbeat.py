@@ -106,6 +106,11 @@ class Heartbeats:
         self._routes: dict[tuple[NodeName, NetworkName], Route] = {}
         self._ring: list[Route] = []
         self._grant_ends: dict[NodeName, float] = {}
+        self._weights: dict[NodeName, int] = {}
+        self._votes_missing = 0
+        """At least this many more votes must grant beyond the lease before it can grow."""
+
+        self._reported: tuple[list[bool | None], tuple[RouteReport, ...]] = ([], ())
         self._seq = 0
         self._batches: list[list[Route]] = [[]]
         # Slot k sends batch k modulo their number, at base + k * step: evenly over the period.
@@ -140,6 +145,8 @@ class Heartbeats:
             (r.node, r.network): _merge_route(old.get((r.node, r.network)), r) for r in routes
         }
         self._ring = list(self._routes.values())
+        self._reported = ([], ())
+        self._weights = dict(view.votes.votes)
         self._grant_ends = {
             node: end
             for node, end in self._grant_ends.items()
@@ -265,12 +272,17 @@ class Heartbeats:
             return False
         end = sent_at + min(answer.grant_s, self._timing.grant_s)
         witness_end = sent_at + min(answer.witness_s, self._timing.grant_s)
-        is_extended = end > self._grant_ends.get(answer.sender, NEVER)
-        if answer.witness_s > 0.0 and witness_end > self._witness_end_s:
-            self._witness_end_s, is_extended = witness_end, True
-        if not is_extended:
+        previous = self._grant_ends.get(answer.sender, NEVER)
+        extends_witness = answer.witness_s > 0.0 and witness_end > self._witness_end_s
+        if extends_witness:
+            self._witness_end_s = witness_end
+        elif end <= previous:
             return False
-        self._grant_ends[answer.sender] = max(end, self._grant_ends.get(answer.sender, NEVER))
+        self._grant_ends[answer.sender] = max(end, previous)
+        if previous <= self.lease_end_s < end:
+            self._votes_missing -= self._weights.get(answer.sender, 0)
+        if self._votes_missing > 0 and not extends_witness and now >= self.witness_held_until_s:
+            return False
         return self._renew(now)
 
     def hold_witness(self, until_s: float, now: float) -> None:
@@ -287,11 +299,15 @@ class Heartbeats:
             own_end = min(now + self._timing.grant_s, self.witness_held_until_s)
             self._extend_witness_use(own_end)
             witness_end = max(witness_end, own_end)
-        end = lease_end(self._view.votes, ends, witness_end)
-        if end <= self.lease_end_s:
-            return False
-        self.lease_end_s = end
-        return True
+        votes, before = self._view.votes, self.lease_end_s
+        self.lease_end_s = end = max(before, lease_end(votes, ends, witness_end))
+        self._votes_missing = (
+            votes.needed
+            - sum(weight for node, weight in votes.votes if ends.get(node, NEVER) > end)
+            - (0 if ends[self._node] > end else self._weights.get(self._node, 0))
+            - (votes.witness_votes if witness_end > end else 0)
+        )
+        return end > before
 
     # ---- witness
 
@@ -309,13 +325,23 @@ class Heartbeats:
     # ---- reports
 
     def routes(self, now: float) -> tuple[RouteReport, ...]:
-        """Report each route as up or down. New routes are omitted until they are up or time out."""
+        """Report each route as up or down. New routes are omitted until they are up or time out.
+
+        The result is the same object while no route changes.
+        """
         timeout_s = self._timing.grant_s
-        return tuple(
-            RouteReport(route.node, route.network, is_up)
+        states = [
+            route.is_up(now, timeout_s) or (False if now - route.created_at > timeout_s else None)
             for route in self._ring
-            if (is_up := route.is_up(now, timeout_s)) or now - route.created_at > timeout_s
-        )
+        ]
+        if states != self._reported[0]:
+            reports = tuple(
+                RouteReport(route.node, route.network, is_up)
+                for route, is_up in zip(self._ring, states, strict=True)
+                if is_up is not None
+            )
+            self._reported = states, reports
+        return self._reported[1]
 
 
 def _split_into_batches(routes: list[Route]) -> list[list[Route]]:

@@ -13,7 +13,7 @@ def as_delta(pong: Pong, previous: Pong | None) -> Pong:
     if pong.vms != previous.vms:
         removed = {report.vm: report for report in previous.vms}
         changed = [report for report in pong.vms if removed.pop(report.vm, None) != report]
-    routes_changed = pong.routes != previous.routes
+    routes_changed = pong.routes is not previous.routes and pong.routes != previous.routes
     images_changed = pong.cached_images != previous.cached_images
     return replace(
         pong,

@@ -1,4 +1,5 @@
 import dataclasses
+import random
 
 from agent.actions import SendHeartbeat
 from agent.membership.heartbeat import SEND_BATCHES, Heartbeats, LeaseGrants
@@ -346,3 +347,29 @@ def test_a_delayed_read_extends_the_grant_but_not_the_route():
     assert mine.grants.last_expiry(keep=()) == 10.0 + OUTLAST
     assert RouteReport("b", LAN, True) in mine.routes(10.0 + L - 0.09)
     assert RouteReport("b", LAN, False) in mine.routes(10.0 + L - 0.07)
+
+
+def test_skipped_lease_computations_never_change_the_lease():
+    for seed in range(30):
+        rng = random.Random(seed)
+        fast, full = beats(members="abcdefg"), beats(members="abcdefg")
+        for now, send in sends(fast, 8 * TIMING.delay_s)[:: rng.choice([1, 5])]:
+            for one in (fast, full):
+                one._routes[send.message.to, send.network].sent[send.message.seq] = now
+            if rng.random() < 0.3:
+                continue
+            answer = answer_to(send, rng.choice([L, L / 2]))
+            full._votes_missing = 0
+
+            grew = [one.on_answer(send.network, answer, now) for one in (fast, full)]
+
+            assert (grew[0], fast.lease_end_s) == (grew[1], full.lease_end_s), seed
+        assert fast.lease_end_s > 0
+
+
+def test_unchanged_routes_are_reported_as_the_same_object():
+    mine = beats()
+    mine.on_heartbeat(LAN, from_b(), True, 0.0)
+
+    assert mine.routes(0.1) is mine.routes(0.2)
+    assert [route.up for route in mine.routes(L + 1)] == [False] * 4
