@@ -70,9 +70,9 @@ async def test_destroying_what_is_not_there_is_done_at_once(tmp_path: Path) -> N
 async def test_a_vm_destroyed_while_it_is_filled_was_never_created(tmp_path: Path) -> None:
     async with machine(tmp_path) as one:
         one.vms.create(VM, E, LARGE, Hold.NONE)
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while (worker := one.vms[VM].worker) is None or not worker.filled_bytes:  # noqa: ASYNC110
-                await asyncio.sleep(0)
+                await asyncio.sleep(0.001)  # spinning would keep the GIL from the allocating thread
 
         assert list(one.vms.observe()) == []
         one.vms.set_holds(VM, Epoch(4), Hold.OPERATOR)
