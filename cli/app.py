@@ -49,6 +49,7 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
         "topology",
         "hosts",
         "schema",
+        "image",
         "doctor",
         "completion",
     ),

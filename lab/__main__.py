@@ -19,7 +19,7 @@ COMMAND_MODULES = {
     "lab.commands.faults": ("fault",),
     "lab.commands.inject": ("fault",),
     "lab.commands.power": ("power",),
-    "lab.commands.clients": ("client",),
+    "lab.commands.clients": ("client", "vm"),
     "lab.commands.scenarios": ("play",),
     "lab.commands.chaos": ("chaos",),
     "lab.commands.records": ("record", "check"),
@@ -34,7 +34,7 @@ COMMAND_MODULES = {
     "lab.commands.demo": ("demo",),
     "lab.commands.bench": ("bench",),
     "lab.commands.completion": ("completion", "complete-line"),
-    "lab.commands.doctor": ("doctor",),
+    "lab.commands.machine": ("doctor", "image"),
 }
 
 

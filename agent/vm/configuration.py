@@ -1,5 +1,6 @@
 """A VM's JSON configuration file, as stored on its volume, on its node and in exports."""
 
+import dataclasses
 import json
 
 from protocol.errors import Refused
@@ -27,8 +28,13 @@ def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -
         "fill": spec.fill.value,
         "seed": spec.seed,
         "disks": [disk.entry for disk in spec.disks],
+        **_guest(spec),
     }
     return json.dumps(content, indent=1)
+
+
+def _guest(spec: VmSpec) -> dict[str, object]:
+    return {} if spec.guest is None else {"guest": dataclasses.asdict(spec.guest)}
 
 
 def disks_to_create(text: str | None, spec: VmSpec) -> list[VmDisk]:
@@ -56,6 +62,7 @@ def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
         "compatible": spec.compatible,
         "processor": None if spec.processor is None else spec.processor.name,
         "saved": None if spec.saved is None else spec.saved.epoch,
+        **_guest(spec),
     }
     return json.dumps(content, indent=1)
 

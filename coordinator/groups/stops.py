@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import holding
+from coordinator.groups.lifecycle import clear_persistent_state
 from coordinator.groups.ownership import (
     Puts,
     assign_owner,
@@ -20,7 +21,7 @@ from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, WriteSet
-from protocol.names import Epoch, Incarnation, NodeName, SavedState, VmName
+from protocol.names import POWERED_OFF, Epoch, Incarnation, NodeName, SavedState, VmName
 
 KINDS = {
     MACHINE: "Virtual Machine",
@@ -32,8 +33,8 @@ KINDS = {
 class RecordStopped(InternalPlan):
     """Record the owner's confirmation that the VM will never run there again at this epoch.
 
-    A non-empty `reason` makes it a failure of resource `part`. `saved` means that the memory is in
-    a file.
+    A non-empty `reason` makes it a failure of resource `part`, unless it is `POWERED_OFF`. `saved`
+    means that the memory is in a file.
     """
 
     vm: VmName
@@ -53,7 +54,12 @@ class RecordStopped(InternalPlan):
             return None
         row, puts, log_entries = release_vm(core_state, vm, "the VM stopped on the source")
         group = core_state.cache.group(vm.name)
-        if vm.on and self.reason and group.move_to is None:
+        if vm.on and self.reason == POWERED_OFF:
+            row = replace(row, on=False)
+            offline = replace(clear_persistent_state(group), move_to=None, retry_at=None)
+            more_puts = group_puts(core_state, offline)
+            more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
+        elif vm.on and self.reason and group.move_to is None:
             row, more_puts, more_entries = self._handle_failure(core_state, row, group)
         else:
             # If it should still be on, it is being moved, its node is stopping, or it was started

@@ -12,7 +12,8 @@ from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.store.serialization import processor_data
 from coordinator.txn.state import CoreState
-from protocol.names import Hold, ResourceState
+from protocol.names import Hold, LinuxGuest, ResourceState
+from protocol.vm_switch import service_endpoints
 
 Data = dict[str, Any]
 
@@ -78,6 +79,7 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
         "steps": None,
         "dirty_bytes_per_s": None,
         **vm_files(state, row),
+        **_guest(row.spec.guest),
         "clustered": row.clustered,
         "highly_available": row.clustered and not requirements.is_local(state, row.spec),
         "created_at": row.created_at,
@@ -89,6 +91,7 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
         "switch": row.spec.switch,
         "address": row.spec.address,
         "proxied": bool(row.spec.address) and IPv4Address(row.spec.address).is_loopback,
+        "ports": service_endpoints(row.spec.address) if row.spec.guest and row.spec.address else {},
         "shared_storage": bool(row.spec.home),
         "fill": row.spec.fill.value,
         "seed": row.spec.seed,
@@ -98,6 +101,13 @@ def stored_fields(state: CoreState, row: VmRow) -> Data:
         "saved": row.spec.saved is not None,
         "guid": ids.vm_guid(state.cache, row),
     }
+
+
+def _guest(guest: LinuxGuest | None) -> Data:
+    names = ("kernel", "initrd", "append", "disk_image", "boot")
+    if guest is None:
+        return {"guest": "synthetic", **dict.fromkeys(names)}
+    return {"guest": "linux", **{name: getattr(guest, name) or None for name in names}}
 
 
 def _power_state(state: CoreState, row: VmRow, shown: ResourceState, holds: Hold) -> str:

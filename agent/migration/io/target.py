@@ -49,8 +49,8 @@ from agent.migration.stream.io.tls_asyncio import TLS_PREFIX, NotTrusted, read_e
 from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.files import VmStorage
-from agent.vm.io.instance import VmInstance
 from agent.vm.io.registry import VmManager
+from agent.vm.io.worker_handle import VmWorker, WorkerDied
 from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.auth.session import Session
@@ -308,7 +308,10 @@ class Target:
     ) -> None:
         if current.is_closed or attempt not in self._attempts:
             return
+        held_back = self._attempts[attempt].held_back
         match stream_event:
+            case RoundReceived() if held_back is not None:
+                held_back.append((current, stream_event))
             case RoundReceived(round_no=number, pages=pages):
                 streams = current.round_pages.setdefault(number, [])
                 streams.append(pages)
@@ -340,7 +343,26 @@ class Target:
             return
         vm.create_task = None
         incoming.fresh = np.full(order.spec.pages, not vm.has_cached_image)
+        if vm.worker is not None and vm.spec.has_device_state:
+            incoming.held_back = []
+            self._spawn(self._release_rounds(order.attempt, incoming, vm.worker))
         self._feed(ReserveDone(order.attempt))
+
+    async def _release_rounds(
+        self, attempt: AttemptId, incoming: IncomingMigration, worker: VmWorker
+    ) -> None:
+        """Report rounds only once a worker that starts during the first one is ready.
+
+        The source pauses the guest only after an acknowledgement, so the blackout never includes
+        the start.
+        """
+        try:
+            await worker.wait_ready()
+        except WorkerDied:
+            return  # reported as VmFailed
+        held_back, incoming.held_back = incoming.held_back or [], None
+        for current, stream_event in held_back:
+            self._on_stream_event(attempt, current, stream_event)
 
     def _register(self, order: Reserve) -> None:
         """Write the VM's configuration now, to keep that out of the blackout."""
@@ -381,12 +403,31 @@ class Target:
         self._feed(MemoryDigested(order.attempt, digest, boottime() - began_s))
 
     def open_storage(self, order: OpenStorage) -> None:
-        """Open the VM's disks. Completes with `StorageReady` or `StorageFailed`."""
-        self._spawn(self._open_storage(order, self._attempts[order.attempt].vm))
+        """Open the VM's disks and load its device state, if it has any.
 
-    async def _open_storage(self, order: OpenStorage, vm: VmInstance) -> None:
+        Completes with `StorageReady` or `StorageFailed`, or `VmFailed` if the state does not load.
+        """
+        incoming = self._attempts[order.attempt]
+        if incoming.vm.spec.has_device_state:
+            incoming.load_job = self._spawn(self._load_device_state(incoming))
+        self._spawn(self._open_storage(order, incoming))
+
+    async def _load_device_state(self, incoming: IncomingMigration) -> None:
+        if incoming.postcopy is not None:
+            await incoming.postcopy.wait_for_late_pages()
+        if incoming.vm.worker is not None and not incoming.vm.is_ending:
+            with contextlib.suppress(WorkerDied):
+                await incoming.vm.worker.load_device_state()
+                incoming.is_loaded = True
+
+    async def _open_storage(self, order: OpenStorage, incoming: IncomingMigration) -> None:
+        vm = incoming.vm
         try:
             await self._vms.open_disk(order.vm, vm, order.epoch)
+            if incoming.load_job is not None:
+                await asyncio.wait({incoming.load_job})
+                if not incoming.is_loaded:
+                    return  # the attempt has ended, or VmFailed follows
         except (ClusterError, OSError) as error:
             self._feed(StorageFailed(order.attempt, f"{order.vm}: {error}"))
         else:
@@ -405,6 +446,8 @@ class Target:
 
     async def _close(self, incoming: IncomingMigration) -> None:
         incoming.current.close_control()
+        if incoming.load_job is not None:
+            incoming.load_job.cancel()
         if incoming.postcopy is not None:
             await incoming.postcopy.close()
             incoming.postcopy = None

@@ -31,18 +31,20 @@ from typing import Any, NoReturn
 from agent.memory.io.dirty_tracker import DirtyMap
 from agent.memory.io.guest_memory import VmMemory
 from agent.network.io.proxy_adapter import TunnelConfig
+from agent.network.io.switch_link import VmSwitchConfig
 from agent.storage.vdisk.io.ring import Ring
 from agent.vm.io.control_block import ControlBlock, LeasePage
 from agent.vm.io.worker import EXIT_FAILED, SharedResources, Worker, WorkerConfig
+from agent.vm.qemu.io.worker import QemuWorker
 from protocol.errors import ClusterError, NotReady
 from protocol.io.kernel import pidfd_open, pidfd_send_signal
-from protocol.names import Fill, VmDisk, VmSpec, Workload
+from protocol.names import Fill, LinuxGuest, VmDisk, VmSpec, Workload
 from protocol.processors import Maker, Processor
 
-_DATAGRAM_BYTES = 16384
+_DATAGRAM_BYTES = 131072
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
-_DESCRIPTORS_MAX = 8
+_DESCRIPTORS_MAX = 9
 CLOSE_TIMEOUT_S = 2.0
 
 ExitCallback = Callable[[str, int | None], None]
@@ -307,8 +309,8 @@ def _run_worker(config: WorkerConfig, fds: list[int], agent_fd: int) -> int:
         watch_fd=watch_fd,
     )
     try:
-        worker = Worker(config, shared)
-    except ClusterError as error:
+        worker = Worker(config, shared) if config.spec.guest is None else QemuWorker(config, shared)
+    except (ClusterError, OSError) as error:
         shared.control.set_reason(str(error))
         return EXIT_FAILED
     return worker.run()
@@ -320,6 +322,7 @@ def _parse_config(config: dict[str, Any]) -> WorkerConfig:
         "workload": Workload(**spec["workload"]),
         "fill": Fill(spec["fill"]),
         "disks": tuple(VmDisk(**disk) for disk in spec["disks"]),
+        "guest": spec["guest"] and LinuxGuest(**spec["guest"]),
     }
     if processor := spec["processor"]:
         features = tuple(processor["features"])
@@ -327,7 +330,10 @@ def _parse_config(config: dict[str, Any]) -> WorkerConfig:
             **{**processor, "maker": Maker(processor["maker"]), "features": features}
         )
     tunnel = TunnelConfig(**config["cable"]) if config["cable"] else None
-    return WorkerConfig(**{**config, "spec": VmSpec(**fields), "cable": tunnel})
+    switch = config["vm_switch"] and VmSwitchConfig.from_json(config["vm_switch"])
+    return WorkerConfig(
+        **{**config, "spec": VmSpec(**fields), "cable": tunnel, "vm_switch": switch}
+    )
 
 
 def _die_with_parent(parent_pid: int) -> None:

@@ -3,6 +3,8 @@
 The submodules add settings, roles, virtual disks, save, storage migration, export and import.
 """
 
+import enum
+from pathlib import Path
 from typing import Annotated
 
 import typer
@@ -39,6 +41,21 @@ Compatible = Annotated[
     ),
 ]
 
+
+class GuestKind(enum.Enum):
+    """The values of `--guest`."""
+
+    SYNTHETIC = "synthetic"
+    LINUX = "linux"
+
+
+class BootSource(enum.Enum):
+    """The values of `--boot`."""
+
+    KERNEL = "kernel"
+    DISK = "disk"
+
+
 vm = typer.Typer(no_args_is_help=True, help="Create and manage virtual machines.")
 
 
@@ -58,6 +75,12 @@ def request_body(
     switch: str | None = None,
     compatible: bool = False,
     ha: bool = True,
+    guest: str = "synthetic",
+    kernel: str | None = None,
+    initrd: str | None = None,
+    append: str | None = None,
+    disk_image: str | None = None,
+    boot: str | None = None,
 ) -> Data:
     """Build the request body for a new VM. Raises UsageError for invalid or conflicting options."""
     try:
@@ -72,8 +95,20 @@ def request_body(
         )
     if disk_resource is not None and (local or volume is not None):
         raise UsageError("--disk-resource cannot be combined with --volume or --local")
+    if guest != "linux" and any(value is not None for value in (kernel, initrd, append)):
+        raise UsageError("--kernel, --initrd and --append need --guest linux")
+    if guest != "linux" and (disk_image or boot):
+        raise UsageError("--disk-image and --boot need --guest linux")
+    if guest == "linux" and workload != "idle":
+        raise UsageError("--workload is for synthetic guests: a Linux guest runs its own programs")
     body = {
         "name": name,
+        "guest": None if guest == "synthetic" else guest,
+        "kernel": kernel,
+        "initrd": initrd,
+        "append": append,
+        "disk_image": disk_image,
+        "boot": boot,
         "volume": volume,
         "disk_resource": disk_resource,
         "disks": sizes or None,
@@ -91,6 +126,12 @@ def request_body(
     return {key: value for key, value in body.items() if value is not None}
 
 
+async def _prepare_linux_image(session: Session) -> None:
+    """Build the image on first use. A node would too, but silently, and may have no network."""
+    if any(row.get("linux_guests") for row in await session.api.get("/nodes")):
+        await session.require_linux_image()
+
+
 async def report(session: Session, name: str, state: str | None, done: str) -> int:
     """Wait for `state`, if given, then print the VM's current state."""
     row = await (wait_for_vm(session, name, state) if state else session.api.get(path("vms", name)))
@@ -105,6 +146,7 @@ async def report(session: Session, name: str, state: str | None, done: str) -> i
         "hvlab vm create web01 --memory 512MiB",
         "hvlab vm create sql01 --memory 1GiB --node node1 --fill files "
         "--workload hotspot:rate=50MB/s,set=64MiB",
+        "hvlab vm create web03 --guest linux --memory 256MiB",
         "hvlab vm create books --memory 64MiB --volume Volume1 --disk 256MiB",
         "hvlab vm create sql02 --memory 64MiB --disk-resource 'Cluster Disk 2' --disk 64MiB",
         "hvlab vm create scratch --memory 64MiB --local",
@@ -126,6 +168,46 @@ def create(
         ),
     ] = "idle",
     fill: Annotated[Fill, typer.Option(help="Initial contents of the VM's memory.")] = Fill.RANDOM,
+    guest: Annotated[
+        GuestKind,
+        typer.Option(help="What the VM runs: a synthetic workload, or a real Linux under QEMU."),
+    ] = GuestKind.SYNTHETIC,
+    kernel: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            resolve_path=True,
+            help="Kernel for a Linux guest, at the same path on every node. Default: the built-in "
+            "image's.",
+        ),
+    ] = None,
+    initrd: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            resolve_path=True,
+            help="Initramfs for a Linux guest. Default: the built-in image's, or none with "
+            "--kernel.",
+        ),
+    ] = None,
+    append: Annotated[
+        str | None, typer.Option(metavar="TEXT", help="More kernel arguments for a Linux guest.")
+    ] = None,
+    disk_image: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE",
+            resolve_path=True,
+            help="Copy this raw image or fixed VHD to a Linux guest's disk. --disk can make the "
+            "disk larger.",
+        ),
+    ] = None,
+    boot: Annotated[
+        BootSource | None,
+        typer.Option(
+            help="Boot a Linux guest from a kernel, or by its disk's boot loader. Default: kernel."
+        ),
+    ] = None,
     seed: Annotated[
         int | None,
         typer.Option(
@@ -192,9 +274,17 @@ def create(
         switch=switch,
         compatible=compatible,
         ha=not no_ha,
+        guest=guest.value,
+        kernel=None if kernel is None else str(kernel),
+        initrd=None if initrd is None else str(initrd),
+        append=append,
+        disk_image=None if disk_image is None else str(disk_image),
+        boot=None if boot is None else boot.value,
     )
 
     async def command(session: Session) -> int:
+        if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):
+            await _prepare_linux_image(session)
         await session.api.post("/vms", body)
         done = f"was created with {format_size(body['memory'])} of memory"
         return await report(session, name, None if off or no_wait else "Online", done)

@@ -1,5 +1,6 @@
 """Routes and handlers for VMs, their virtual disks and their storage moves."""
 
+import asyncio
 import secrets
 from dataclasses import replace
 from http import HTTPStatus
@@ -42,14 +43,21 @@ from coordinator.requests import (
     StartVm,
     StopVm,
 )
+from protocol.errors import Refused
+from protocol.io.disk_image import inspect_image
 from protocol.names import (
     NO_VOLUME,
+    PAGE_BYTES,
+    Fill,
+    LinuxGuest,
     NodeName,
     VmDisk,
     VmName,
     VmSpec,
     VolumeName,
 )
+from protocol.units import exact_size
+from protocol.workload import LINUX_WORKLOAD
 
 CREATED, ACCEPTED = HTTPStatus.CREATED, HTTPStatus.ACCEPTED
 NOT_FOUND, CONFLICT = HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT
@@ -74,6 +82,16 @@ class VmHandlers:
 
     async def create(self, call: Call) -> Reply:
         body: requests.CreateBody = call.body
+        if refusal := check_guest(body):
+            return refusal
+        if body.boot == "disk" and not (body.disk_image or body.attach):
+            message = "There is nothing on the disk to boot: give a disk image, or attach a disk."
+            return error(INVALID, "bad-guest", message)
+        if body.disk_image:
+            try:
+                body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)
+            except Refused as refused:
+                return error(INVALID, "bad-disk-image", refused.message)
         created = await self._core.ask(create_vm_request(body), HTTPStatus.CREATED)
         return self._with_vm(created, body.name)
 
@@ -177,6 +195,38 @@ class VmHandlers:
         return await self._core.ask(CancelStorageMove(vm), HTTPStatus.ACCEPTED)
 
 
+def check_guest(body: CreateBody) -> Reply | None:
+    """Refuse the options of a Linux guest for a synthetic one, which would ignore them."""
+    given = (body.kernel, body.initrd, body.append, body.disk_image, body.boot == "disk")
+    if body.guest != "linux" and any(given):
+        message = (
+            "The fields kernel, initrd, append, disk_image and boot are for Linux guests: set "
+            "guest to linux."
+        )
+        return error(HTTPStatus.UNPROCESSABLE_ENTITY, "bad-guest", message)
+    return None
+
+
+def _with_disk_for_image(body: CreateBody, path: str) -> CreateBody:
+    """Check the disk image, and add a disk of its size if the body has none. Raises `Refused`."""
+    if not (path.startswith("/") and path.isprintable()):
+        raise Refused(f"Invalid disk image {path!r}: expected an absolute path on the nodes.")
+    if body.attach or body.local:
+        raise Refused("A disk image needs a new disk on shared storage: omit attach and local.")
+    image = inspect_image(path)
+    if body.boot == "disk" and not image.is_bootable:
+        raise Refused(
+            f"The disk image {path} has no boot loader for a BIOS: boot it with a kernel instead."
+        )
+    if body.disks and body.disks[0] < image.size_bytes:
+        raise Refused(
+            f"The disk image {path} has {exact_size(image.size_bytes)}, which does not fit a disk "
+            f"of {exact_size(body.disks[0])}: give a larger size, or none."
+        )
+    size_bytes = image.size_bytes + -image.size_bytes % PAGE_BYTES
+    return body if body.disks else body.model_copy(update={"disks": [size_bytes]})
+
+
 def create_vm_request(body: CreateBody) -> CreateVm:
     """Build the core request for a new VM, with a random seed if the body has none."""
     spec = VmSpec(
@@ -187,6 +237,11 @@ def create_vm_request(body: CreateBody) -> CreateVm:
         switch=body.switch or "",
         compatible=body.compatible,
     )
+    if body.guest == "linux":
+        guest = LinuxGuest(body.kernel or "", body.initrd or "", body.append or "")
+        guest = replace(guest, disk_image=body.disk_image or "", boot=body.boot)
+        workload = LINUX_WORKLOAD if body.workload.name == "idle" else body.workload
+        spec = replace(spec, guest=guest, workload=workload, fill=Fill.ZERO)
     node = None if body.node is None else NodeName(body.node)
     vm, disk = VmName(body.name), body.disk_resource or ""
     request = CreateVm(vm, _with_storage(body, spec), node, body.start, body.local, disk)

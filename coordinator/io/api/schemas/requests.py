@@ -144,6 +144,7 @@ WorkloadText = Annotated[
     PlainValidator(_parse_workload),
     WithJsonSchema({"type": "string", "examples": ["hotspot:rate=50MB/s,set=64MiB", "idle"]}),
 ]
+BootText = Annotated[str, Field(max_length=PATH_CHARS_MAX)]
 Count = Annotated[int, Field(ge=0, lt=2**31)]
 Timestamp = Annotated[
     float,
@@ -304,6 +305,30 @@ class CreateBody(Body):
         [], description="a list of detached virtual disks, such as [Volume1/data.vhd]"
     )
     notes: Notes = Field("", description=NOTES_DESCRIPTION)
+    guest: Literal["synthetic", "linux"] = Field(
+        "synthetic", description="synthetic, which runs the workload, or linux"
+    )
+    kernel: BootText | None = Field(
+        None,
+        description="the absolute path of a Linux guest's kernel on every node (default: the "
+        "built-in image's)",
+    )
+    initrd: BootText | None = Field(
+        None,
+        description="the absolute path of its initramfs on every node (default: the built-in "
+        "image's, or none with another kernel)",
+    )
+    append: BootText | None = Field(
+        None, description=f"more kernel arguments, at most {PATH_CHARS_MAX} characters"
+    )
+    disk_image: BootText | None = Field(
+        None,
+        description="the absolute path of a raw image or fixed VHD, which is copied to a Linux "
+        "guest's first disk; without disks, it gets one of that size",
+    )
+    boot: Literal["kernel", "disk"] = Field(
+        "kernel", description="kernel, or disk to start the boot loader on its first disk"
+    )
 
 
 class MigrateBody(Body):
