@@ -44,14 +44,8 @@ SUBJECTS: Mapping[str, Sequence[str]] = {
     "Automation": ("shell", "inventory", "batch", "token"),
     "Faults and testing": ("fault", "power", "play", "chaos", "sim", "record", "check", "bench"),
     "Labs and this machine": (
-        "list",
-        "logs",
-        "topology",
-        "hosts",
-        "schema",
-        "image",
-        "doctor",
-        "completion",
+        *("list", "logs", "topology", "hosts", "secret"),
+        *("schema", "image", "doctor", "completion"),
     ),
 }
 """The sections of `hvlab --help`, in order. `python -m cli` has only some of these commands."""
