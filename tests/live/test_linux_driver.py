@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from agent.vm.qemu.device_state import DeviceState, decode_state, encode_state
+from agent.vm.qemu.io.inject import spawn_tracked
 from cli.errors import EXIT_OK
 from lab.checker.finding import Verdict
 from lab.checker.invariants import check_record
@@ -58,7 +59,7 @@ ALL_FAULTS = list(
 SOME_FAULTS = [
     ("before-pause", "kill", "target-worker"),
     ("in-pause", "freeze", "coordinator"),
-    ("after-commit", "freeze", "target-worker"),
+    ("after-commit", "kill", "target-worker"),
 ]
 
 
@@ -110,6 +111,13 @@ async def test_guest_migrates_while_it_boots(lab):
     assert "aes" not in flags
 
 
+def can_post_copy():
+    child = spawn_tracked(["true"], (), subprocess.DEVNULL)
+    child.process.wait()
+    os.close(child.uffd)
+    return child.sees_kernel_faults
+
+
 async def test_session_survives_every_migration_option(lab):
     shell = await lab.shell()
     boot = await shell.boot_id()
@@ -124,10 +132,10 @@ async def test_session_survives_every_migration_option(lab):
         assert await shell.boot_id() == boot
 
     for verify in ("full", "off"):
-        moved = await lab.move(policy="post-copy", downtime="10us", verify=verify)
+        moved = await lab.move(policy="post-copy", downtime="10us", rate="200MB/s", verify=verify)
         assert moved["outcome"] == "completed", moved["reason"]
         assert "Pre-copy was enough" not in moved["reason"]
-        assert ("Fell back" in moved["reason"]) is (os.geteuid() != 0)
+        assert ("Fell back" in moved["reason"]) is not can_post_copy()
         assert await shell.boot_id() == boot
     await shell.run("kill $!; wait; rm /tmp/hot")
 

@@ -39,7 +39,8 @@ def test_pre_copy_works_and_post_copy_falls_back(tmp_path):
     try:
         hvlab("vm", "create", "lin", "--guest", "linux", "--memory", "128MiB")
         moved = hvlab(
-            *("migrate", "lin", "--verify", "full", "--policy", "post-copy", "--downtime", "10us")
+            *("migrate", "lin", "--verify", "full", "--policy", "post-copy", "--downtime", "10us"),
+            *("--rate", "50MB/s"),
         )
     finally:
         hvlab("down", "--all")
