@@ -164,6 +164,7 @@ def vm(row: Row) -> rich.table.Table:
     """Render one VM, with a line for each field."""
     rows = [
         ["state", _state(row)],
+        *([["reason", escape_controls(row["reason"])]] if row.get("reason") else []),
         ["node", text(row.get("node"))],
         ["epoch", text(row.get("epoch"))],
         ["memory", format_size(row.get("memory_bytes"))],

@@ -163,7 +163,7 @@ class LinuxLab(Cluster):
         source = await self.worker_on((await self.vm(VM))["node"])
         other = await self.other_node()
         await freeze(qemu_of(source))  # so that the pause does not end before the target is held
-        attempt = await self.begin()
+        attempt = await self.begin(verify="full")
         target = await self.worker_on(other)
         held = target.process if hold_worker else qemu_of(target)
         await freeze(held)

@@ -231,7 +231,7 @@ async def test_guest_that_powers_off_goes_offline_and_gets_the_common_processor(
     assert "ssse3" not in flags
 
 
-async def test_kernel_that_does_not_boot_shows_its_console(lab, tmp_path):
+async def test_kernel_that_does_not_boot_shows_its_console(lab, session, tmp_path):
     kernel = tmp_path / "a,b=c -device 'x'"
     kernel.symlink_to(require_image().kernel)
     body = {"guest": "linux", "memory": "128MiB", "ha": False, "local": True}
@@ -247,6 +247,8 @@ async def test_kernel_that_does_not_boot_shows_its_console(lab, tmp_path):
         ("gone", "No such file or directory"),
     ):
         assert expected in (await lab.wait_vm(name, state="Failed"))["reason"]
+        if name == "panics":
+            assert "VFS:" in (await asyncio.to_thread(session.cli.run, "vm", "show", name))[1]
         await lab.api.delete(f"/vms/{name}")
 
 
