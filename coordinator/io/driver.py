@@ -43,6 +43,7 @@ from coordinator.multicluster.neighbours import Neighbours
 from coordinator.requests import Declined, Request, Response, Unknown
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Applied, Indefinite, Store, StoreFull, Txn
+from coordinator.store.io.etcd_gateway import AccessDenied
 from coordinator.txn.space import RECOVERED_BYTES
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.clock import boottime
@@ -373,7 +374,8 @@ class Driver:
         self._dispatch(RowsRead(work, tuple(rows)))
 
     def _on_store_error(self, work: WorkId, error: Exception) -> None:
-        self._log.error("store-failed", reason=str(error))
+        if not isinstance(error, AccessDenied):  # that has its own, rate-limited line
+            self._log.error("store-failed", reason=str(error))
         self._dispatch(StoreFailed(work, str(error), isinstance(error, StoreFull)))
 
 

@@ -30,7 +30,7 @@ from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
 from coordinator.history.io.log_rotator import rotating
 from coordinator.io.api.auth import Authenticator
 from coordinator.io.api.peer_owner import PeerOwners
-from coordinator.io.api.server import application, unavailable_application
+from coordinator.io.api.server import ETCD, application, unavailable_application
 from coordinator.io.api.tls_listener import TlsListener
 from coordinator.leadership.io.role import RoleSwitch
 from coordinator.multicluster.io.cluster_host import ClusterHost
@@ -104,7 +104,7 @@ async def run(settings: Settings) -> None:
     _make_state_dir(settings.state_dir)
     failures = FailureLog(structlog.get_logger(part="auth").warning)
     on_api_failure = partial(failures.record, API_CLIENT)
-    credentials = replace(settings.etcd_credentials, on_denied=partial(failures.record, "etcd"))
+    credentials = replace(settings.etcd_credentials, on_denied=partial(failures.record, ETCD))
     settings = replace(settings, etcd_credentials=credentials)
     async with contextlib.AsyncExitStack() as stack:
         authenticator = None
@@ -120,7 +120,7 @@ async def run(settings: Settings) -> None:
                 raise
             if not await _open_when_allowed(slots, exc, settings, authenticator, on_api_failure):
                 return
-            failures.resolve("etcd")
+            failures.resolve(ETCD)
         for number in range(2, _count_slots(settings.state_dir) + 1):
             await slots.open(number)
         for signal_number in (signal.SIGTERM, signal.SIGINT):

@@ -44,6 +44,9 @@ HEADERS = {
     "Cross-Origin-Resource-Policy": "same-origin",
 }
 
+ETCD = "etcd"
+"""The peer of etcd's rows in `rejected`."""
+
 CLUSTER_BASE = BASE + "/clusters/{cluster}"
 NextHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
@@ -148,7 +151,11 @@ def _with_rejections(route: Route, rejected: Rejections) -> Route:
     async def handle(call: Call) -> Reply:
         reply = await route.handle(call)
         if reply.status != HTTPStatus.OK:
-            return reply
+            denied = next((row for row in rejected() if row["peer"] == ETCD), None)
+            if denied is None or reply.status != HTTPStatus.SERVICE_UNAVAILABLE:
+                return reply
+            message = f"The coordinator cannot use etcd at {denied['address']}: {denied['reason']}."
+            return error(reply.status, "store-access-denied", message)
         if isinstance(reply.data, EncodedJson):
             return Reply(reply.status, reply.data.with_field("rejected", rejected()))
         return Reply(reply.status, {**reply.data, "rejected": rejected()})

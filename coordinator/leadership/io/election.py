@@ -10,7 +10,7 @@ from coordinator.leadership import candidacy
 from coordinator.leadership.candidacy import Candidacy, Candidate, ElectionRole
 from coordinator.store.interface import StoreFull, pack, unpack
 from coordinator.store.io.etcd import EtcdStore
-from coordinator.store.io.etcd_gateway import from_base64, to_base64
+from coordinator.store.io.etcd_gateway import AccessDenied, from_base64, to_base64
 from protocol.errors import StoreError, StoreIndefinite
 
 LEASE_S = 3
@@ -99,7 +99,8 @@ class Election:
         try:
             await work()
         except (StoreError, StoreIndefinite) as exc:
-            self._log.info("etcd-failed", asked=kind, reason=str(exc))
+            if not isinstance(exc, AccessDenied):  # that has its own, rate-limited line
+                self._log.info("etcd-failed", asked=kind, reason=str(exc))
             if isinstance(exc, StoreFull) and self._full is not None:
                 self._full(str(exc))
             if kind == "look":

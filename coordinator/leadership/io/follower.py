@@ -14,6 +14,7 @@ from coordinator.requests import Request, Response
 from coordinator.status.snapshot import StatusSnapshot
 from coordinator.store.interface import Row
 from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.errors import PeerUnreachable, ProtocolError, StoreError, StoreIndefinite
 from protocol.io.link import Link
 from protocol.messages import HelloRejected
@@ -44,7 +45,8 @@ class Follower:
             try:
                 await self._mirror()
             except (StoreError, StoreIndefinite) as exc:
-                self._log.info("store-failed", reason=str(exc))
+                if not isinstance(exc, AccessDenied):  # that has its own, rate-limited line
+                    self._log.info("store-failed", reason=str(exc))
             await asyncio.sleep(RETRY_INTERVAL_S)
 
     async def _mirror(self) -> None:
