@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import copy
 import json
+import os
 import signal
 import sys
 import time
@@ -13,7 +14,7 @@ from typing import Any
 
 import rich.console
 
-from cli.errors import Interrupted, UsageError
+from cli.errors import Interrupted, NoLinuxImage, UsageError
 from cli.io.client import Client
 from cli.session import CommonOptions, Renderables, UpdateView
 from protocol.io.text_file import read_input_line, read_text_file
@@ -113,6 +114,16 @@ class LiveSession:
     def write(self, file: str, text: str, append: bool) -> None:
         with Path(file).open("a" if append else "w") as opened:
             opened.write(text)
+
+    async def require_linux_image(self) -> None:
+        from protocol.linux_image.io.cache import require_image  # deferred: rarely needed
+        from protocol.linux_image.recipe import ImageError
+
+        if self.options.api is None and (self.options.lab or not os.environ.get("HVLAB_API")):
+            try:
+                require_image()  # not in a thread, so that Ctrl-C ends it
+            except ImageError as error:
+                raise NoLinuxImage(error.message) from None
 
     async def ask(self, question: str) -> str | None:
         answer = ""

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from coordinator import preconditions
 from coordinator.eventlog import entries
 from coordinator.events import RequestId
-from coordinator.groups import create_on_disk, processors, vm_checks
+from coordinator.groups import capabilities, create_on_disk, processors, vm_checks
 from coordinator.groups.ownership import (
     assign_owner,
     choose_node,
@@ -240,9 +240,12 @@ class TurnOn(RequestPlan):
         )
         owner_fits = owner_fits and requirements.may_run(core_state, vm.owner, vm.spec)
         owner_fits = owner_fits and processors.fits(core_state, vm.owner, vm)
+        owner_fits = owner_fits and not capabilities.linux_problem(core_state, vm.owner, vm.spec)
         node = vm.owner if owner_fits else choose_node(core_state, wanted)
         if node is None and (refusal := processors.check_saved(core_state, vm)):
             return refusal
+        if node is None and (reason := capabilities.missing_linux_reason(core_state, vm.spec)):
+            return Declined(409, "no-linux", f"VM {vm.name} cannot start: {reason}.")
         if node is None:
             message = (
                 f"VM {vm.name} cannot start: {unplaced_reason(core_state, vm)}. Free up resources "

@@ -1,5 +1,6 @@
 """Checks of a new VM's name and specification, and of whether a node can receive a VM."""
 
+from coordinator.groups import capabilities
 from coordinator.groups.placement import accepts_groups, best_node, free_bytes, node_memory_bytes
 from coordinator.networks import switches
 from coordinator.preconditions import (
@@ -8,10 +9,23 @@ from coordinator.preconditions import (
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import files, requirements
 from coordinator.txn.state import CoreState
-from protocol.names import PAGE_BYTES, NodeName, NodeState, VmName, VmSpec
+from protocol.names import (
+    DEVICE_STATE_BYTES,
+    PAGE_BYTES,
+    LinuxGuest,
+    NodeName,
+    NodeState,
+    VmName,
+    VmSpec,
+)
 from protocol.naming import VM_NAME_HINT, is_vm_name, same_name, spellings
 from protocol.units import exact_size, format_size
-from protocol.workload import check_workload_disks
+from protocol.workload import (
+    LINUX_BYTES_MIN,
+    LINUX_IMAGE_BYTES_MIN,
+    LINUX_WORKLOAD,
+    check_workload_disks,
+)
 
 CORE_GROUPS = ("Cluster Group", "Available Storage")
 """Groups that every Windows cluster has."""
@@ -69,6 +83,8 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
             "request at most that."
         )
         return Declined(422, "too-large", message)
+    if spec.guest is not None:
+        return _check_linux(spec, spec.guest)
     workload = spec.workload
     if workload.rate_bytes_per_s < 0 or not 0 <= workload.set_bytes <= size:
         message = (
@@ -82,23 +98,51 @@ def check_spec(state: CoreState, spec: VmSpec) -> Declined | None:
     return None
 
 
+def _check_linux(spec: VmSpec, guest: LinuxGuest) -> Declined | None:
+    if spec.workload != LINUX_WORKLOAD:
+        message = "A Linux guest runs its own programs: leave out the workload."
+        return Declined(422, "bad-guest", message)
+    if guest.boot == "disk" and (guest.kernel or guest.initrd or guest.append):
+        message = "A guest that boots from its disk takes no kernel, initrd or kernel arguments."
+        return Declined(422, "bad-guest", message)
+    paths = {"kernel": guest.kernel, "initrd": guest.initrd, "disk image": guest.disk_image}
+    for kind, path in paths.items():
+        if path and not (path.startswith("/") and path.isprintable()):
+            message = f"Invalid {kind} {path!r}: expected an absolute path on the nodes."
+            return Declined(422, "bad-guest", message)
+    if not guest.append.isprintable():
+        message = f"Invalid kernel arguments {guest.append!r}: remove the control characters."
+        return Declined(422, "bad-guest", message)
+    minimum = LINUX_IMAGE_BYTES_MIN if guest.uses_builtin_image else LINUX_BYTES_MIN
+    if spec.memory_bytes < minimum or spec.memory_bytes % DEVICE_STATE_BYTES:
+        message = (
+            f"This Linux guest cannot have {exact_size(spec.memory_bytes)} of memory: give it a "
+            f"whole number of MiB, and at least {exact_size(minimum)}."
+        )
+        return Declined(422, "bad-memory", message)
+    return None
+
+
 def node_for_new_vm(state: CoreState, body: CreateVm) -> NodeName | Declined:
     """Return the requested node or one chosen by placement, or a refusal."""
     size = body.spec.memory_bytes
     if body.node is None:
 
         def allows(node: NodeName) -> bool:
-            has_switch = switches.has_switch(state, node, body.spec)
-            return has_switch and requirements.has_access(state, node, body.spec)
+            return (
+                switches.has_switch(state, node, body.spec)
+                and not capabilities.linux_problem(state, node, body.spec)
+                and requirements.has_access(state, node, body.spec)
+            )
 
         return (
             best_node(state, size, allows=allows)
-            or switches.check_anywhere(state, body.vm, body.spec)
+            or capabilities.check_anywhere(state, body.vm, body.spec)
             or no_node_with_memory(state, size)
         )
     if refusal := check_accepts_vms(state, body.node):
         return refusal
-    if refusal := switches.check(state, body.node, body.vm, body.spec):
+    if refusal := capabilities.check(state, body.node, body.vm, body.spec):
         return refusal
     if body.start and (refusal := files.check_node_access(state, body.node, body.spec)):
         return refusal

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from coordinator import preconditions
 from coordinator.connectivity.agents import Agent
 from coordinator.events import RequestId
-from coordinator.groups import processors, vm_checks
+from coordinator.groups import capabilities, processors, vm_checks
 from coordinator.groups.placement import best_node
 from coordinator.membership.pauses import remaining_vms
 from coordinator.migration import admission, options
@@ -336,7 +336,10 @@ def check_target(state: CoreState, vm: VmRow, target: NodeName) -> Declined | No
         return preconditions.unknown_node(state, target)
     if target == vm.owner:
         return admission.same_node_error(vm)
-    return vm_checks.check_accepts_vms(state, target) or processors.check(state, target, vm)
+    refusal = vm_checks.check_accepts_vms(state, target)
+    if refusal is None and vm.spec.guest is not None:
+        refusal = capabilities.check(state, target, vm.name, vm.spec)
+    return refusal or processors.check(state, target, vm)
 
 
 def check_drain(state: CoreState, node: NodeName) -> Declined | None:

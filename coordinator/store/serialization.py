@@ -15,6 +15,7 @@ from protocol.migration_options import (
 from protocol.names import (
     Endpoint,
     Fill,
+    LinuxGuest,
     Member,
     QuorumMode,
     SavedState,
@@ -166,6 +167,7 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
         "processor": processor_data(spec.processor),
         "saved": spec.saved and [spec.saved.epoch, spec.saved.node],
         **({"folder": spec.folder} if spec.folder else {}),
+        **({"guest": shallow_dict(spec.guest)} if spec.guest else {}),
     }
 
 
@@ -186,6 +188,7 @@ def read_spec(data: Data) -> VmSpec:
         processor=_read_processor(data.get("processor")),
         saved=SavedState(*data["saved"]) if data.get("saved") else None,
         folder=data.get("folder", ""),
+        guest=LinuxGuest(**data["guest"]) if "guest" in data else None,
     )
 
 

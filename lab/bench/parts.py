@@ -24,6 +24,7 @@ from lab.bench.cluster.idle_agents import IdleAgents
 from lab.bench.cluster.scale import IdleResult
 from lab.bench.console import browser
 from lab.bench.console import measure as console
+from lab.bench.linux import measure as linux
 from lab.bench.migration import (
     codecs,
     curves,
@@ -113,6 +114,8 @@ def run_part(
         case Part.EMULATED:
             wired = run_emulated(memory_bytes, rounds, note)
             return table_result("emulated", wired.as_data(), emulated.as_table(memory_bytes, wired))
+        case Part.LINUX:
+            return run_linux(memory_bytes, min(rounds, linux.ROUNDS_MAX), note)
         case Part.CONSOLE:
             return run_console(memory_bytes, min(rounds, console.ROUNDS_MAX), note)
         case Part.SHELL:
@@ -175,6 +178,17 @@ def run_shared_link(note: Note) -> shared_link.SharedLinkResult:
 def run_emulated(memory_bytes: int, rounds: int, note: Note) -> emulated.EmulatedResult:
     with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
         return uvloop.run(emulated.measure_emulated(memory_bytes, rounds, Path(folder), note))
+
+
+def run_linux(memory_bytes: int, rounds: int, note: Note) -> PartResult:
+    if missing := linux.missing_requirement():
+        data: dict[str, Any] = {"not_available": missing}
+        tables = [Table("Linux guests", ("result",), [(f"not available: {missing}",)])]
+    else:
+        with tempfile.TemporaryDirectory(prefix="hvlab-bench-") as folder:
+            found = uvloop.run(linux.measure_linux(memory_bytes, rounds, Path(folder), note))
+        data, tables = found.as_data(), found.tables()
+    return PartResult("linux", data, list(map(as_rich, tables)), [Section("linux", "", tables)])
 
 
 def run_console(memory_bytes: int, rounds: int, note: Note) -> PartResult:

@@ -11,6 +11,7 @@ from agent.memory.io.dirty_tracker import (
     DirtyMap,
     DirtyTracker,
     IdleTracker,
+    JoinedTracker,
     KernelTracker,
     MapTracker,
 )
@@ -61,7 +62,7 @@ class VmWorker:
         self._on_died = died
         self._idle = config.spec.workload.name == "idle"
         self._control = ControlBlock.create("vm")
-        marked = config.tracker == MAP and not self._idle
+        marked = (config.tracker == MAP and not self._idle) or config.spec.guest is not None
         self._marks = DirtyMap.create("vm", memory.pages) if marked else None
         self.ring = Ring.create("vm") if config.disk_bytes else None
         self.doorbell_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC) if self.ring else -1
@@ -74,6 +75,9 @@ class VmWorker:
         self._sequence = 0
         self._is_emulated = False  # idle guest with filled memory
         self._exit_reason: str | None = None
+        self._guest_failure = ""
+        """Why a Linux guest ended, if known. It says more than the worker's exit status."""
+
         self._is_kill_requested = False
 
     @classmethod
@@ -118,7 +122,8 @@ class VmWorker:
     @property
     def pending_requests(self) -> int:
         """Number of disk requests that are in flight or whose result is not in guest memory yet."""
-        return self.ring.in_flight if self.ring else 0
+        in_flight = self.ring.in_flight if self.ring else 0
+        return in_flight or int(self._control.is_state_pending)
 
     @property
     def steps(self) -> int:
@@ -207,15 +212,28 @@ class VmWorker:
             lambda: self._has_acked_state(WorkerState.PAUSED) and not self.pending_requests
         )
 
+    async def load_device_state(self) -> None:
+        """Have the paused guest load its device state, which must have arrived in its memory.
+
+        Raises WorkerDied if the state does not load.
+        """
+        self._control.request_load()
+        self.wake()
+        await self._wait_until(lambda: self._control.is_loaded)
+
     def tracker(self) -> DirtyTracker:
         """Return a dirty tracker for the guest's memory. The worker must be ready."""
         if self._idle:
             return IdleTracker()
-        if self._marks is not None:
+        if self._marks is not None and self.config.spec.guest is None:
             return MapTracker(self._marks)
         assert self.pid is not None
         assert self._control.address, "the worker is not ready"
-        return KernelTracker(self.pid, self._control.address, self.memory.pages)
+        ram_pages = self.config.spec.ram_pages
+        ram = KernelTracker(self._control.tracked_pid or self.pid, self._control.address, ram_pages)
+        if self._marks is None:
+            return ram
+        return JoinedTracker(ram, MapTracker(self._marks), ram_pages, self.memory.pages)
 
     def faults(self) -> FaultHandler | None:
         """Return the guest's missing-page fault handle, or None if post-copy is unavailable.
@@ -242,6 +260,12 @@ class VmWorker:
         if self._exit_reason is None and self.pid is not None:
             self._fork_server.kill(self.pid)
 
+    def fail(self, reason: str) -> None:
+        """Kill the worker, and report that as its unexpected exit."""
+        if self._exit_reason is None and self.pid is not None:
+            self._guest_failure = reason
+            self._fork_server.kill(self.pid)
+
     async def wait_destroyed(self) -> None:
         """Wait for the worker to exit, then release the handle's resources."""
         while self._exit_reason is None:
@@ -260,10 +284,14 @@ class VmWorker:
         reply = self._control.reply
         return reply.sequence == self._sequence and reply.state is state
 
+    def raise_if_exited(self) -> None:
+        """Raise WorkerDied if the process has exited."""
+        if self._exit_reason is not None:
+            raise WorkerDied(self._describe_exit())
+
     async def _wait_until(self, done: Callable[[], bool]) -> None:
         while not self._is_emulated:
-            if self._exit_reason is not None:
-                raise WorkerDied(f"The VM's worker {self.pid} {self._exit_reason}.")
+            self.raise_if_exited()
             if done():
                 return
             await self._wait_for_change()
@@ -279,10 +307,17 @@ class VmWorker:
     def _on_exit(self, description: str, status: int | None) -> None:
         self._is_emulated = self._idle and status == EXIT_DONE
         reason = "" if self._is_emulated else self._control.reason
+        if self.config.spec.guest is not None:
+            self._guest_failure = self._guest_failure or reason
         self._exit_reason = f"{description}: {reason.rstrip('.')}" if reason else description
         self._changed.set()
         if not self._is_emulated and not self._is_kill_requested:
-            self._on_died(f"The VM's worker {self.pid} {self._exit_reason}.")
+            self._on_died(self._describe_exit())
+
+    def _describe_exit(self) -> str:
+        if self._guest_failure:
+            return f"{self._guest_failure.rstrip('.')}."
+        return f"The VM's worker {self.pid} {self._exit_reason}."
 
     def _close(self) -> None:
         if self._command_fd < 0:
