@@ -41,7 +41,7 @@ TEXT_FILES = {
         "::sysinit:/etc/rc\n"
         "ttyS0::respawn:-/bin/sh\n"
         "::ctrlaltdel:/bin/reboot\n"
-        "::shutdown:/bin/umount -r /data\n"
+        "::shutdown:/bin/umount -r /data 2>/dev/null\n"
     ),
     "etc/mke2fs.conf": (
         "[defaults]\n"
