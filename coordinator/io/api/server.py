@@ -24,7 +24,7 @@ from coordinator.io.api.metrics_page import MetricsPage
 from coordinator.io.api.openapi import document
 from coordinator.io.api.pacing import EncodedJson, to_json
 from coordinator.io.api.route import BASE, REQUIRE_QUORUM, Call, Reply, Route, error
-from coordinator.io.api.schemas import requests
+from coordinator.io.api.schemas import requests, responses
 from coordinator.io.api.validation_errors import describe_error
 from coordinator.store.io.etcd_gateway import AccessDenied
 from protocol.errors import StoreError, StoreIndefinite
@@ -145,12 +145,12 @@ def unavailable_application(
 
 
 def _with_rejections(route: Route, rejected: Rejections) -> Route:
-    if route.path not in ("/status", "/status/summary"):
+    if route.response_type not in (responses.Status, responses.StatusSummary):
         return route
 
     async def handle(call: Call) -> Reply:
         reply = await route.handle(call)
-        if reply.status != HTTPStatus.OK:
+        if reply.status >= HTTPStatus.BAD_REQUEST:
             denied = next((row for row in rejected() if row["peer"] == ETCD), None)
             if denied is None or reply.status != HTTPStatus.SERVICE_UNAVAILABLE:
                 return reply
