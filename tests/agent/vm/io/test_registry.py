@@ -72,7 +72,7 @@ async def test_a_vm_destroyed_while_it_is_filled_was_never_created(tmp_path: Pat
         one.vms.create(VM, E, LARGE, Hold.NONE)
         async with asyncio.timeout(60):
             while (worker := one.vms[VM].worker) is None or not worker.filled_bytes:  # noqa: ASYNC110
-                await asyncio.sleep(0.001)  # spinning would keep the GIL from the allocating thread
+                await asyncio.sleep(0)
 
         assert list(one.vms.observe()) == []
         one.vms.set_holds(VM, Epoch(4), Hold.OPERATOR)
