@@ -71,7 +71,8 @@ class CoreClient:
         return self._unknown("VM", name, vms_near(self.snapshot, name))
 
     def unknown_node(self, name: str) -> Reply:
-        return self._unknown("node", name, self.snapshot.node_names)
+        hint = "specify a node of this cluster"
+        return self._unknown("node", name, self.snapshot.node_names, hint)
 
     def unknown_group(self, name: str) -> Reply:
         if name in self.snapshot.state.cache.vms:

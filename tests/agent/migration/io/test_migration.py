@@ -374,12 +374,12 @@ async def test_a_target_whose_worker_has_died_does_not_say_that_it_is_ready(tmp_
     async with machines(tmp_path) as (here, there):
         await with_guest(here)
         await connected(here, there)
-        vm = there.vms[VM]
+        vm, incoming = there.vms[VM], there.target._attempts[A]
         assert vm.worker is not None
         assert vm.worker.pid is not None
         os.kill(vm.worker.pid, signal.SIGKILL)
         await there.heard(VmFailed)
 
-        await there.target._open_storage(OpenStorage(A, VM, E), vm)
+        await there.target._open_storage(OpenStorage(A, VM, E), incoming)
 
         assert not any(isinstance(event, StorageReady) for event in there.events)
