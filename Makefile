@@ -45,7 +45,7 @@ demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; nee
 
 test: setup ## run all tests; as root, install system-packages.txt first
 	@echo "test: running all tests, two files of live tests at a time and the simulations beside them"
-	@.venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder tests
+	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder tests
 
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile -m "not live and not slow" \
@@ -54,7 +54,7 @@ test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no process
 check: $(INSTALLED) ## check lint, formatting, types and the repository rules
 	.venv/bin/ruff check .
 	.venv/bin/ruff format --check .
-	.venv/bin/mypy
+	.venv/bin/mypy --num-workers 2
 	.venv/bin/python -m pytest -q --durations=0 --durations-min=1 tests/test_rules.py
 
 docs: $(INSTALLED) ## regenerate the command reference, the state diagrams, the guide's claims and the cmdlet tables
@@ -67,6 +67,7 @@ docs: $(INSTALLED) ## regenerate the command reference, the state diagrams, the 
 sim: $(INSTALLED) ## simulate the partition and step tables, 10,000 seeds and 5,000 storage seeds
 	@.venv/bin/hvlab sim --tables --seeds 10000
 	@.venv/bin/hvlab sim --storage --seeds 5000
+	@HVLAB_TEST_ALL_SEEDS=1 .venv/bin/python -m pytest -q tests/test_seeds.py
 
 # `make SEED=7 chaos` repeats the faults of that seed.
 SEED ?=

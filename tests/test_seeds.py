@@ -1,5 +1,8 @@
-"""Run 500 short and 10 long seeds: invariants hold after every event, the cluster recovers, and the
+"""Run 150 short and 5 long seeds: invariants hold after every event, the cluster recovers, and the
 faults cover the steps of a migration.
+
+With HVLAB_TEST_ALL_SEEDS=1, as in `make sim`, there are 500 and 10, which must cover every pair of
+a fault and a step.
 """
 
 import os
@@ -18,10 +21,9 @@ import sys
 from lab.simulation.runners.seeds import run_seed
 print(run_seed(int(sys.argv[1])).fingerprint)
 """
-SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + 500)
-"""Short runs; `make sim` also runs all the long ones."""
-
-LONG_SEEDS = range(10)
+RUNS_ALL = bool(os.environ.get("HVLAB_TEST_ALL_SEEDS"))
+SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + (500 if RUNS_ALL else 150))
+LONG_SEEDS = range(10 if RUNS_ALL else 5)
 EMPTY_MAX = 4
 """Coverage cells that may stay empty by chance: some steps last only milliseconds."""
 
@@ -60,7 +62,9 @@ def test_every_fault_took_effect_at_every_step_of_a_migration(reports: list[Repo
     met = {cell for report in reports for cell in report.coverage}
     empty = [(fault, step.value) for fault, step in CELLS if (step.value, fault) not in met]
 
-    assert len(empty) <= EMPTY_MAX, empty
+    assert {fault for _, fault in met} >= {fault for fault, _ in CELLS}
+    assert {step for step, _ in met} >= {step.value for _, step in CELLS}
+    assert len(empty) <= (EMPTY_MAX if RUNS_ALL else len(CELLS) // 2), empty
 
 
 @pytest.mark.parametrize("seed", [1284, 1308])

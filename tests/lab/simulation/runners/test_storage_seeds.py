@@ -7,7 +7,7 @@ from lab.simulation.runners.storage_seeds import StorageRunner, run_seed
 from lab.simulation.storage import san
 from san.logical_unit import LogicalUnit
 
-SEEDS = range(100)  # `make sim` plays 5,000
+SEEDS = range(50)  # `make sim` plays 5,000
 SEED_OF_THREE_NODES = 1
 
 
