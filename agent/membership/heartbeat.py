@@ -23,6 +23,15 @@ SEND_BATCHES = 3
 READS_PER_PERIOD = 12
 READ_DELAY_MAX_S = 0.08
 
+NO_ANSWER = 0
+"""The sequence number of a heartbeat that only shows that its route works, and asks for no grant."""
+
+ONE_REQUEST_THRESHOLD_MIN = 5
+"""With many routes, a peer is asked for a grant on one of them only, until an answer is missing.
+
+That can delay a renewal by one period, so it needs a lease of at least this many.
+"""
+
 
 class LeaseGrants:
     """The local expiry times of the lease grants that this node has issued, by incarnation."""
@@ -106,6 +115,10 @@ class Heartbeats:
         self._routes: dict[tuple[NodeName, NetworkName], Route] = {}
         self._ring: list[Route] = []
         self._grant_ends: dict[NodeName, float] = {}
+        self._granted_on: dict[NodeName, Route] = {}
+        """The route on which each peer last extended its grant."""
+
+        self._asks_once = False
         self._weights: dict[NodeName, int] = {}
         self._votes_missing = 0
         """At least this many more votes must grant beyond the lease before it can grow."""
@@ -146,6 +159,10 @@ class Heartbeats:
         }
         self._ring = list(self._routes.values())
         self._reported = ([], ())
+        self._granted_on = {}
+        self._asks_once = (
+            len(self._ring) > SINGLE_SENDS_MAX and timing.threshold >= ONE_REQUEST_THRESHOLD_MIN
+        )
         self._weights = dict(view.votes.votes)
         self._grant_ends = {
             node: end
@@ -193,20 +210,29 @@ class Heartbeats:
 
     def _make_heartbeat(self, route: Route, now: float) -> SendHeartbeat:
         assert self._view is not None
-        self._seq += 1
-        route.sent[self._seq] = now
-        if len(route.sent) > self._timing.threshold + 1:
-            del route.sent[next(iter(route.sent))]
+        seq, timing = NO_ANSWER, self._timing
+        if self._needs_answer(route, now):
+            seq = self._seq = self._seq + 1
+            route.sent[seq] = now
+            if len(route.sent) > timing.threshold + 1:
+                del route.sent[next(iter(route.sent))]
         beat = Heartbeat(
             self._cluster,
             self._node,
             self._incarnation,
             route.node,
-            self._seq,
-            now - route.last_received_at <= self._timing.grant_s,
+            seq,
+            now - route.last_received_at <= timing.grant_s,
             self._view.number,
         )
         return SendHeartbeat(route.network, route.address, route.port, beat)
+
+    def _needs_answer(self, route: Route, now: float) -> bool:
+        """Return False if the peer answered in the last period, and on another route."""
+        if not self._asks_once or self._granted_on.get(route.node, route) is route:
+            return True
+        asked_s = self._grant_ends[route.node] - self._timing.grant_s
+        return now - asked_s > 1.5 * self._timing.delay_s
 
     # ---- receiving
 
@@ -231,6 +257,8 @@ class Heartbeats:
         if beat.incarnation == route.incarnation:
             route.last_received_at = now - waited_s
             route.peer_receives = beat.hears_peer
+            if beat.seq == NO_ANSWER:
+                return []
             if may_grant:
                 grant_s = self._timing.grant_s
                 self.grants.grant(beat.incarnation, now + self._timing.grant_expiry_s)
@@ -279,6 +307,7 @@ class Heartbeats:
         elif end <= previous:
             return False
         self._grant_ends[answer.sender] = max(end, previous)
+        self._granted_on[answer.sender] = route
         if previous <= self.lease_end_s < end:
             self._votes_missing -= self._weights.get(answer.sender, 0)
         if self._votes_missing > 0 and not extends_witness and now >= self.witness_held_until_s:

@@ -10,7 +10,7 @@ class Heartbeat:
     """A liveness probe and lease request.
 
     `hears_peer` is true if the sender receives heartbeats from `to` on this network, so that the
-    route can count as up.
+    route can count as up. A `seq` of 0 asks for no answer.
     """
 
     cluster: ClusterId

@@ -2,7 +2,7 @@ import dataclasses
 import random
 
 from agent.actions import SendHeartbeat
-from agent.membership.heartbeat import SEND_BATCHES, Heartbeats, LeaseGrants
+from agent.membership.heartbeat import NO_ANSWER, SEND_BATCHES, Heartbeats, LeaseGrants
 from protocol.messages import Heartbeat, HeartbeatAnswer, RouteReport
 from protocol.names import (
     ClusterId,
@@ -373,3 +373,58 @@ def test_unchanged_routes_are_reported_as_the_same_object():
 
     assert mine.routes(0.1) is mine.routes(0.2)
     assert [route.up for route in mine.routes(L + 1)] == [False] * 4
+
+
+MANY = "abcdefghij"
+
+
+def many_peers(threshold):
+    mine = Heartbeats(NodeName("a"), life("a"), (LAN, CSV))
+    members = view(1, *(member(name) for name in MANY), of=MANY)
+    mine.adopt_view(members, CLUSTER, dataclasses.replace(TIMING, threshold=threshold), 0.0)
+    return mine
+
+
+def run_period(mine, number, answered_on=(LAN, CSV)):
+    """Send one period's heartbeats, and return the networks on which each peer was asked."""
+    asked = {name: set() for name in MANY[1:]}
+    sent = 0
+    while mine.next_send_s < (number + 0.9) * TIMING.delay_s:
+        now = mine.next_send_s
+        for send in mine.send_due(now):
+            sent += 1
+            if send.message.seq != NO_ANSWER:
+                asked[send.message.to].add(send.network)
+                if send.network in answered_on:
+                    mine.on_answer(send.network, answer_to(send, 1000.0), now)
+    assert sent == 2 * len(asked)
+    return {frozenset(networks) for networks in asked.values()}
+
+
+def test_many_peers_are_asked_on_one_route_until_an_answer_is_missing():
+    mine = many_peers(threshold=5)
+    assert run_period(mine, 0) == {frozenset({LAN, CSV})}
+    ((first,),) = run_period(mine, 1)
+    (other,) = {LAN, CSV} - {first}
+
+    assert run_period(mine, 2, answered_on=[other]) == {frozenset({first})}
+    assert run_period(mine, 3, answered_on=[other]) == {frozenset({LAN, CSV})}
+
+    assert mine.lease_end_s >= (3 + 5) * TIMING.delay_s
+    assert run_period(mine, 4, answered_on=[other]) == {frozenset({other})}
+
+
+def test_short_lease_is_requested_on_every_route():
+    mine = many_peers(threshold=4)
+    run_period(mine, 0)
+
+    assert run_period(mine, 1) == {frozenset({LAN, CSV})}
+
+
+def test_heartbeat_that_asks_for_nothing_keeps_its_route_up_and_gets_no_grant():
+    mine = beats()
+
+    assert mine.on_heartbeat(LAN, from_b(seq=NO_ANSWER), True, 1.0) == []
+
+    assert mine.routes(1.0) == (RouteReport(NodeName("b"), LAN, True),)
+    assert mine.grants.last_expiry(()) == float("-inf")
