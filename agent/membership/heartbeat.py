@@ -24,7 +24,7 @@ READS_PER_PERIOD = 12
 READ_DELAY_MAX_S = 0.08
 
 NO_ANSWER = 0
-"""The sequence number of a heartbeat that only shows that its route works, and asks for no grant."""
+"""The sequence number of a heartbeat that only tests its route, and asks for no grant."""
 
 ONE_REQUEST_THRESHOLD_MIN = 5
 """With many routes, a peer is asked for a grant on one of them only, until an answer is missing.
