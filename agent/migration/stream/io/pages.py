@@ -1,17 +1,19 @@
 """Memory access for both ends of a page stream: gathering, checksums and zero page detection."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 import numpy as np
 import xxhash
 from numpy.typing import NDArray
 
-from agent.memory.page_runs import Content, PageMap, Pages, Runs, batches
+from agent.memory.page_runs import Content, PageMap, Pages, Runs, batches, runs_from_map
 from agent.migration.stream.batches import PIECE_PAGES, page_checksum
 from agent.migration.stream.encoding import pages_at
 from agent.migration.stream.io.connection import IOVEC, Vectors
 from protocol.names import PAGE_BYTES
+
+_IN_PLACE_RUN_PAGES = 32
 
 
 class PageStore(Protocol):
@@ -97,8 +99,17 @@ def _zero_mask(
     if first_words.all():
         return None
     zero: PageMap = first_words == 0
-    candidates = np.flatnonzero(zero)
-    for first in range(0, len(candidates), PIECE_PAGES):  # in pieces, as scattered pages are copied
-        indexes = candidates[first : first + PIECE_PAGES]
+    for indexes in _split_for_reading(runs_from_map(zero)):
         zero[indexes] = np.bitwise_or.reduce(read_pages(indexes), axis=1) == 0
     return zero if zero.any() else None
+
+
+def _split_for_reading(runs: Runs) -> Iterator[Pages]:
+    """Yield pieces of long runs, which are read in place, and then of the rest, which is copied."""
+    is_long = runs.counts >= _IN_PLACE_RUN_PAGES
+    for first, end in zip(runs.starts[is_long].tolist(), runs.ends[is_long].tolist(), strict=True):
+        for at in range(first, end, PIECE_PAGES):
+            yield np.arange(at, min(at + PIECE_PAGES, end))
+    rest = Runs(runs.starts[~is_long], runs.counts[~is_long]).numbers()
+    for at in range(0, len(rest), PIECE_PAGES):
+        yield rest[at : at + PIECE_PAGES]

@@ -136,6 +136,14 @@ def test_a_page_with_a_single_bit_is_not_zero() -> None:
     assert zero.tolist() == [True, False, True, False, True, False]
 
 
+def test_single_bits_are_found_in_long_and_short_runs_of_otherwise_empty_pages():
+    array = np.zeros((1000, 512), np.uint64)
+    array[[3, 10, 41, 74, 700], 0] = 1
+    array[[0, 9, 42, 73, 75, 330, 331, 699, 999], 511] = 1
+
+    assert np.array_equal(find_zeros_in_place(array, all_pages(1000)), ~array.any(axis=1))
+
+
 @pytest.mark.parametrize("every", [1, 2])
 @pytest.mark.parametrize("used_share", [0, 0.1])
 def test_zero_pages_are_found_without_a_copy_of_their_batch(every: int, used_share: float) -> None:
