@@ -15,7 +15,7 @@ from agent.memory.page_runs import PageMap
 from agent.migration.io import handshake, kept_pages
 from agent.migration.io.control_stream import ControlStream
 from agent.migration.postcopy.io.target import PostcopyTarget
-from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
+from agent.migration.stream.io.receiver import PageReceiver
 from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.instance import VmInstance
 from protocol.messages import PostcopyHello, StreamAccepted, StreamHello
@@ -83,7 +83,6 @@ class IncomingMigration:
 
     `teardown`: the task that stops a broken generation. While it is set, the source may reconnect.
     `load_job`: the task that has the worker load the device state, and then sets `is_loaded`.
-    `held_back`: the rounds that arrived while the worker was starting; None once it is ready.
     """
 
     order: Reserve
@@ -96,7 +95,6 @@ class IncomingMigration:
     postcopy: PostcopyTarget | None = None
     load_job: asyncio.Task[None] | None = None
     is_loaded: bool = False
-    held_back: list[tuple[AcceptedStreams, RoundReceived]] | None = None
 
     async def tear_down(self, broken: AcceptedStreams) -> None:
         """Stop a broken generation and record what it delivered."""

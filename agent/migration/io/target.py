@@ -50,7 +50,7 @@ from agent.migration.stream.io.tls_certificate import Credentials
 from agent.migration.stream.io.tls_socket import EncryptedSocket
 from agent.vm.io.files import VmStorage
 from agent.vm.io.registry import VmManager
-from agent.vm.io.worker_handle import VmWorker, WorkerDied
+from agent.vm.io.worker_handle import WorkerDied
 from protocol.auth.handshake import Service
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenticated
 from protocol.auth.session import Session
@@ -308,10 +308,7 @@ class Target:
     ) -> None:
         if current.is_closed or attempt not in self._attempts:
             return
-        held_back = self._attempts[attempt].held_back
         match stream_event:
-            case RoundReceived() if held_back is not None:
-                held_back.append((current, stream_event))
             case RoundReceived(round_no=number, pages=pages):
                 streams = current.round_pages.setdefault(number, [])
                 streams.append(pages)
@@ -343,26 +340,7 @@ class Target:
             return
         vm.create_task = None
         incoming.fresh = np.full(order.spec.pages, not vm.has_cached_image)
-        if vm.worker is not None and vm.spec.has_device_state:
-            incoming.held_back = []
-            self._spawn(self._release_rounds(order.attempt, incoming, vm.worker))
         self._feed(ReserveDone(order.attempt))
-
-    async def _release_rounds(
-        self, attempt: AttemptId, incoming: IncomingMigration, worker: VmWorker
-    ) -> None:
-        """Report rounds only once a worker that starts during the first one is ready.
-
-        The source pauses the guest only after an acknowledgement, so the blackout never includes
-        the start.
-        """
-        try:
-            await worker.wait_ready()
-        except WorkerDied:
-            return  # reported as VmFailed
-        held_back, incoming.held_back = incoming.held_back or [], None
-        for current, stream_event in held_back:
-            self._on_stream_event(attempt, current, stream_event)
 
     def _register(self, order: Reserve) -> None:
         """Write the VM's configuration now, to keep that out of the blackout."""

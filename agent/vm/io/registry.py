@@ -107,8 +107,7 @@ class VmManager:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         Memory is populated up front so that copying does not wait for page faults, unless it will
-        never be written. QEMU is slow to start, so for an incoming Linux guest it starts first, and
-        this returns before the worker is ready.
+        never be written. QEMU is slow to start, so for an incoming Linux guest it starts meanwhile.
         """
         is_saved = vm.spec.saved is not None
         if boot or is_saved:
@@ -126,7 +125,7 @@ class VmManager:
             vm.image = await self._in_thread(vm, hash_image, memory)
         if early is not None:
             early.set_holds(vm.holds, epoch)  # tells it that the memory is populated
-            early.raise_if_exited()
+            await early.wait_ready()
             return
         worker = await self._spawn_worker(name, vm, epoch, boot=boot)
         if vm.disk is not None:

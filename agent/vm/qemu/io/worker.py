@@ -6,9 +6,11 @@ millisecond of running.
 """
 
 import collections
+import contextlib
 import math
 import os
 import select
+import socket
 import time
 from collections.abc import Callable
 from typing import Any
@@ -90,6 +92,9 @@ class QemuWorker:
 
         self._stop_sent_s = 0.0
         self._transfer_status = ""
+        self._state_socket: socket.socket | None = None
+        """Where QEMU waits for the device state, until its load begins."""
+
         self._resets_ms: collections.deque[int] = collections.deque(maxlen=_RESETS_MAX)
         self._has_replied = False
 
@@ -108,7 +113,7 @@ class QemuWorker:
             if self._is_powered_off:
                 return self._report_exit(EXIT_DONE, POWERED_OFF)
             ending = self._qemu.describe_exit()
-            if self._transfer_status and not self._has_state:
+            if self._transfer_status and self._state_socket is None and not self._has_state:
                 ending = f"The device state did not load. {ending}"
             return self._report_exit(EXIT_FAILED, ending)
         except (ClusterError, OSError) as error:
@@ -138,6 +143,8 @@ class QemuWorker:
             uffd_missing.send_uffd(self._shared.watch_fd, qemu.uffd)
         self._control.set_tracked_pid(qemu.pid)
         self._control.set_address(address)
+        if not self._config.boot:
+            self._prepare_load()
         if not (self._config.boot or self._config.is_incoming):
             self._load_state()  # from a saved VM
 
@@ -256,7 +263,10 @@ class QemuWorker:
         """Have QEMU serialise its devices, and put the result into the VM's last pages."""
         fd = memfd_create("device-state")
         try:
-            self._transfer("migrate", fd)
+            self._begin_transfer("migrate", fd)
+            self._poll_until(lambda: self._transfer_status in ("completed", "failed"))
+            if self._transfer_status == "failed":
+                raise Refused("QEMU could not save the device state.")
             content = encode_state(DeviceState(self._steps, os.pread(fd, STREAM_BYTES_MAX + 1, 0)))
         finally:
             os.close(fd)
@@ -269,31 +279,38 @@ class QemuWorker:
         marks[:] = 1  # a round may have cleared them meanwhile
         self._is_saved = True
 
+    def _prepare_load(self) -> None:
+        """Have QEMU wait for the device state now, to keep these commands out of the blackout."""
+        self._state_socket, theirs = socket.socketpair()
+        self._state_socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, STREAM_BYTES_MAX)
+        self._state_socket.setblocking(False)
+        with theirs:
+            self._begin_transfer("migrate-incoming", theirs.fileno())
+
     def _load_state(self) -> None:
         """Load the device state from the VM's last pages. QEMU exits if it does not accept it."""
         state = decode_state(self._shared.memory.view[self._config.spec.ram_pages * PAGE_BYTES :])
-        fd = memfd_create("device-state")
-        try:
-            os.pwrite(fd, state.stream, 0)
-            self._transfer("migrate-incoming", fd)
-        finally:
-            os.close(fd)
+        sock, self._state_socket = self._state_socket, None
+        assert sock is not None, "QEMU does not wait for a device state"
+        rest = memoryview(state.stream)
+        with sock, contextlib.suppress(ConnectionError):  # the monitor reports why QEMU exited
+            while rest:
+                with contextlib.suppress(BlockingIOError):
+                    rest = rest[sock.send(rest) :]
+                if rest:
+                    self._poll(_POLL_S, writable_fd=sock.fileno())
+        self._poll_until(lambda: self._transfer_status == "completed")
         self._ran_ns, self._has_state = state.steps * 1_000_000, True
         self._control.set_loaded()
         os.eventfd_write(self._shared.reply_fd, 1)
 
-    def _transfer(self, command: str, fd: int) -> None:
-        """Run QEMU's own migration to or from a file."""
+    def _begin_transfer(self, command: str, fd: int) -> None:
+        """Start QEMU's own migration to or from a descriptor."""
         self._transfer_status = "setup"
         self._complete(
             self._monitor.send("getfd", {"fdname": "state"}, fd),
             self._monitor.send(command, {"uri": "fd:state"}),
         )
-        # After a failed load QEMU exits, and its last words say why.
-        ends = ("completed", "failed") if self._has_state else ("completed",)
-        self._poll_until(lambda: self._transfer_status in ends)
-        if self._transfer_status == "failed":
-            raise Refused("QEMU could not save the device state.")
 
     # ---- The poll loop
 
@@ -311,7 +328,7 @@ class QemuWorker:
         while not is_done():
             self._poll(_POLL_S)
 
-    def _poll(self, timeout_s: float) -> None:
+    def _poll(self, timeout_s: float, writable_fd: int | None = None) -> None:
         """Wait for anything to happen, then serve the devices and the monitor.
 
         Raises AgentGone or MonitorClosed if that process has exited.
@@ -322,6 +339,8 @@ class QemuWorker:
         shared, poll = self._shared, select.poll()
         for fd in (shared.command_fd, shared.agent_fd, self._monitor.fd):
             poll.register(fd, select.POLLIN)
+        if writable_fd is not None:
+            poll.register(writable_fd, select.POLLOUT)
         for device in self._devices:
             for fd, events in device.watched().items():
                 poll.register(fd, events)
