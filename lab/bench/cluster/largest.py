@@ -52,6 +52,7 @@ class Soak:
     memory_bytes: int
     coordinator_share: float
     agents_share: float
+    failure_reasons: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,6 +123,7 @@ class Largest:
                 + held["stable"],
             ),
             ("  migrations", f"{soak.migrations} completed, {soak.failed_migrations} failed"),
+            *(("  reason of a failure", reason) for reason in soak.failure_reasons),
             (
                 "  coordinator and agents, % of a core",
                 f"{soak.coordinator_share * 100:.0f} and {soak.agents_share * 100:.0f}",
@@ -194,6 +196,7 @@ async def _time_creates(cluster: Cluster, size: Size, note: Note) -> list[float]
 async def _soak(cluster: Cluster, size: Size) -> Soak:
     """Move busy VMs from node to node, and sample the lab's memory."""
     lab, outcomes = cluster.lab, Counter[bool]()
+    reasons: set[str] = set()
     nodes = [node.name for node in lab.nodes]
     end_s = boottime() + size.seconds
 
@@ -204,6 +207,8 @@ async def _soak(cluster: Cluster, size: Size) -> Soak:
             attempt = await cluster.migrate(name, next(own))
             row = await cluster.wait_ended(attempt, TIMEOUT_S, POLL_INTERVAL_S)
             outcomes[row["outcome"] == "completed"] += 1
+            if row["outcome"] != "completed":
+                reasons.add(row["reason"])
             await asyncio.sleep(MIGRATION_PAUSE_S)
 
     async def peak_memory_bytes() -> int:
@@ -223,7 +228,7 @@ async def _soak(cluster: Cluster, size: Size) -> Soak:
     )
     took_s = boottime() - began_s
     coordinator, agents = ((now - was) / took_s for now, was in zip(used_s(), before, strict=True))
-    return Soak(outcomes[True], outcomes[False], peak, coordinator, agents)
+    return Soak(outcomes[True], outcomes[False], peak, coordinator, agents, sorted(reasons))
 
 
 async def _fail_over(cluster: Cluster, wanted: int) -> Failover:
