@@ -8,12 +8,21 @@ a fault and a step.
 import os
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from lab.simulation.runners.chaos import CELLS
-from lab.simulation.runners.seeds import LONG_SEED_COUNT, Report, run_seed, run_seeds
+from agent.membership.heartbeat import ONE_REQUEST_THRESHOLD_MIN, SINGLE_SENDS_MAX
+from lab.simulation.runners.chaos import CELLS, random_config
+from lab.simulation.runners.seeds import (
+    LONG_SEED_COUNT,
+    Report,
+    SeedRunner,
+    run_seed,
+    run_seeds,
+    target_cell,
+)
 
 ROOT = Path(__file__).parent.parent
 PRINT_FINGERPRINT = """
@@ -70,6 +79,21 @@ def test_every_fault_took_effect_at_every_step_of_a_migration(reports: list[Repo
 @pytest.mark.parametrize("seed", [1284, 1308])
 def test_coordinator_leads_on_a_store_that_loses_half_of_its_requests(seed):
     assert run_seed(seed).failure == ""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS[: 60 if RUNS_ALL else 2])
+def test_seed_holds_with_so_many_routes_that_heartbeats_are_batched(seed):
+    drawn, networks = random_config(seed, target_cell(seed)), ("lan", "migration", "csv")
+    nodes = tuple(f"node{number}" for number in range(1, 9))
+    assert (len(nodes) - 1) * len(networks) > SINGLE_SENDS_MAX
+    timing = replace(drawn.timing, threshold=ONE_REQUEST_THRESHOLD_MIN)
+    config = replace(drawn, nodes=nodes, spares=(), networks=networks, timing=timing, processors=())
+
+    report = SeedRunner(seed, config=config).run()
+
+    assert not report.failure, report.failure
+    assert report.is_conclusive
 
 
 def fingerprint(seed: int, hash_seed: str) -> str:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from rich.console import Console
 from rich.table import Table
 
-from lab.simulation.cluster import ClusterHook, SimCluster, no_hook
+from lab.simulation.cluster import ClusterHook, SimCluster, SimConfig, no_hook
 from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.invariants.status import check_status
 from lab.simulation.operators import POST_COPY, Operators
@@ -105,13 +105,15 @@ class Report:
 
 
 class SeedRunner:
-    """Runs one seed."""
+    """Runs one seed, on `config` or else on the seed's own random cluster."""
 
-    def __init__(self, seed: int, is_verbose: bool = False) -> None:
+    def __init__(
+        self, seed: int, is_verbose: bool = False, config: SimConfig | None = None
+    ) -> None:
         self.seed = seed
         self.profile = profile_for(seed)
         target = target_cell(seed)
-        self.cluster = SimCluster(seed, random_config(seed, target))
+        self.cluster = SimCluster(seed, config or random_config(seed, target))
         self.cluster.is_verbose = is_verbose
         self.chaos = Chaos(self.cluster, self.profile.fault_interval_s, target)
         pause_s = (1.5, 6.0) if self.profile is LONG else (0.8, 3.0)
