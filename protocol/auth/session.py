@@ -2,26 +2,44 @@
 
 import hmac
 import itertools
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from protocol.auth.secret import TAG_BYTES
 from protocol.errors import BadFrame
 
 Buffer = bytes | bytearray | memoryview
 
+GMAC_BYTES_MIN = 32 << 10
+"""A payload of this size or more is tagged with AES-GMAC, which is slower to set up but faster."""
+
 
 class _Direction:
     def __init__(self, key: bytes) -> None:
         self._keyed = hmac.new(key, digestmod="sha256")
+        self._gmac_key = hmac.digest(key, b"gmac", "sha256")  # shorter than any tagged input
         self._numbers = itertools.count()
 
-    def next_tag(self, frame: Buffer, payload: Iterable[Buffer]) -> bytes:
+    def next_tag(self, frame: Buffer, payload: Sequence[Buffer]) -> bytes:
+        number = next(self._numbers)
+        if payload and sum(memoryview(part).nbytes for part in payload) >= GMAC_BYTES_MIN:
+            return _gmac(self._gmac_key, number, (frame, *payload))
         mac = self._keyed.copy()
-        mac.update(next(self._numbers).to_bytes(8, "big"))
+        mac.update(number.to_bytes(8, "big"))
         mac.update(frame)
         for part in payload:
             mac.update(part)
         return mac.digest()[:TAG_BYTES]
+
+
+def _gmac(key: bytes, nonce: int, parts: Sequence[Buffer]) -> bytes:
+    # Imported here, because it takes 8 MiB and only agents with redirected I/O need it.
+    from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
+
+    context = Cipher(algorithms.AES(key), modes.GCM(nonce.to_bytes(12, "big"))).encryptor()
+    for part in parts:
+        context.authenticate_additional_data(memoryview(part).cast("B"))
+    context.finalize()
+    return context.tag[:TAG_BYTES]
 
 
 class Session:
@@ -35,11 +53,11 @@ class Session:
         self._sent = _Direction(send_key)
         self._received = _Direction(receive_key)
 
-    def seal(self, frame: bytes, payload: Iterable[Buffer] = ()) -> bytes:
+    def seal(self, frame: bytes, payload: Sequence[Buffer] = ()) -> bytes:
         """Return `frame`, which includes its length prefix, followed by its tag."""
         return frame + self._sent.next_tag(frame, payload)
 
-    def verify(self, sealed: Buffer, payload: Iterable[Buffer] = ()) -> None:
+    def verify(self, sealed: Buffer, payload: Sequence[Buffer] = ()) -> None:
         """Check a frame that is followed by its tag. Raises `BadFrame`."""
         expected = self._received.next_tag(sealed[:-TAG_BYTES], payload)
         if not hmac.compare_digest(expected, sealed[-TAG_BYTES:]):

@@ -7,6 +7,7 @@ import pytest
 from protocol.auth.failures import Problem
 from protocol.auth.handshake import Acceptor, Initiator, Rejected, Service
 from protocol.auth.secret import ClusterSecret
+from protocol.auth.session import GMAC_BYTES_MIN
 from protocol.codec import encode_frame
 from protocol.errors import BadFrame
 from protocol.framing import FrameReader
@@ -68,9 +69,12 @@ def test_a_replayed_or_reflected_proof_is_refused():
 @pytest.mark.parametrize(
     "fault", ["replayed", "skipped", "reflected", "other connection", "altered", "other payload"]
 )
-def test_a_frame_out_of_place_is_refused(fault):
+@pytest.mark.parametrize("size", [4, GMAC_BYTES_MIN])
+def test_a_frame_out_of_place_is_refused(fault, size):
     client, server = sessions()
-    sealed, payload = client.seal(FRAME, [b"da", b"ta"]), b"data"
+    payload = b"data".ljust(size)
+    server.verify(client.seal(FRAME, [payload[:2], memoryview(payload)[2:]]), [bytearray(payload)])
+    sealed = client.seal(FRAME, [payload])
     match fault:
         case "replayed":
             server.verify(sealed, [payload])
@@ -83,7 +87,7 @@ def test_a_frame_out_of_place_is_refused(fault):
         case "altered":
             sealed = encode_frame(Echo(2)) + sealed[len(FRAME) :]
         case "other payload":
-            payload = b"date"
+            payload = payload[:-1] + b"!"
 
     with pytest.raises(BadFrame, match="authentication"):
         server.verify(sealed, [payload])
