@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from lab.topology.topology import Topology
 
-AGENT_CPU_S = 90e-6
-"""Processor time of both agents for a heartbeat and its answer; see `hvlab bench scale`."""
+AGENT_CPU_S = 110e-6
+"""Processor time of both agents for a heartbeat, including answers; see `hvlab bench scale`."""
 
 RELAY_CPU_S = 60e-6
 """The same for the relay, which has one thread."""
