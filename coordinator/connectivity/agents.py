@@ -67,6 +67,9 @@ class Agent:
     online: dict[VmName, Epoch] = field(default_factory=dict)
     """VMs that the agent reported as started."""
 
+    aborted_at: dict[VmName, Epoch] = field(default_factory=dict)
+    """The epoch at which each VM's last migration from here was aborted. It goes on at the next."""
+
     cached_images: dict[VmName, int] = field(default_factory=dict)
     """Bytes of cached memory images of departed VMs. The cache is evicted to make room for VMs."""
 
@@ -108,6 +111,8 @@ class Agent:
         if self.online.get(vm) == epoch:
             return True
         report = self.vms.get(vm)
+        if report is not None and report.epoch == self.aborted_at.get(vm) == epoch - 1:
+            return self.is_online(vm, report.epoch)  # the next report will have the new epoch
         if report is None or report.epoch != epoch or self.is_operator_paused(vm, epoch):
             return False
         return report.running or report.steps > 0
@@ -119,6 +124,10 @@ class Agent:
 
     def on_vm_started(self, vm: VmName, epoch: Epoch) -> None:
         self.online[vm] = epoch
+        self.vm_changes.record(vm)
+
+    def on_migration_aborted(self, vm: VmName, epoch: Epoch) -> None:
+        self.aborted_at[vm] = epoch
         self.vm_changes.record(vm)
 
     def on_vm_stopped(self, vm: VmName, epoch: Epoch) -> None:

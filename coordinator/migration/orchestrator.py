@@ -259,6 +259,9 @@ class Orchestrator:
         row = None if attempt is None else self._context.state.cache.attempts.get(attempt)
         if row is None or row.decision is Decision.OPEN or row.closed:
             return
+        source = self._context.state.agents.by_incarnation(row.source, row.source_incarnation)
+        if row.decision is Decision.ABORTED and source is not None:
+            source.on_migration_aborted(row.vm, row.epoch)
         self.dispatch(row, DecisionWritten(row.decision))
         self._check_participants(row)
 

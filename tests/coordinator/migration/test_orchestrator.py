@@ -25,6 +25,7 @@ from protocol.messages import (
     Reserved,
     RoundRecord,
     ToAgent,
+    VmReport,
 )
 from protocol.migration_options import MigrationOptions
 from protocol.names import (
@@ -32,6 +33,7 @@ from protocol.names import (
     ClusterId,
     Decision,
     Epoch,
+    Hold,
     Incarnation,
     NetworkName,
     Outcome,
@@ -200,6 +202,21 @@ def test_an_end_that_gives_up_or_leaves_the_view_aborts_the_attempt() -> None:
     (abort,) = led.plans()
     assert isinstance(abort, Abort)
     assert abort.reason == "target node b was removed from the cluster"
+
+
+def test_vm_stays_online_after_an_abort_unless_it_has_stopped():
+    led = Led().travelling()
+    source = led.stage.agent("a")
+    source.vms[SQL] = VmReport(SQL, Epoch(1), True, Hold.NONE, 5)
+    assert not source.is_online(SQL, Epoch(2))
+
+    led.stage.write(Abort(FIRST, "the link broke"))
+    led.conductor.on_decided(FIRST)
+
+    assert source.is_online(SQL, led.stage.state.cache.vms[SQL].epoch)
+    assert not source.is_online(SQL, Epoch(3))
+    source.on_vm_stopped(SQL, Epoch(1))
+    assert not source.is_online(SQL, Epoch(2))
 
 
 def test_both_are_told_what_was_written_until_both_have_ended() -> None:
