@@ -15,6 +15,7 @@ import sysconfig
 import tarfile
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping
+from importlib.util import cache_from_source
 from pathlib import Path
 
 from hvlab._root import PACKAGES
@@ -108,13 +109,18 @@ def _walk_files(folder: Path) -> Iterator[Path]:
 
 
 def _installed(site: Path, distributions: Iterable[str]) -> Iterator[Path]:
-    """Yield the distributions' files that are inside site-packages and not excluded."""
+    """Yield the distributions' files that are inside site-packages and not excluded.
+
+    Bytecode is included even if pip did not write it, since containers cannot write theirs.
+    """
     for name in distributions:
         for entry in importlib.metadata.files(name) or ():
             path = site / entry
             is_excluded = any(part == ".." or EXCLUDED.fullmatch(part) for part in entry.parts)
             if not is_excluded and path.is_file():
                 yield path
+                if path.suffix == ".py" and (cached := Path(cache_from_source(str(path)))).exists():
+                    yield cached
 
 
 def _copy_sources(folder: Path) -> Iterator[Path]:
