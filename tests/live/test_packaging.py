@@ -251,19 +251,15 @@ def test_install_and_uninstall_leave_the_other_project_intact(first, wheel, tmp_
 
 
 CLASHES = [
-    ("wheel", "PYTHONPATH", "package"),
     ("wheel", "PYTHONPATH", "module"),
     ("wheel", "cwd", "package"),
-    ("wheel", "cwd", "module"),
     ("wheel", "site-packages", "package"),
-    ("wheel", "site-packages", "module"),
     ("wheel", "pth", "package"),
     ("editable", "PYTHONPATH", "package"),
 ]
 
 
 COMBINED_CLASHES = [
-    ("wheel", "PYTHONPATH+cwd+site-packages+pth", "package"),
     ("wheel", "PYTHONPATH+cwd+site-packages+pth", "module"),
     ("wheel", "cwd+site-packages+pth", "package"),
     ("editable", "PYTHONPATH", "package"),

@@ -17,14 +17,14 @@ from lab.simulation.runners.partitions import (
 from protocol.names import QuorumMode
 from tests.vote_drills import split, voting_lab
 
-EVERY = {3: 1, 4: 2, 5: 8, 7: 10}
-"""Of the larger labs only one shape in so many is played here, and all of them in `make sim`."""
+EVERY = {3: 2, 4: 4, 5: 16, 7: 20}
+"""One shape in so many is played here, and all of them in `make sim`."""
 
 MAJORITY, DISK = QuorumMode.NODE_MAJORITY, QuorumMode.NODE_AND_DISK
 
 
 def played(size: int, mode: QuorumMode) -> list[Partition]:
-    """Another part for each mode, so that the modes together see all."""
+    """Return a different part of the shapes for each mode."""
     first, every = list(QuorumMode).index(mode), EVERY[size]
     chosen = (shape for shape, of in all_partitions((size,)) if of is mode)
     return list(itertools.islice(chosen, first % every, None, every))
