@@ -10,7 +10,7 @@ PIP := .venv/bin/python -m pip --quiet --disable-pip-version-check --no-input
 LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
-.PHONY: help bytecode setup demo demo-linux test test-fast check docs sim chaos chaos-storage explore fuzz bench \
+.PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
 	bench-setup linux-faults clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
@@ -43,9 +43,13 @@ demo: $(RUNTIME) ## live-migrate a running VM between two node processes
 demo-linux: $(RUNTIME) ## live-migrate a Linux VM under an open ssh session; needs QEMU
 	@.venv/bin/hvlab demo --linux
 
-test: setup ## run all tests; as root, install system-packages.txt first
-	@echo "test: running all tests, two files of live tests at a time and the simulations beside them"
-	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder tests
+test: setup ## run all but the extended tests; as root, install system-packages.txt first
+	@echo "test: running two files of live tests at a time and the simulations beside them"
+	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder \
+		-m "not extended" tests
+
+test-extended: setup ## run the costly variants that `make test` leaves out
+	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 2 --dist loadfile -m extended tests
 
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs
 	@.venv/bin/python -m pytest -q -n 2 --dist loadfile -m "not live and not slow" \

@@ -1,4 +1,4 @@
-"""Run 150 short and 5 long seeds: invariants hold after every event, the cluster recovers, and the
+"""Run 150 short and 2 long seeds: invariants hold after every event, the cluster recovers, and the
 faults cover the steps of a migration.
 
 With HVLAB_TEST_ALL_SEEDS=1, as in `make sim`, there are 500 and 10, which must cover every pair of
@@ -32,7 +32,7 @@ print(run_seed(int(sys.argv[1])).fingerprint)
 """
 RUNS_ALL = bool(os.environ.get("HVLAB_TEST_ALL_SEEDS"))
 SEEDS = range(LONG_SEED_COUNT, LONG_SEED_COUNT + (500 if RUNS_ALL else 150))
-LONG_SEEDS = range(10 if RUNS_ALL else 5)
+LONG_SEEDS = range(10 if RUNS_ALL else 2)
 EMPTY_MAX = 4
 """Coverage cells that may stay empty by chance: some steps last only milliseconds."""
 

@@ -103,6 +103,7 @@ def run_test(
     profiles: Profiles = None,
     as_shipped: AsShipped = False,
     powershell: Annotated[bool, typer.Option(help="Include PowerShell and run it.")] = True,
+    scenarios: Annotated[bool, typer.Option(help="Run the two scenarios.")] = True,
 ) -> None:
     """Start, use and restart the lab as a user does, and run two scenarios.
 
@@ -125,9 +126,10 @@ def run_test(
         finally:
             with uninterrupted():
                 down()
-        os.environ["HVLAB_IMAGE"] = os.environ.get("HVLAB_IMAGE") or IMAGE  # do not build again
-        scenario_paths = [str(ROOT / "tests/scenarios" / name) for name in SCENARIOS]
-        _run_module(found, "lab", "play", *scenario_paths, "--fabric", COMPOSE)
+        if scenarios:
+            os.environ["HVLAB_IMAGE"] = os.environ.get("HVLAB_IMAGE") or IMAGE  # do not build again
+            scenario_paths = [str(ROOT / "tests/scenarios" / name) for name in SCENARIOS]
+            _run_module(found, "lab", "play", *scenario_paths, "--fabric", COMPOSE)
     note("all checks passed")
 
 

@@ -76,7 +76,7 @@ async def check_power_commands(inventory, folder):
     assert_shadowed(lines[4:])
 
 
-@pytest.mark.parametrize("connection", ["winrm", "psrp"])
+@pytest.mark.parametrize("connection", ["winrm", pytest.param("psrp", marks=pytest.mark.extended)])
 @pytest.mark.parametrize("_round", range(ROUNDS))
 async def test_play_restarts_a_node_and_its_guest_never_stops(
     lab, checked, connection, _round, tmp_path, story

@@ -23,9 +23,12 @@ pytestmark = [
 
 
 @pytest.mark.slow
-def test_the_lab_of_containers_stands_survives_its_demonstration_and_goes() -> None:
+@pytest.mark.parametrize(
+    "option", ["--no-scenarios", pytest.param("--scenarios", marks=pytest.mark.extended)]
+)
+def test_the_lab_of_containers_stands_survives_its_demonstration_and_goes(option) -> None:
     done = subprocess.run(
-        [sys.executable, "-m", "lab.containers", "test", "--no-powershell"],
+        [sys.executable, "-m", "lab.containers", "test", "--no-powershell", option],
         cwd=ROOT,
         env={**os.environ, "HVLAB_TOKEN": secrets.token_hex(), "HVLAB_MIGRATION_PREFIX": "10.77.2"},
         capture_output=True,
