@@ -67,8 +67,11 @@ class Agent:
     online: dict[VmName, Epoch] = field(default_factory=dict)
     """VMs that the agent reported as started."""
 
-    aborted_at: dict[VmName, Epoch] = field(default_factory=dict)
-    """The epoch at which each VM's last migration from here was aborted. It goes on at the next."""
+    aborted_epochs: dict[VmName, range] = field(default_factory=dict)
+    """The epochs of each VM's latest consecutive aborted migrations.
+
+    An abort raises the epoch without restarting the guest, so an older report still applies.
+    """
 
     cached_images: dict[VmName, int] = field(default_factory=dict)
     """Bytes of cached memory images of departed VMs. The cache is evicted to make room for VMs."""
@@ -111,8 +114,9 @@ class Agent:
         if self.online.get(vm) == epoch:
             return True
         report = self.vms.get(vm)
-        if report is not None and report.epoch == self.aborted_at.get(vm) == epoch - 1:
-            return self.is_online(vm, report.epoch)  # the next report will have the new epoch
+        aborted = self.aborted_epochs.get(vm)
+        if report is not None and aborted and report.epoch in aborted and epoch == aborted.stop:
+            return self.is_online(vm, report.epoch)
         if report is None or report.epoch != epoch or self.is_operator_paused(vm, epoch):
             return False
         return report.running or report.steps > 0
@@ -127,7 +131,9 @@ class Agent:
         self.vm_changes.record(vm)
 
     def on_migration_aborted(self, vm: VmName, epoch: Epoch) -> None:
-        self.aborted_at[vm] = epoch
+        earlier = self.aborted_epochs.get(vm)
+        first = earlier.start if earlier and earlier.start <= epoch <= earlier.stop else epoch
+        self.aborted_epochs[vm] = range(first, epoch + 1)
         self.vm_changes.record(vm)
 
     def on_vm_stopped(self, vm: VmName, epoch: Epoch) -> None:

@@ -219,6 +219,18 @@ def test_vm_stays_online_after_an_abort_unless_it_has_stopped():
     assert not source.is_online(SQL, Epoch(2))
 
 
+def test_vm_stays_online_after_two_aborts_between_reports():
+    source = Led().stage.agent("a")
+    source.vms[SQL] = VmReport(SQL, Epoch(1), True, Hold.NONE, 5)
+
+    source.on_migration_aborted(SQL, Epoch(1))
+    source.on_migration_aborted(SQL, Epoch(2))
+    assert source.is_online(SQL, Epoch(3))
+
+    source.on_migration_aborted(SQL, Epoch(4))  # the VM was restarted at epoch 4
+    assert not source.is_online(SQL, Epoch(5))
+
+
 def test_both_are_told_what_was_written_until_both_have_ended() -> None:
     led = Led().travelling()
     led.stage.write(Abort(FIRST, "the link broke"))
