@@ -112,7 +112,7 @@ def fingerprint(seed: int, hash_seed: str) -> str:
 @pytest.mark.slow
 def test_a_seed_tells_the_same_story_under_every_hash_seed() -> None:
     for seed in (3, LONG_SEED_COUNT + 3):
-        stories = {fingerprint(seed, hash_seed) for hash_seed in ("0", "77")}
+        stories = {fingerprint(seed, hash_seed) for hash_seed in ("0", "1", "77")}
 
         assert len(stories) == 1
 

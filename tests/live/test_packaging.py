@@ -258,7 +258,7 @@ CLASHES = [
     ("wheel", "cwd", "package"),
     ("wheel", "site-packages", "package"),
     ("wheel", "pth", "package"),
-    pytest.param(("editable", "PYTHONPATH", "package"), marks=pytest.mark.extended),
+    ("editable", "PYTHONPATH", "package"),
 ]
 
 
