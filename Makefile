@@ -48,7 +48,7 @@ test: setup ## run all but the extended tests; as root, install system-packages.
 	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 3 --dist loadfile --no-loadscope-reorder \
 		-m "not extended" tests
 
-test-extended: setup ## run the costly variants that `make test` leaves out
+test-extended: setup ## run the slow test variants that `make test` leaves out
 	@PYTHONDONTWRITEBYTECODE= .venv/bin/python -m pytest -q -n 2 --dist loadfile -m extended tests
 
 test-fast: $(INSTALLED) bytecode ## run the pure and simulated tests: no processes, sockets or long seed runs

@@ -111,7 +111,7 @@ def _walk_files(folder: Path) -> Iterator[Path]:
 def _installed(site: Path, distributions: Iterable[str]) -> Iterator[Path]:
     """Yield the distributions' files that are inside site-packages and not excluded.
 
-    Bytecode is included even if pip did not write it, since containers cannot write theirs.
+    Cached bytecode is included too. Without it, every container would compile at each start.
     """
     for name in distributions:
         for entry in importlib.metadata.files(name) or ():

@@ -10,13 +10,14 @@ from protocol.errors import BadFrame
 Buffer = bytes | bytearray | memoryview
 
 GMAC_BYTES_MIN = 32 << 10
-"""A payload of this size or more is tagged with AES-GMAC, which is slower to set up but faster."""
+"""Payloads from this size are tagged with AES-GMAC: it costs more per frame, but less per byte."""
 
 
 class _Direction:
     def __init__(self, key: bytes) -> None:
         self._keyed = hmac.new(key, digestmod="sha256")
-        self._gmac_key = hmac.digest(key, b"gmac", "sha256")  # shorter than any tagged input
+        # No frame's tag can reveal this key: its HMAC input starts with an 8-byte number.
+        self._gmac_key = hmac.digest(key, b"gmac", "sha256")
         self._numbers = itertools.count()
 
     def next_tag(self, frame: Buffer, payload: Sequence[Buffer]) -> bytes:

@@ -107,7 +107,7 @@ class VmManager:
         """Allocate the VM's memory, restore any saved state, and start its worker.
 
         Memory is populated up front so that copying does not wait for page faults, unless it will
-        never be written. QEMU is slow to start, so for an incoming Linux guest it starts meanwhile.
+        never be written. An incoming Linux guest's QEMU is slow to start, so it starts in parallel.
         """
         is_saved = vm.spec.saved is not None
         if boot or is_saved:

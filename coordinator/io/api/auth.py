@@ -16,8 +16,9 @@ from protocol.tokens import TOKEN_VARIABLE, parse_token
 
 FILE_BYTES_MAX = 64 * 1024
 REMEDY = (
-    "the lab's owner prints one with hvlab token; hvlab hosts init writes them to its admin "
-    f"folder. Set {TOKEN_VARIABLE} to it, or send the header 'Authorization: Bearer TOKEN'."
+    "the lab's owner prints one with hvlab token. For a cluster across machines, it is in the "
+    f"admin folder that hvlab hosts init wrote. Set {TOKEN_VARIABLE} to it, or send the header "
+    "'Authorization: Bearer TOKEN'."
 )
 WRONG_TOKEN = f"it sent a token that is not valid for this cluster: check its {TOKEN_VARIABLE}"
 REFUSALS = {

@@ -14,6 +14,7 @@ from agent.migration.stream.io.connection import IOVEC, Vectors
 from protocol.names import PAGE_BYTES
 
 _IN_PLACE_RUN_PAGES = 32
+"""Shorter runs of possible zero pages are copied together, instead of checked one by one."""
 
 
 class PageStore(Protocol):
@@ -105,7 +106,7 @@ def _zero_mask(
 
 
 def _split_for_reading(runs: Runs) -> Iterator[Pages]:
-    """Yield pieces of long runs, which are read in place, and then of the rest, which is copied."""
+    """Split `runs` into pieces. Each long run gets its own, so that reading it needs no copy."""
     is_long = runs.counts >= _IN_PLACE_RUN_PAGES
     for first, end in zip(runs.starts[is_long].tolist(), runs.ends[is_long].tolist(), strict=True):
         for at in range(first, end, PIECE_PAGES):

@@ -93,7 +93,7 @@ class QemuWorker:
         self._stop_sent_s = 0.0
         self._transfer_status = ""
         self._state_socket: socket.socket | None = None
-        """Where QEMU waits for the device state, until its load begins."""
+        """The socket from which QEMU will read the device state. None once the load has begun."""
 
         self._resets_ms: collections.deque[int] = collections.deque(maxlen=_RESETS_MAX)
         self._has_replied = False
@@ -280,7 +280,7 @@ class QemuWorker:
         self._is_saved = True
 
     def _prepare_load(self) -> None:
-        """Have QEMU wait for the device state now, to keep these commands out of the blackout."""
+        """Start QEMU's incoming migration early, so that its setup is not part of the blackout."""
         self._state_socket, theirs = socket.socketpair()
         self._state_socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, STREAM_BYTES_MAX)
         self._state_socket.setblocking(False)

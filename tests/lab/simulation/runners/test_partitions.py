@@ -18,13 +18,13 @@ from protocol.names import QuorumMode
 from tests.vote_drills import split, voting_lab
 
 EVERY = {3: 2, 4: 4, 5: 16, 7: 20}
-"""One shape in so many is played here, and all of them in `make sim`."""
+"""By cluster size: only every Nth partition is tested here. `make sim` tests all of them."""
 
 MAJORITY, DISK = QuorumMode.NODE_MAJORITY, QuorumMode.NODE_AND_DISK
 
 
 def played(size: int, mode: QuorumMode) -> list[Partition]:
-    """Return a different part of the shapes for each mode."""
+    """Return every Nth partition, starting at an offset that depends on the mode."""
     first, every = list(QuorumMode).index(mode), EVERY[size]
     chosen = (shape for shape, of in all_partitions((size,)) if of is mode)
     return list(itertools.islice(chosen, first % every, None, every))
