@@ -4,7 +4,6 @@ A thread reads /proc and shared memory, so the agents do no extra work.
 """
 
 import contextlib
-import os
 import threading
 import time
 from collections.abc import Mapping, Sequence
@@ -15,7 +14,7 @@ from typing import Self
 from agent.vm.io.control_block import ControlBlock, WorkerState
 from lab.home import LabRecord
 from lab.process.procfs import Process
-from lab.recording.worker_probe import cpu_s
+from lab.recording.worker_probe import cpu_s, open_control_block
 from protocol.io.clock import boottime
 
 BUSY_INTERVAL_S, IDLE_INTERVAL_S = 0.001, 0.005
@@ -189,13 +188,3 @@ def written_at(control: ControlBlock) -> float:
     """
     stopped = control.reply.state is not WorkerState.RUNNING
     return (control.changed_ns if stopped else control.beat_ns) / 1e9
-
-
-def open_control_block(process: Process) -> ControlBlock | None:
-    """Open the control block of the agent's only VM. Return None if it has no worker yet."""
-    with contextlib.suppress(OSError):
-        for entry in Path(f"/proc/{process.pid}/fd").iterdir():
-            with contextlib.suppress(OSError, ValueError):  # closed, or not yet sized
-                if str(entry.readlink()).startswith("/memfd:control-"):
-                    return ControlBlock(os.open(entry, os.O_RDWR | os.O_CLOEXEC))
-    return None

@@ -1,17 +1,12 @@
 """Recording of a guest's disk reads and writes, from the log in its shared-memory ring."""
 
-import contextlib
-import os
 from collections.abc import Callable, Iterable
-from pathlib import Path
 
 from agent.guests.disk_queue import DiskOp
 from agent.storage.vdisk.io.access_log import Access as Logged
 from agent.storage.vdisk.io.ring import Ring
 from lab.checker.record import Access, Line
-from lab.recording.worker_probe import WorkerProbe
-
-RING = "/memfd:ring-"
+from lab.recording.worker_probe import WorkerProbe, open_shared
 
 
 class AccessRecorder:
@@ -23,7 +18,7 @@ class AccessRecorder:
 
     def __init__(self, worker: WorkerProbe, write: Callable[[Line], None], wall_s: float) -> None:
         self._worker, self._write, self._wall_s = worker, write, wall_s
-        self._ring = _open_ring(worker.process.pid)
+        self._ring = open_shared(worker.process, "ring-", Ring)  # None without a disk
         self._read_count = 0
 
     def sample(self, now_s: float) -> None:
@@ -61,12 +56,3 @@ class AccessRecorder:
 
     def _to_wall_s(self, node_ns: int) -> float:
         return self._worker.to_boottime_s(node_ns / 1e9) + self._wall_s
-
-
-def _open_ring(pid: int) -> Ring | None:
-    """Open a worker's ring. Return None if its guest has no disk or the worker has exited."""
-    with contextlib.suppress(OSError):
-        for entry in Path(f"/proc/{pid}/fd").iterdir():
-            if str(entry.readlink()).startswith(RING):
-                return Ring(os.open(entry, os.O_RDWR | os.O_CLOEXEC))
-    return None

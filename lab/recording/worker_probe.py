@@ -7,10 +7,10 @@ guest.
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
+from typing import Self, TypeVar
 
 from agent.io.clock import ClockPage
 from agent.vm.io.control_block import ControlBlock, WorkerState
@@ -19,7 +19,7 @@ from lab.home import LabRecord
 from lab.process.procfs import Process, all_processes, descendants, is_running, stat
 
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
-_MEMORY, _DELETED = "/memfd:vm-", " (deleted)"
+_Shared = TypeVar("_Shared")
 
 
 @dataclass
@@ -100,6 +100,24 @@ def running_on(lab: LabRecord, vm: str) -> list[str]:
     return nodes
 
 
+def open_shared(
+    process: Process, prefix: str, adopt: Callable[[int], _Shared], mode: int = os.O_RDWR
+) -> _Shared | None:
+    """Open a memfd of another process by the start of its name. Return None if none is ready.
+
+    `adopt` owns the descriptor that it is given, even if it raises.
+    """
+    for entry, _ in _memfds(process, prefix):
+        with contextlib.suppress(OSError, ValueError):  # just closed, or not yet sized
+            return adopt(os.open(entry, mode | os.O_CLOEXEC))
+    return None
+
+
+def open_control_block(process: Process) -> ControlBlock | None:
+    """Open the control block of a worker, or of an agent's only VM. None if there is none yet."""
+    return open_shared(process, "control-", ControlBlock)
+
+
 def pss_bytes(process: Process) -> int:
     """Return the proportional set size of a process, or 0 if it has exited."""
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
@@ -131,28 +149,40 @@ def _find_workers(lab: LabRecord, vm: str | None = None) -> Iterator[WorkerProbe
             # descriptors until it calls exec, and would look like a second copy of a VM.
             if parents[process] == node.pid:
                 continue
-            with contextlib.suppress(OSError):  # it exited during the scan
-                if probe := _open_probe(node.name, process, vm):
-                    probe.clock = open_clock(lab, node.name)
-                    yield probe
+            if probe := _open_probe(lab, node.name, process, vm):
+                yield probe
 
 
-def _open_probe(node: str, process: Process, wanted: str | None) -> WorkerProbe | None:
+def _open_probe(
+    lab: LabRecord, node: str, process: Process, wanted: str | None
+) -> WorkerProbe | None:
     """Open a probe, or return None if the process is not a worker of the wanted VM.
 
     The fork server is excluded because it has no VM memory open.
     """
-    control, vm = None, None
-    for entry in Path(f"/proc/{process.pid}/fd").iterdir():
+    vm = next((rest for _, rest in _memfds(process, "vm-")), None)
+    if vm is None or wanted not in (None, vm) or stat(process.pid) is None:
+        return None
+    if (control := open_control_block(process)) is None:
+        return None
+    try:
+        return WorkerProbe(node, vm, process, control, open_clock(lab, node))
+    except (OSError, ValueError):  # the clock page is being removed or rewritten
+        control.close()
+        return None
+
+
+def _memfds(process: Process, prefix: str) -> Iterator[tuple[Path, str]]:
+    """Yield the path of each memfd whose name starts with `prefix`, and the rest of its name."""
+    start = f"/memfd:{prefix}"
+    try:
+        entries = list(Path(f"/proc/{process.pid}/fd").iterdir())
+    except OSError:  # it has exited
+        return
+    for entry in entries:
         try:
             target = str(entry.readlink())
-        except FileNotFoundError:  # that descriptor was just closed; check the others
+        except OSError:  # that descriptor was just closed; check the others
             continue
-        if target.startswith(_MEMORY) and target.endswith(_DELETED):
-            vm = target[len(_MEMORY) : -len(_DELETED)]
-        if target.startswith("/memfd:control-"):
-            control = entry
-    if vm is None or wanted not in (None, vm) or control is None or stat(process.pid) is None:
-        return None
-    block = ControlBlock(os.open(control, os.O_RDWR | os.O_CLOEXEC))
-    return WorkerProbe(node, vm, process, block)
+        if target.startswith(start):
+            yield entry, target.removeprefix(start).removesuffix(" (deleted)")

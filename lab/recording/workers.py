@@ -2,11 +2,9 @@
 are dead or paused.
 """
 
-import contextlib
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Literal
 
 from agent.vm.io.control_block import LeasePage, WorkerState
@@ -14,13 +12,11 @@ from lab.checker.record import Guest, Line
 from lab.home import LabRecord
 from lab.process.procfs import Process, is_running
 from lab.recording.accesses import AccessRecorder
-from lab.recording.worker_probe import WorkerProbe, all_workers
+from lab.recording.worker_probe import WorkerProbe, all_workers, open_shared
 from protocol.names import Hold
 
 REFRESH_INTERVAL_S = 0.25
 """The interval at which an unchanged guest is written again, to update its steps and lease."""
-
-LEASE = "/memfd:lease (deleted)"
 
 
 @dataclass(slots=True)
@@ -132,8 +128,4 @@ class WorkerRecorder:
 
 def _open_lease(agent: Process) -> LeasePage | None:
     """Open an agent's lease page. Return None if it has none yet or has exited."""
-    with contextlib.suppress(OSError):
-        for entry in Path(f"/proc/{agent.pid}/fd").iterdir():
-            if str(entry.readlink()) == LEASE:
-                return LeasePage.open_readonly(os.open(entry, os.O_RDONLY | os.O_CLOEXEC))
-    return None
+    return open_shared(agent, "lease", LeasePage.open_readonly, os.O_RDONLY)

@@ -13,10 +13,10 @@ import numpy as np
 
 from agent.guests import DirtyFlags
 from agent.memory.io.guest_memory import VmMemory
+from agent.memory.io.shared_file import create_shared, map_shared
 from agent.memory.io.uffd_write_protect import PagemapScan, track_writes
 from agent.memory.page_cells import clip
 from agent.memory.page_runs import Runs, no_runs, runs_from_map, runs_from_numbers, spans, union
-from protocol.io.kernel import memfd_create
 from protocol.names import PAGE_BYTES
 
 KERNEL = "kernel"
@@ -94,14 +94,12 @@ class DirtyMap:
 
     def __init__(self, fd: int, pages: int) -> None:
         self.fd = fd
-        self._map = mmap.mmap(fd, max(pages, PAGE_BYTES), mmap.MAP_SHARED)
+        self._map = map_shared(fd, max(pages, PAGE_BYTES))
         self.marks: DirtyFlags = np.frombuffer(self._map, np.uint8, pages)
 
     @classmethod
     def create(cls, name: str, pages: int) -> "DirtyMap":
-        fd = memfd_create(f"marks-{name}"[:200])
-        os.ftruncate(fd, max(pages, PAGE_BYTES))
-        return cls(fd, pages)
+        return cls(create_shared(f"marks-{name}", max(pages, PAGE_BYTES)), pages)
 
     def close(self) -> None:
         self.marks = np.empty(0, np.uint8)

@@ -29,11 +29,10 @@ state cannot be mistaken for the reply to a later command.
 """
 
 import enum
-import mmap
 import os
 from dataclasses import dataclass
 
-from protocol.io.kernel import memfd_create
+from agent.memory.io.shared_file import create_shared, map_shared
 from protocol.names import Epoch, Hold
 
 _BLOCK_BYTES = 4096
@@ -71,17 +70,12 @@ class Reply:
 
 
 class _SharedPage:
-    def __init__(self, fd: int, writable: bool) -> None:
-        access = mmap.PROT_READ | (mmap.PROT_WRITE if writable else 0)
-        self.fd = fd
-        self._map = mmap.mmap(fd, _BLOCK_BYTES, mmap.MAP_SHARED, access)
-        self._bytes = memoryview(self._map)
+    """A mapped memfd. It owns `fd`, even if mapping fails."""
 
-    @staticmethod
-    def new_fd(name: str) -> int:
-        fd = memfd_create(name)
-        os.ftruncate(fd, _BLOCK_BYTES)
-        return fd
+    def __init__(self, fd: int, writable: bool) -> None:
+        self.fd = fd
+        self._map = map_shared(fd, _BLOCK_BYTES, writable=writable)
+        self._bytes = memoryview(self._map)
 
     def close(self) -> None:
         self._bytes.release()
@@ -98,7 +92,7 @@ class ControlBlock(_SharedPage):
 
     @classmethod
     def create(cls, name: str) -> "ControlBlock":
-        return cls(cls.new_fd(f"control-{name}"[:200]))
+        return cls(create_shared(f"control-{name}", _BLOCK_BYTES))
 
     def close(self) -> None:
         self._words.release()
@@ -231,7 +225,7 @@ class LeasePage(_SharedPage):
     @classmethod
     def create(cls) -> "LeasePage":
         """Create a lease page with an expiry of 0, which means no lease."""
-        return cls(cls.new_fd("lease"), writable=True)
+        return cls(create_shared("lease", _BLOCK_BYTES), writable=True)
 
     @classmethod
     def open_readonly(cls, fd: int) -> "LeasePage":

@@ -8,10 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from agent.vm.io.control_block import ControlBlock
+from agent.memory.io.dirty_tracker import DirtyMap
+from agent.storage.vdisk.io.ring import Ring
+from agent.vm.io.control_block import ControlBlock, LeasePage
 from lab.home import LabRecord, NodeRecord
 from lab.process.procfs import Process, stat
-from lab.recording.worker_probe import all_workers, cpu_s, workers
+from lab.recording.worker_probe import all_workers, count_open_files, cpu_s, open_shared, workers
 from protocol.io.kernel import memfd_create
 
 
@@ -21,6 +23,23 @@ def test_what_a_process_has_used_only_grows_and_is_nothing_once_it_is_gone() -> 
     before = cpu_s(here.process)
     assert 0.0 < before <= cpu_s(here.process)
     assert cpu_s(Process(2**22 + 1, 1)) == 0.0  # above every pid that the kernel gives
+
+
+@pytest.mark.parametrize(
+    "adopt",
+    [ControlBlock, Ring, LeasePage.open_readonly, lambda fd: DirtyMap(fd, 1)],
+    ids=["control block", "ring", "lease", "dirty map"],
+)
+def test_memfd_that_is_not_yet_sized_is_skipped_and_leaks_no_descriptor(adopt) -> None:
+    here = stat(os.getpid()).process
+    with os.fdopen(memfd_create("unsized"), "rb") as memfd:
+        before = count_open_files(here)
+        assert open_shared(here, "unsized", adopt) is None
+        assert count_open_files(here) == before
+
+        os.ftruncate(memfd.fileno(), 1 << 30)
+        open_shared(here, "unsized", adopt).close()
+        assert count_open_files(here) == before
 
 
 def lab_of(agent: Process, folder: Path) -> LabRecord:

@@ -20,15 +20,14 @@ The side that hands a slot over writes the state last, then wakes the other side
 """
 
 import enum
-import mmap
 import os
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 from agent.guests.disk_queue import BUFFER_BYTES, SLOTS, DiskOp
 from agent.io.clock import boottime_ns
+from agent.memory.io.shared_file import create_shared, map_shared
 from agent.storage.vdisk.io.access_log import LOG_BYTES, Access, AccessLog
-from protocol.io.kernel import memfd_create
 from protocol.names import Epoch
 
 _HEAD_BYTES = 4096
@@ -58,20 +57,18 @@ class RingRequest:
 
 
 class Ring:
-    """One VM's ring, as mapped by either side."""
+    """One VM's ring, as mapped by either side. It owns `fd`, even if mapping fails."""
 
     def __init__(self, fd: int) -> None:
         self.fd = fd
-        self._map = mmap.mmap(fd, RING_BYTES, mmap.MAP_SHARED)
+        self._map = map_shared(fd, RING_BYTES)
         self._bytes = memoryview(self._map)
         self._words = self._bytes[:_HEAD_BYTES].cast("Q")
         self.log = AccessLog(self._bytes[_LOG_BYTE:])
 
     @classmethod
     def create(cls, name: str) -> "Ring":
-        fd = memfd_create(f"ring-{name}"[:200])
-        os.ftruncate(fd, RING_BYTES)
-        return cls(fd)
+        return cls(create_shared(f"ring-{name}", RING_BYTES))
 
     def state(self, slot: int) -> SlotState:
         return SlotState(self._words[slot * _SLOT_WORDS + _STATE])
