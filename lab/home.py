@@ -293,6 +293,13 @@ def witness_path(state_dir: Path, name: str) -> Path:
     return state_dir / "witness" / name
 
 
+def unused_name(path: Path) -> Path:
+    """Return NAME.replaced, with the suffix repeated if that is taken."""
+    while path.exists():
+        path = path.with_name(f"{path.name}.replaced")
+    return path
+
+
 def write_record(record: LabRecord) -> None:
     """Replace lab.json atomically."""
     data = {"format": FORMAT, **dataclasses.asdict(record), "state_dir": str(record.state_dir)}

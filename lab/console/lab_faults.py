@@ -10,14 +10,13 @@ import shlex
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 
 from cli.errors import CliError
 from console.live.faults import ActiveFault, Fault, FaultError, Observed, Target, TargetKind
 from lab.containers.process_ops import operations_for
 from lab.errors import LabError
 from lab.fabric.layout import COMPOSE
-from lab.faults import san_admin
+from lab.faults import san_admin, witness_folders
 from lab.faults.storage import SLOW_SAN_DELAY_S, WitnessDown
 from lab.home import LabRecord, ProgramRecord, find_record
 from lab.netns import records
@@ -31,7 +30,6 @@ LOSS_SHARE = 0.2
 DELAY_S = 0.05
 RATE_BYTES_PER_S = 100_000_000 // 8
 SAN_TIMEOUT_S = 1.0
-AWAY_SUFFIX = " is away"
 
 NO_RELAY = "Network faults need a lab that was started with hvlab up --relay or --fabric netns."
 NO_SLOWDOWN = "Links between containers cannot be slowed: use hvlab up --fabric netns."
@@ -167,7 +165,7 @@ def _offers(lab: LabRecord, target: Target) -> Iterator[tuple[Fault, Step]]:
             effect = "Delays every command to the SAN by 200 ms."
             fault = Fault("slow-san", target, "Delay by 200 ms", effect, (command,), (undo,))
             yield fault, partial(san_admin.slow, lab, SLOW_SAN_DELAY_S)
-        case TargetKind.WITNESS if _witness_folders(lab, away=False):
+        case TargetKind.WITNESS if witness_folders.online(lab.state_dir):
             effect = "Makes the witness unreachable for all nodes."
             fault = Fault("witness-down", target, "Take offline", effect)
             yield fault, WitnessDown(lab, "").apply
@@ -355,12 +353,7 @@ async def _san_faults(lab: LabRecord) -> list[tuple[ActiveFault, Step]]:
     return found
 
 
-def _witness_folders(lab: LabRecord, *, away: bool) -> list[Path]:
-    folders = sorted((lab.state_dir / "witness").glob("*"))
-    return [folder for folder in folders if folder.name.endswith(AWAY_SUFFIX) == away]
-
-
 def _witness_faults(lab: LabRecord) -> Iterator[tuple[ActiveFault, Step]]:
-    for folder in _witness_folders(lab, away=True):
-        fault = ActiveFault(folder.name, Target(TargetKind.WITNESS), "the witness is offline")
-        yield fault, WitnessDown(lab, "", folder).heal
+    if witness_folders.offline(lab.state_dir):
+        fault = ActiveFault("witness-down", Target(TargetKind.WITNESS), "the witness is offline")
+        yield fault, WitnessDown(lab, "").heal

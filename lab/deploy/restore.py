@@ -13,7 +13,7 @@ from coordinator.store.io import sqlite_backup
 from coordinator.store.io.sqlite import STORE
 from coordinator.store.io.sqlite_check import StoreInfo, check_store
 from lab.errors import LabError
-from lab.home import LabRecord
+from lab.home import LabRecord, unused_name
 from protocol.errors import Refused
 
 
@@ -39,7 +39,7 @@ def restore_backup(lab: LabRecord, store_dir: Path, backup: Path, *, force: bool
             # The nodes come last, so that repeating an interrupted restore completes it.
             for witness in lab.witness_path("").glob("*") if folders else ():
                 if ".replaced" not in witness.name:
-                    witness.rename(_unused_name(witness))
+                    witness.rename(unused_name(witness))
                     witness.mkdir(0o700)
             for folder in folders:
                 _leave_cluster(folder)
@@ -66,14 +66,7 @@ def _foreign_nodes(lab: LabRecord, store_dir: Path, backup: StoreInfo) -> list[P
 
 def _leave_cluster(folder: StateFolder) -> None:
     if (vms := folder.path / "vms").exists():  # their epochs are those of the replaced cluster
-        vms.rename(_unused_name(vms))
+        vms.rename(unused_name(vms))
     record = folder.path / "node.msgpack"
-    shutil.copy2(record, _unused_name(record))
+    shutil.copy2(record, unused_name(record))
     folder.save(evicted_record(folder.load()))
-
-
-def _unused_name(path: Path) -> Path:
-    """Return NAME.replaced, with the suffix repeated if an earlier restore has taken that."""
-    while path.exists():
-        path = path.with_name(f"{path.name}.replaced")
-    return path

@@ -22,6 +22,7 @@ from lab.deploy.winrm import remove_endpoints, start_endpoints
 from lab.errors import LabError, LabExists, StartFailed, TopologyChanged, TopologyError
 from lab.fabric.layout import COMPOSE
 from lab.fabric.registry import FABRICS
+from lab.faults import witness_folders
 from lab.home import PROVISIONING, Home, LabRecord, already_running, find_record, locked
 from lab.polling import Poll
 from lab.process.interrupts import uninterrupted
@@ -137,6 +138,7 @@ async def _start_all(
     home.make_private_dir(folder / "logs")
     for name in ("cuts.json", "relay.sock"):  # link faults ended with the networks
         (folder / name).unlink(missing_ok=True)
+    witness_folders.bring_online(folder)  # or an empty witness would take its place
     layout = FABRICS[fabric]().allocate(topology, home)
     launch = Launch(
         topology, layout, supervisor.PROGRAMS, folder, fabric, supervisor.READY_TIMEOUT_S, previous

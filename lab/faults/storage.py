@@ -4,8 +4,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cli.errors import Inconclusive
-from lab.errors import LabError
-from lab.faults import process_ops, san_admin
+from lab.faults import process_ops, san_admin, witness_folders
 from lab.faults.interface import Fault
 from lab.faults.programs import Pause
 from lab.process.procfs import is_running
@@ -65,31 +64,19 @@ class PauseSan(Pause):
 class WitnessDown(Fault):
     """Make a folder witness unreachable by renaming the folder."""
 
-    renamed: Path | None = None
-
     async def apply(self) -> None:
-        folders = sorted((self.lab.state_dir / "witness").glob("*"))
-        if not folders:
-            raise LabError(f"lab {self.lab.name!r} has no folder witness: configure one first")
-        self.renamed = folders[0].with_name(f".{folders[0].name} is away")
-        folders[0].rename(self.renamed)
-
-    @property
-    def _original_path(self) -> Path:
-        assert self.renamed is not None
-        return self.renamed.with_name(self.renamed.name.removeprefix(".").removesuffix(" is away"))
+        witness_folders.take_offline(self.lab.state_dir)
 
     async def verify(self) -> str:
-        if self._original_path.exists():
+        if witness_folders.online(self.lab.state_dir):
             raise Inconclusive("the witness folder was recreated during the fault")
         return "the witness folder was missing"
 
     async def heal(self) -> None:
-        if self.renamed is not None:
-            self.renamed.rename(self._original_path)
+        witness_folders.bring_online(self.lab.state_dir)
 
     async def verify_healed(self) -> None:
-        if self.renamed is not None and not self._original_path.is_dir():
+        if witness_folders.offline(self.lab.state_dir):
             raise Inconclusive("the witness folder was not restored")
 
 

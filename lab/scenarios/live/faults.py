@@ -14,13 +14,12 @@ from lab.deploy.leaders import wait_for_leader
 from lab.deploy.supervisor import COORDINATOR
 from lab.errors import LabError
 from lab.fabric.layout import COMPOSE
-from lab.faults import clock_control, process_ops, san_admin
+from lab.faults import clock_control, process_ops, san_admin, witness_folders
 from lab.home import read_record
 from lab.netns.cuts import Cut
 from lab.process.procfs import send_signal
 from lab.recording import worker_probe
 from lab.scenarios.aliases import standard_form
-from lab.scenarios.live.lab import WITNESS
 from lab.topology.san import SAN
 from lab.wires import faults as network_faults
 
@@ -189,13 +188,10 @@ class LiveFaults:
         """
         if self.cluster.lab.sans:
             await self._control_program("pause" if is_down else "unpause", SAN)
-            return
-        path = self.cluster.lab.witness_path(WITNESS)
-        renamed = path.with_name(f"{path.name} that is down")
-        if is_down:
-            path.rename(renamed)
+        elif is_down:
+            witness_folders.take_offline(self.cluster.lab.state_dir)
         else:
-            renamed.rename(path)
+            witness_folders.bring_online(self.cluster.lab.state_dir)
 
     # ---- links
 

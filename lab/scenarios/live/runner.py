@@ -17,6 +17,7 @@ from cli.errors import NoApi, RequestRefused
 from coordinator.requests import MigrateVm, Request
 from lab.cluster import Cluster
 from lab.errors import LabError
+from lab.faults import witness_folders
 from lab.polling import Poll, until
 from lab.scenarios.history import History
 from lab.scenarios.lab_state import END, LabState
@@ -178,7 +179,8 @@ class LiveScenarioRunner:
         if kind is None:
             return None
         path = self.cluster.lab.witness_path(WITNESS)
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        if path not in witness_folders.offline(self.cluster.lab.state_dir):
+            path.mkdir(mode=0o700, parents=True, exist_ok=True)
         return Witness(WITNESS, WITNESS_KINDS[kind], str(path))
 
     async def _send(self, request: Request) -> None:
