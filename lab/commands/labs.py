@@ -228,10 +228,12 @@ def up(
     from lab.topology.topology import find_topology, load_topology
 
     spec = find_topology(topology)
+    source = ctx.get_parameter_source("topology")
+    is_default = source is not None and source.name == "DEFAULT"
     if name is not None:
         spec = spec.with_name(name)
-        source, stored = ctx.get_parameter_source("topology"), home().folder(name) / "topology.yaml"
-        if source is not None and source.name == "DEFAULT" and stored.exists():
+        stored = home().folder(name) / "topology.yaml"
+        if is_default and stored.exists():
             spec = load_topology(stored).with_name(name)
     spec = spec.with_name(home().folder(spec.name).name)  # an existing lab keeps its spelling
     if relay:
@@ -293,8 +295,9 @@ def up(
         # A browser that is started in a lab's namespaces could not reach the console.
         browser = not as_json and sys.stdout.isatty() and record.fabric != "netns"
         console_url = run(cancel_on_signals(start_console(record, listener, browser=browser)))
+    kept = [row["lab"] for row in _describe_all() if row["state"] == "stopped"]
     if as_json:
-        print_json({**record.public(), "console": console_url, "resumed": resumes})
+        print_json({**record.public(), "console": console_url, "resumed": resumes, "kept": kept})
         return
     next_command = "hvlab status" if spec.members else f"hvlab sconfig {next(iter(spec.nodes))}"
     typer.echo(
@@ -306,6 +309,12 @@ def up(
     if record.endpoints:
         ports = ", ".join(f"{one.node} on port {one.port}" for one in record.endpoints)
         typer.echo(f"WinRM at {WINRM_HOST}: {ports}. hvlab inventory prints the credentials.")
+    # It is not resumed instead: a script's next `hvlab down` would delete it.
+    if kept and is_default and (name is None or not resumes):
+        typer.echo(
+            f"Kept, and not resumed: {', '.join(kept)}. "
+            f"Resume with hvlab up --name {kept[0] if len(kept) == 1 else 'LAB'}."
+        )
 
 
 def down(
@@ -366,8 +375,7 @@ def stop_from_inside(record: LabRecord, *, keep: bool) -> None:
 
 def list_labs(as_json: Json = False) -> None:
     """List the running and stopped labs."""
-    folders = sorted((home().root / "labs").glob("*"))
-    rows = [_describe(folder) for folder in folders if home().has_data(folder.name)]
+    rows = _describe_all()
     if as_json:
         print_json(rows)
         return
@@ -383,6 +391,11 @@ def list_labs(as_json: Json = False) -> None:
     for row in rows:
         if row["problem"]:
             typer.echo(f"{row['lab']}: {row['problem']}")
+
+
+def _describe_all() -> list[dict[str, Any]]:
+    folders = sorted((home().root / "labs").glob("*"))
+    return [_describe(folder) for folder in folders if home().has_data(folder.name)]
 
 
 def _describe(folder: Path) -> dict[str, Any]:

@@ -125,6 +125,24 @@ def test_no_acknowledged_write_is_lost_when_all_processes_are_killed(make_cli):
             assert wait_for_steps(cli, vm, 1) >= count, (number, vm)
 
 
+def test_plain_up_names_a_kept_lab_and_resuming_that_restores_its_offline_witness(make_cli):
+    cli = make_cli(PLAIN + "quorum: {witness: {share: w}}\n")
+    up(cli)
+    cli.data("down", "--keep")
+    witness = cli.home.lab("r").witness_path("w")
+    inode = witness.stat().st_ino
+    witness.rename(witness.with_name("w that is down"))
+
+    code, out, err = cli.call("up", "--bare")
+    assert (code, states(cli)) == (0, {"demo": "running", "r": "stopped"}), err
+    assert "hvlab up --name r" in out
+    cli.data("down", "--keep")
+
+    resumed = cli.data("up", "--name", "r")
+    assert (resumed["resumed"], resumed["kept"]) == (True, ["demo"])
+    assert [path.stat().st_ino for path in witness.parent.iterdir()] == [inode]
+
+
 def test_only_down_and_fresh_delete_a_lab(make_cli):
     cli = make_cli(WITH_VM)
     first = up(cli)
