@@ -30,6 +30,7 @@ from coordinator.events import (
     WorkId,
 )
 from coordinator.groups.reconciler import VmReconciler
+from coordinator.history import tombstone_limit
 from coordinator.leadership import hello_checks, leading, staleness
 from coordinator.leadership.db_copy import DbReplicator
 from coordinator.leadership.db_restore import DbRestore
@@ -428,6 +429,7 @@ class CoordinatorCore:
             context.writer.put(leading.CheckTerm())
         self._leadership.witness.tick(context)
         self._db_copies.tick(context)
+        tombstone_limit.enforce(context)
         for task in self._periodic_tasks:
             task()
 

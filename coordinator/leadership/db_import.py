@@ -47,7 +47,9 @@ class ImportBatch(InternalPlan):
         puts = tuple((key, value) for key, value in self.writes if value is not None)
         deletes = tuple(key for key, value in self.writes if value is None)
         if self.is_first:
-            return WriteSet(puts=((IMPORT, marker.data()), *puts), deletes=deletes)
+            # The floor comes first, because later batches delete the tombstones that it replaces.
+            floor = self.snapshot.cache.counter.epoch_floor
+            return WriteSet((), ((IMPORT, marker.data()), *puts), deletes, epoch_floor=floor)
         if not self.is_last:
             return WriteSet((IMPORT,), puts, deletes)
         return self._last(core_state, puts, deletes)

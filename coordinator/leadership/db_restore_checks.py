@@ -100,6 +100,10 @@ def _conflicts_with_store(cache: StoreCache, store: StoreCache) -> Iterator[str]
 
 
 def _epoch(cache: StoreCache, name: VmName) -> int:
-    """Return the latest epoch of an existing or deleted VM, or -1 if it is unknown."""
-    vm, tombstone = cache.vms.get(name), cache.deleted.get(name)
-    return max(-1 if vm is None else vm.epoch, -1 if tombstone is None else tombstone.epoch)
+    """Return the latest epoch of an existing or deleted VM.
+
+    An unknown VM may have lost its tombstone, which was below the epoch floor.
+    """
+    rows = cache.vms.get(name), cache.deleted.get(name)
+    epochs = [int(row.epoch) for row in rows if row is not None]
+    return max(epochs, default=cache.counter.epoch_floor - 1)

@@ -495,10 +495,13 @@ class CounterRow:
 
     events: int = 0
     attempts: int = 0
+    epoch_floor: int = 0
+    """The lowest epoch of a new VM or disk. It is above that of every tombstone deleted for age."""
 
     def data(self) -> dict[str, Any]:
-        return {"events": self.events, "attempts": self.attempts}
+        floor = {"epoch_floor": self.epoch_floor} if self.epoch_floor else {}
+        return {"events": self.events, "attempts": self.attempts, **floor}
 
     @staticmethod
     def read(data: Data) -> "CounterRow":
-        return CounterRow(data["events"], data["attempts"])
+        return CounterRow(data["events"], data["attempts"], data.get("epoch_floor", 0))

@@ -57,6 +57,9 @@ class WriteSet:
     attempt: AttemptId | None = None
     """The id that the plan allocates to a new attempt. The counter advances to it."""
 
+    epoch_floor: int = 0
+    """The counter's epoch floor rises to this, if it is lower."""
+
     answer: Declined | None = None
     """A refusal to send after the commit, for plans that record a refusal."""
 
@@ -334,7 +337,8 @@ def _build_txn(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
     for index, log_entry in enumerate(write_set.log_entries, start=counter.events + 1):
         puts.append(Put(event_key(index), log_entry.data(state.wall, state.term)))
     attempts = counter.attempts if write_set.attempt is None else int(write_set.attempt)
-    new_counter = CounterRow(counter.events + len(write_set.log_entries), attempts)
+    epoch_floor = max(counter.epoch_floor, write_set.epoch_floor)
+    new_counter = CounterRow(counter.events + len(write_set.log_entries), attempts, epoch_floor)
     puts.append(Put(COUNTER, {**new_counter.data(), "by": stamp}))
     compared = dict.fromkeys(
         (*write_set.read_set, *(key for key, _ in write_set.puts), *write_set.deletes, COUNTER)

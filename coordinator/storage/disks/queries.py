@@ -52,7 +52,7 @@ def new_row(state: CoreState, found: DiskStatus, role: DiskRole = DiskRole.AVAIL
     row = DiskRow(found.disk, number, found.size_bytes, role)
     tombstone = state.cache.gone_disks.get(found.disk)
     if tombstone is None:
-        return row
+        return replace(row, epoch=Epoch(state.cache.counter.epoch_floor))
     return replace(row, epoch=tombstone.epoch, registrants=tombstone.registrants)
 
 

@@ -86,11 +86,13 @@ def highest_epoch(state: CoreState, vm: VmName) -> Epoch:
 
     A volume keeps a folder that was opened at a higher epoch than the removal request carries. So
     a new VM starts from this epoch, which protects it from a delayed request, and a deleted VM's
-    tombstone records it, so that its own request succeeds.
+    tombstone records it, so that its own request succeeds. The epoch floor stands in for the
+    tombstones that were deleted for age.
     """
     key, index = name_key(vm), state.cache.vm_index
     living = [row.epoch for row in (*index.by_name[key], *index.by_folder[key])]
-    return max([*living, *(row.epoch for row in tombstones(state, vm))], default=Epoch(0))
+    floor = Epoch(state.cache.counter.epoch_floor)
+    return max([floor, *living, *(row.epoch for row in tombstones(state, vm))])
 
 
 def tombstone(state: CoreState, name: VmName, files: tuple[DiskId, ...] = ()) -> DeletedRow:

@@ -1,0 +1,116 @@
+"""Old tombstones are deleted, and the epoch floor protects what they protected."""
+
+from coordinator.events import RequestId
+from coordinator.groups.reconfigure import Rename
+from coordinator.history.tombstone_limit import TOMBSTONES_MAX, DeleteOldTombstones
+from coordinator.leadership.db_encoder import DatabaseEncoder
+from coordinator.leadership.db_import import import_plans
+from coordinator.leadership.db_restore_checks import Unusable, check_restore
+from coordinator.requests import Accepted, CreateVm
+from coordinator.storage.disks import queries
+from coordinator.store.database import deserialize
+from coordinator.store.disk_rows import DiskTombstone, disk_tombstone_key
+from coordinator.store.interface import Put, Txn
+from coordinator.store.rows import COUNTER, CounterRow
+from coordinator.store.tombstones import DeletedRow, EvictedRow, deleted_key, evicted_key
+from protocol.disks import DiskContent, DiskStatus
+from tests.coordinator.driver import another
+from tests.coordinator.ground import spec
+from tests.coordinator.stage import Stage
+from tests.coordinator.storage.stories import SQL, A
+from tests.coordinator.storage.vm.test_delete_cleanup import with_deleted
+
+
+def add_tombstones(stage, count=TOMBSTONES_MAX):
+    for number in range(count):
+        stage.put(deleted_key(f"old{number}"), DeletedRow(f"old{number}", 1).data())
+
+
+def with_floor(floor):
+    stage = Stage()
+    stage.put(COUNTER, CounterRow(epoch_floor=floor).data())
+    return stage
+
+
+def take_over(world, leader):
+    second = another(world, leader)
+    second.begin()
+    second.connect("a", "b", "c")
+    second.after(10)
+    return second
+
+
+def snapshot_of(stage):
+    return deserialize(DatabaseEncoder().encode(stage.state.cache), stage.state.term, 1)
+
+
+def test_new_vm_starts_above_namesake_whose_tombstone_was_deleted():
+    world, _, _ = with_deleted()
+    world.after(3)
+    last_epoch = world.row(deleted_key(SQL))["epoch"]
+    for number in range(TOMBSTONES_MAX + 150):
+        put = Put(deleted_key(f"old{number}"), DeletedRow(f"old{number}", 0).data())
+        world.store.apply(Txn(world.core.term, puts=(put,)))
+    world = take_over(world, "c2")
+
+    kept = {row.key for row in world.store.range("deleted/")}
+    assert len(kept) == TOMBSTONES_MAX
+    assert deleted_key(SQL) not in kept
+
+    world = take_over(world, "c3")
+    assert isinstance(world.ask(CreateVm(SQL, spec(), A, False)), Accepted)
+    assert world.vm(SQL)["epoch"] > last_epoch > 0
+
+
+def test_tombstone_with_pending_files_is_kept():
+    stage = Stage()
+    stage.put(deleted_key(SQL), DeletedRow(SQL, 7, ("6001",)).data())
+    add_tombstones(stage, TOMBSTONES_MAX + 1)
+    assert DeleteOldTombstones().prepare(stage.state).deletes == (deleted_key("old0"),)
+
+
+def test_nothing_is_deleted_at_the_limit():
+    stage = Stage()
+    add_tombstones(stage)
+    assert DeleteOldTombstones().prepare(stage.state) is None
+
+
+def test_oldest_disk_tombstone_raises_the_floor():
+    stage = Stage()
+    for number in range(TOMBSTONES_MAX + 1):
+        stage.put(disk_tombstone_key(f"{number}"), DiskTombstone(f"{number}", 8, ()).data())
+    write_set = DeleteOldTombstones().prepare(stage.state)
+    assert (write_set.deletes, write_set.epoch_floor) == ((disk_tombstone_key("0"),), 9)
+
+
+def test_oldest_eviction_is_deleted():
+    stage = Stage()
+    for number in range(TOMBSTONES_MAX + 1):
+        stage.put(evicted_key(f"n{number}"), EvictedRow(f"n{number}", 0.0).data())
+    assert DeleteOldTombstones().prepare(stage.state).deletes == (evicted_key("n0"),)
+
+
+def test_added_disk_starts_from_the_floor():
+    found = DiskStatus("6001", 1 << 30, 512, "disk", 1, 1, DiskContent.BLANK)
+    assert queries.new_row(with_floor(9).state, found).epoch == 9
+
+
+def test_renamed_vm_starts_from_the_floor():
+    stage = with_floor(9)
+    stage.vm(on=False, live=False)
+    stage.write(Rename(RequestId(1), SQL, "web01"))
+    assert stage.state.cache.vms["web01"].epoch == 9
+
+
+def test_database_copy_restores_the_floor_in_its_first_transaction():
+    stage = Stage()
+    first = next(import_plans(stage.state.cache, snapshot_of(with_floor(9))))
+    assert first.prepare(stage.state).epoch_floor == 9
+
+
+def test_database_copy_covers_unknown_vms_only_below_its_floor():
+    snapshot, stage = snapshot_of(with_floor(9)), Stage()
+    stage.put(deleted_key(SQL), DeletedRow(SQL, 8).data())
+    assert not isinstance(check_restore(stage.state, snapshot), Unusable)
+    stage.put(deleted_key(SQL), DeletedRow(SQL, 9).data())
+    assert "sql01 deleted at epoch 9" in check_restore(stage.state, snapshot).reason
