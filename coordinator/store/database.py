@@ -6,7 +6,7 @@ only the parsed rows are written to the store.
 
 import zlib
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import msgpack  # type: ignore[import-untyped]
@@ -62,7 +62,7 @@ def export_rows(cache: StoreCache) -> Rows:
 
 def export_cluster_rows(cache: StoreCache) -> Rows:
     """Return those of `export_rows` that are not in the `vm_tables`."""
-    rows: Rows = {COUNTER: cache.counter.data()}
+    rows: Rows = {COUNTER: replace(cache.counter, backlog=()).data()}  # a copy has no events
     if cache.cluster is not None:
         rows[CLUSTER] = cache.cluster.data()
     if cache.view is not None:

@@ -498,10 +498,15 @@ class CounterRow:
     epoch_floor: int = 0
     """The lowest epoch of a new VM or disk. It is above that of every tombstone deleted for age."""
 
+    backlog: tuple[Data, ...] = ()
+    """Events that did not fit into their transaction. The next ones give them rows and ids."""
+
     def data(self) -> dict[str, Any]:
+        backlog = {"backlog": list(self.backlog)} if self.backlog else {}
         floor = {"epoch_floor": self.epoch_floor} if self.epoch_floor else {}
-        return {"events": self.events, "attempts": self.attempts, **floor}
+        return {"events": self.events, "attempts": self.attempts, **floor, **backlog}
 
     @staticmethod
     def read(data: Data) -> "CounterRow":
-        return CounterRow(data["events"], data["attempts"], data.get("epoch_floor", 0))
+        backlog = tuple(data.get("backlog", ()))
+        return CounterRow(data["events"], data["attempts"], data.get("epoch_floor", 0), backlog)

@@ -9,11 +9,12 @@ transaction's stamp, which proves that an earlier try applied. A read alone neve
 outcome.
 
 A transaction has a size limit. A plan whose rows may exceed it returns them in parts
-(`WriteSet.is_partial`). Log entries that do not fit are written by the next transaction.
+(`WriteSet.is_partial`). Log entries that do not fit wait in the counter row, so they are committed
+with their plan. The next transaction moves them to the event log, whichever leader sends it.
 """
 
 from collections import deque
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, Final, Protocol, final
 
 from coordinator.actions import Transact
@@ -116,14 +117,12 @@ class InternalPlan:
         return None
 
 
-@dataclass(frozen=True, slots=True, eq=False)
-class _RemainingEntries(InternalPlan):
-    """The log entries that did not fit into the transaction of their plan."""
+@dataclass(frozen=True, slots=True)
+class _FlushBacklog(InternalPlan):
+    """An empty transaction, which has the most room for the counter row's backlog of events."""
 
-    log_entries: tuple[LogEntry, ...]
-
-    def prepare(self, core_state: CoreState) -> WriteSet:
-        return WriteSet(log_entries=self.log_entries)
+    def prepare(self, core_state: CoreState) -> WriteSet | None:
+        return WriteSet() if core_state.cache.counter.backlog else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +169,6 @@ class _InFlight:
     txn: Txn
     stamp: list[int]
     work: WorkId | None
-    remaining_entries: tuple[LogEntry, ...]
     tries: int = 1
     retry_at: float = field(default=float("inf"))
 
@@ -256,13 +254,11 @@ class TxnWriter:
     def _start(self, plan: Plan, write_set: WriteSet, state: CoreState, work: WorkId) -> Transact:
         """Put the write set in flight. Raises ValueError if no store would accept it."""
         stamp = [int(state.term), self._seq + 1]
-        room = max(0, ROWS_MAX - len(write_set.puts) - len(write_set.deletes) - 1)  # 1: the counter
-        fitting = replace(write_set, log_entries=write_set.log_entries[:room])
-        txn = _build_txn(fitting, state, stamp)
+        txn = _build_txn(write_set, state, stamp)
         encode_writes(txn)  # fail here, and not in the driver, if it is too large or not plain data
         self._seq += 1
         self._pending.add(plan)
-        self._in_flight = _InFlight(plan, write_set, txn, stamp, work, write_set.log_entries[room:])
+        self._in_flight = _InFlight(plan, write_set, txn, stamp, work)
         return Transact(work, txn)
 
     def on_result(self, work: WorkId, result: Result, state: CoreState) -> list[Outcome]:
@@ -312,8 +308,8 @@ class TxnWriter:
         for delete in in_flight.txn.deletes:
             state.cache.apply(delete.key, revision, None)
         self._in_flight = None
-        if in_flight.remaining_entries:
-            self.put(_RemainingEntries(in_flight.remaining_entries), urgent=True)
+        if state.cache.counter.backlog:
+            self.put(_FlushBacklog(), urgent=True)
         if in_flight.write_set.is_partial:
             self._partly_applied.add(in_flight.plan)
             self._queue.append(in_flight.plan)  # at the back, so that it delays no failover
@@ -329,16 +325,22 @@ def _stamp(row: Row) -> list[int]:
 
 def _build_txn(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
     """Build the transaction: changes, event rows, counter and stamp, plus the revision compares."""
-    if not (write_set.puts or write_set.deletes or write_set.log_entries):
-        return Txn(int(state.term))
     cache = state.cache
     counter = cache.counter
+    events = (
+        *counter.backlog,
+        *(log_entry.data(state.wall, state.term) for log_entry in write_set.log_entries),
+    )
+    if not (write_set.puts or write_set.deletes or events):
+        return Txn(int(state.term))
+    room = max(0, ROWS_MAX - len(write_set.puts) - len(write_set.deletes) - 1)  # 1: the counter
+    logged, backlog = events[:room], events[room:]
     puts = [Put(key, {**value, "by": stamp}) for key, value in write_set.puts]
-    for index, log_entry in enumerate(write_set.log_entries, start=counter.events + 1):
-        puts.append(Put(event_key(index), log_entry.data(state.wall, state.term)))
+    for index, event in enumerate(logged, start=counter.events + 1):
+        puts.append(Put(event_key(index), event))
     attempts = counter.attempts if write_set.attempt is None else int(write_set.attempt)
     epoch_floor = max(counter.epoch_floor, write_set.epoch_floor)
-    new_counter = CounterRow(counter.events + len(write_set.log_entries), attempts, epoch_floor)
+    new_counter = CounterRow(counter.events + len(logged), attempts, epoch_floor, backlog)
     puts.append(Put(COUNTER, {**new_counter.data(), "by": stamp}))
     compared = dict.fromkeys(
         (*write_set.read_set, *(key for key, _ in write_set.puts), *write_set.deletes, COUNTER)

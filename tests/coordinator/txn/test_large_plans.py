@@ -12,9 +12,10 @@ from coordinator.membership.removing import DestroyCluster
 from coordinator.membership.views import CommitView
 from coordinator.requests import Accepted, EvictNode, MaintainDisk, PauseNode, Unknown
 from coordinator.storage.disks.plans import SetMaintenance
-from coordinator.store.interface import Applied, Put, StaleTerm, Txn, pack
+from coordinator.store.interface import ROWS_MAX, Applied, Put, StaleTerm, Txn, pack
 from coordinator.store.rows import VIEW, DroppedMember, VmRow, vm_key
 from coordinator.store.tombstones import EvictedRow, evicted_key
+from coordinator.txn.context import LogEvents
 from coordinator.txn.writer import PART_ROWS, Committed, TxnWriter
 from protocol.names import NodeName, SavedState, VmName
 from tests.coordinator.driver import another, formed
@@ -189,6 +190,34 @@ def test_a_view_in_which_64_nodes_restarted_logs_every_event_in_order():
     events = sorted((put.key, put.value["id"]) for put in puts if put.key.startswith("event/"))
     assert [number for _, number in events] == [1135] * 64 + [1062] * 64
     assert stage.state.cache.view.is_committed
+
+
+@pytest.mark.parametrize("committed", [1, 2])
+def test_events_that_overflow_a_transaction_survive_the_loss_of_the_leader(committed):
+    world = formed()
+    world.after(10)
+    logged = len(world.events())
+    texts = [f"entry {number}" for number in range(4 * ROWS_MAX)]
+    allowed = iter(range(committed))
+    world.spoil = lambda _, apply: StaleTerm(9) if next(allowed, None) is None else apply()
+
+    plan = LogEvents(tuple(entries.LogEntry(9000, "info", text) for text in texts))
+    world.core._context.writer.put(plan)
+    world.after(2)
+    assert len(world.events()) == logged + committed * (ROWS_MAX - 1)
+
+    second = another(world)
+    second.begin()
+    second.connect()
+    second.after(10)
+
+    events = [row.value for row in second.store.range("event/")]
+    recovered, (elected, *_) = events[logged : logged + len(texts)], events[logged + len(texts) :]
+    assert [event["text"] for event in recovered] == texts
+    assert {event["term"] for event in recovered} == {world.core.term}
+    assert elected["term"] == second.core.term
+    assert second.row("counter")["events"] == len(events)
+    assert "backlog" not in second.row("counter")
 
 
 def test_the_event_of_a_failed_drain_does_not_grow_with_the_vms():
