@@ -6,7 +6,8 @@ import hashlib
 import hmac
 from dataclasses import dataclass, field
 
-from protocol.iscsi.errors import BadChap
+from protocol.iscsi.errors import BadChap, BadText
+from protocol.iscsi.text import read_number
 
 ALGORITHM = "5"
 CHALLENGE_BYTES = 16
@@ -56,12 +57,12 @@ def read_binary(key: str, text: str, max_bytes: int) -> bytes:
 
 def read_challenge(pairs: dict[str, str]) -> Challenge:
     """Parse the challenge in CHAP_I and CHAP_C. Raises `BadChap`."""
-    number = pairs.get("CHAP_I", "")
-    if not (number.isascii() and number.isdigit() and int(number[:4]) <= 255):
-        raise BadChap(f"CHAP_I={number[:40]!r} is not a number from 0 to 255")
-    return Challenge(
-        int(number), read_binary("CHAP_C", pairs.get("CHAP_C", ""), CHALLENGE_BYTES_MAX)
-    )
+    text = pairs.get("CHAP_I", "")
+    try:
+        number = read_number("CHAP_I", text, 0, 255)
+    except BadText:
+        raise BadChap(f"CHAP_I={text[:40]!r} is not a number from 0 to 255") from None
+    return Challenge(number, read_binary("CHAP_C", pairs.get("CHAP_C", ""), CHALLENGE_BYTES_MAX))
 
 
 def compute_response(challenge: Challenge, secret: bytes) -> bytes:

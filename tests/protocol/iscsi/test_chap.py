@@ -47,10 +47,15 @@ def test_nobody_else_is(proof: dict[str, str]) -> None:
         check(CHALLENGE, ME, proof)
 
 
-@pytest.mark.parametrize("number", ["", "256", "-1", "x", "٣"])
+@pytest.mark.parametrize("number", ["", "256", "-1", "x", "٣", "0000256", "0x100", "0" * 5000])
 def test_a_bad_identifier_is_refused(number: str) -> None:
     with pytest.raises(BadChap):
         read_challenge({"CHAP_I": number, "CHAP_C": "0x00"})
+
+
+@pytest.mark.parametrize("number", ["255", "00255", "0xff"])
+def test_identifier_is_decimal_or_hexadecimal(number: str) -> None:
+    assert read_challenge({"CHAP_I": number, "CHAP_C": "0x00"}).identifier == 255
 
 
 def test_binary_may_be_hexadecimal_or_base64() -> None:
