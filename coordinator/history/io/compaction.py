@@ -10,10 +10,15 @@ from collections.abc import Callable
 import structlog
 
 from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd_gateway import COMPACTION
 from protocol.errors import StoreError, StoreIndefinite
 
 COMPACTION_INTERVAL_S = 300.0
 ALREADY_COMPACTED = "required revision has been compacted"
+REMEDY = (
+    "if etcd forbids it, start etcd with --auto-compaction-retention 5m and the coordinators with "
+    "--etcd-compaction-s 0"
+)
 
 
 async def compact_periodically(
@@ -36,15 +41,14 @@ async def compact_periodically(
             noted = await store.revision()
         except (StoreError, StoreIndefinite) as exc:
             if str(exc) != last_error:
-                remedy = "if etcd compacts itself or forbids it, pass --etcd-compaction-s 0"
-                log.warning("etcd-compaction-failed", reason=str(exc), remedy=remedy)
+                log.warning("etcd-compaction-failed", reason=str(exc), remedy=REMEDY)
             last_error = str(exc)
         await asyncio.sleep(interval_s)
 
 
 async def _compact(store: EtcdStore, revision: int) -> None:
     try:
-        await store.gateway.write("kv/compaction", {"revision": str(revision)})
+        await store.gateway.write(COMPACTION, {"revision": str(revision)})
     except StoreError as exc:
         if ALREADY_COMPACTED not in str(exc):
             raise

@@ -49,6 +49,7 @@ DEFINITE_ERRORS = (
 TOKEN_ERRORS = ("invalid auth token", "revision of auth store is old", "user name is empty")
 """The token has expired or is missing. etcd returns these before changing anything."""
 
+COMPACTION = "kv/compaction"
 WITHOUT_EFFECT = ("kv/range", "auth/authenticate")
 
 LOGIN_TIMEOUT_S = 5.0
@@ -319,7 +320,8 @@ class Gateway:
             ) from exc
         if response.status == 200 and "error" not in reply:
             return _unwrap(reply)
-        raise self._error(endpoint, str(reply.get("error") or reply.get("message", content[:100])))
+        reason = str(reply.get("error") or reply.get("message", content[:100]))
+        raise self._error(endpoint, path, reason)
 
     async def _repeat_handshake(self, endpoint: str) -> ssl.SSLError | None:
         url = urlsplit(endpoint)
@@ -329,7 +331,7 @@ class Gateway:
             repeat_handshake, self._tls, url.hostname or "", url.port or 443
         )
 
-    def _error(self, endpoint: str, reason: str) -> Exception:
+    def _error(self, endpoint: str, path: str, reason: str) -> Exception:
         """Return the exception for an error response."""
         if NO_SPACE_ERROR in reason:
             return StoreFull(
@@ -342,6 +344,8 @@ class Gateway:
             user = self._credentials.user
             if not user:
                 return _TokenRefused(reason)
+            if path == COMPACTION:  # no AccessDenied: the user can still do all that it must
+                return StoreError(f"etcd lets only its root role compact, which {user!r} lacks")
             return self._denied(
                 endpoint,
                 f"permission denied for user {user!r}: grant it readwrite on the cluster's key "

@@ -4,6 +4,8 @@ import asyncio
 import contextlib
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
 
 from coordinator.config import CoordinatorConfig
 from coordinator.follower_core import FollowerCore
@@ -12,9 +14,11 @@ from coordinator.io.api.event_stream import EventStream
 from coordinator.leadership.io.follower import Follower
 from coordinator.store.interface import Compacted, Delete, Put, Row, Txn
 from coordinator.store.io.etcd import EtcdStore
+from coordinator.store.io.etcd_gateway import COMPACTION, AccessDenied, Credentials, Gateway
 from coordinator.store.recent_attempts import RECENT_MAX
 from coordinator.store.rows import COUNTER, CounterRow, attempt_key
 from lab.polling import until
+from protocol.errors import StoreError
 from protocol.io.clock import boottime
 from tests.coordinator.history.records import completed, put, write
 from tests.etcd_server import running_etcd
@@ -79,6 +83,25 @@ async def test_watch_never_skips_a_deletion_at_the_compacted_revision(store):
 
     assert await first_change(store, deleted) in (None, Row("vm/a", None, deleted))
     assert (await first_change(store, deleted + 1)).key == "vm/b"
+
+
+async def test_refused_compaction_names_the_root_role_and_is_no_authentication_failure():
+    async def respond_like_etcd_3_5_30(request):
+        if request.path.endswith("authenticate"):
+            return web.json_response({"token": "token"})
+        return web.json_response({"error": "etcdserver: permission denied"}, status=403)
+
+    app, denials = web.Application(), []
+    app.router.add_post("/{path:.*}", respond_like_etcd_3_5_30)
+    user = Credentials(user="lab", on_denied=lambda endpoint, cause: denials.append(cause))
+    async with TestServer(app) as server, contextlib.AsyncExitStack() as stack:
+        gateway = Gateway([str(server.make_url(""))], user)
+        stack.push_async_callback(gateway.close)
+        with pytest.raises(StoreError, match="root role"):
+            await gateway.write(COMPACTION, {"revision": "1"})
+        assert denials == []
+        with pytest.raises(AccessDenied, match="readwrite"):
+            await gateway.write("kv/txn", {})
 
 
 class OvertakenStore(EtcdStore):
