@@ -29,7 +29,6 @@ from coordinator.core import CoordinatorCore
 from coordinator.history.io.compaction import COMPACTION_INTERVAL_S
 from coordinator.history.io.log_rotator import rotating
 from coordinator.io.api.auth import Authenticator
-from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.server import ETCD, application, unavailable_application
 from coordinator.io.api.tls_listener import TlsListener
 from coordinator.leadership.io.role import RoleSwitch
@@ -45,6 +44,7 @@ from protocol.errors import Refused, StoreError
 from protocol.io.clock import boottime
 from protocol.io.link import serve_links
 from protocol.io.log_rotation import LogRotation
+from protocol.io.peer_owner import PeerOwners
 from protocol.names import Timing
 
 SHUTDOWN_TIMEOUT_S = 2.0

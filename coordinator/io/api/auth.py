@@ -9,8 +9,8 @@ from pathlib import Path
 from aiohttp import hdrs, web
 
 from coordinator.access import Tokens, Verdict, authorize
-from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.route import Reply, error
+from protocol.io.peer_owner import PeerOwners
 from protocol.io.text_file import read_text_file
 from protocol.tokens import TOKEN_VARIABLE, parse_token
 

@@ -12,7 +12,6 @@ from cli.io.client import Client
 from coordinator.access import Tokens
 from coordinator.io.api.auth import Authenticator, load_tokens
 from coordinator.io.api.openapi import document
-from coordinator.io.api.peer_owner import PeerOwners
 from coordinator.io.api.route import Reply, Route
 from coordinator.io.api.schemas.responses import Error
 from coordinator.io.api.server import application
@@ -22,6 +21,7 @@ from hvlab.io.api import Api
 from lab.containers import compose_file
 from lab.deploy.tokens import token_options, token_path
 from lab.topology.topology import parse_topology
+from protocol.io.peer_owner import PeerOwners
 from tests.coordinator.io.scripted import coordinator
 
 HOST = "127.0.0.1"

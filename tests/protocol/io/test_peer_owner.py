@@ -6,8 +6,8 @@ import socket
 
 import pytest
 
-from coordinator.io.api import peer_owner
-from coordinator.io.api.peer_owner import PeerOwners, ProcTable
+from protocol.io import peer_owner
+from protocol.io.peer_owner import PeerOwners, ProcTable
 from tests.mutants import instead
 
 HOST = "127.0.0.1"
