@@ -1,4 +1,4 @@
-"""Write `pinned/` and `files.tar.xz`. Run this on the released commit only: see README.md."""
+"""Write the newest release's `pinned/` and `files.tar.xz`. See README.md for how to run it."""
 
 import io
 import json
@@ -12,7 +12,7 @@ from tests.compatibility import wire
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.modules import WITH_HELP, help_lines
 from tests.compatibility.live.tours import NETWORKS, TOURS, up
-from tests.compatibility.pins import ARCHIVE, PINNED
+from tests.compatibility.pins import NEWEST, RELEASES, added_by, pinned_path
 from tests.compatibility.surfaces import SURFACES
 
 WORK = Path("/tmp/hvlab-fixtures/work")
@@ -20,9 +20,12 @@ FILES = WORK / "files"
 SKIPPED = ("*.log", "*.lock", "*.sock", "*.html")
 UNSTABLE = re.compile(
     r"^(?!openapi).*: .*\.(steps\.S|explained\.|predicted\.|(causes|routes)\[\]\.)"
-    r"|^(lab|shell): --json"
+    r"|^(cli|lab|shell): --(json|keep|winrm)"
 )
-"""Keys that a slow machine may leave out, and a flag that only an example mentions."""
+"""Keys that a slow machine may leave out, and flags that only an example mentions."""
+
+NOT_PUBLIC = ("cmdlets", "migration-states")
+"""Surfaces whose newer lines are not hvlab's public names: PowerShell's own, and class names."""
 
 WITNESS_LAB = f"""\
 name: witness
@@ -33,8 +36,12 @@ quorum: {{witness: {{disk: quorum1}}}}
 
 
 def write(name, lines):
-    text = "".join(f"{line}\n" for line in sorted(set(lines)) if not UNSTABLE.search(line))
-    (PINNED / f"{name}.txt").write_text(text, encoding="utf-8")
+    """Pin the lines that no earlier release has."""
+    new = set(lines).difference(*(added_by(name, one) for one in RELEASES if one != NEWEST))
+    if text := "".join(f"{line}\n" for line in sorted(new) if not UNSTABLE.search(line)):
+        path = pinned_path(name, NEWEST)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8")
 
 
 def copy_lab(cli, folder, files):
@@ -85,7 +92,7 @@ def pack_files():
     shutil.copytree(WORK / "with-san/exports", FILES / "exports")
     shutil.copy(WORK / "without-san/backup.sqlite", FILES)
     shutil.copy(WORK / "without-lab/played.jsonl", FILES / "record.jsonl")
-    with tarfile.open(ARCHIVE, "w:xz") as archive:
+    with tarfile.open(RELEASES[NEWEST] / "files.tar.xz", "w:xz") as archive:
         for path in sorted(one for one in FILES.rglob("*") if one.is_file()):
             member = tarfile.TarInfo(str(path.relative_to(FILES)))  # no owner and no time
             member.size = path.stat().st_size
@@ -94,7 +101,8 @@ def pack_files():
 
 def pin_static():
     for name, lines in SURFACES.items():
-        write(name, lines())
+        if name not in NOT_PUBLIC:
+            write(name, lines())
     messages = wire.sample_lines()
     write("wire-messages", messages)
     write("wire-fields", (" ".join([at, *one]) for at, one in wire.field_names(messages).items()))

@@ -1,4 +1,4 @@
-"""Compare what hvlab offers now with the lines pinned in `pinned/`."""
+"""Compare what hvlab offers now with the lines that are pinned for each release."""
 
 import tarfile
 from collections.abc import Iterable, Iterator
@@ -6,13 +6,26 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
-PINNED = HERE / "pinned"
-ARCHIVE = HERE / "files.tar.xz"
+RELEASES = {"e2b64df": HERE, "c04dfc88": HERE / "c04dfc88"}
+"""The folder of each released commit, oldest first. It has `pinned/` and `files.tar.xz`."""
+
+OLDEST, *_, NEWEST = RELEASES
+
+
+def pinned_path(name: str, release: str) -> Path:
+    return RELEASES[release] / "pinned" / f"{name}.txt"
+
+
+def added_by(name: str, release: str) -> list[str]:
+    """Return the lines that a release has added to those of earlier ones."""
+    path = pinned_path(name, release)
+    return path.read_text(encoding="utf-8").splitlines() if path.exists() else []
 
 
 def pinned(name: str) -> list[str]:
-    lines = (PINNED / f"{name}.txt").read_text(encoding="utf-8").splitlines()
-    assert lines, f"pinned/{name}.txt is empty"
+    """Return the lines of all releases."""
+    lines = [line for release in RELEASES for line in added_by(name, release)]
+    assert lines, f"no release has lines in pinned/{name}.txt"
     return lines
 
 
@@ -49,12 +62,13 @@ def leaves(data: object, path: str = "") -> Iterator[str]:
         yield f"{path} = {data!r}"
 
 
-def unpack_files(folder: Path, *prefixes: str) -> Path:
-    """Extract the stored files whose paths start with one of `prefixes` into `folder`."""
-    with tarfile.open(ARCHIVE) as archive:
+def unpack_files(folder: Path, *prefixes: str, release: str = OLDEST) -> Path:
+    """Extract the files of a release whose paths start with one of `prefixes` into `folder`."""
+    with tarfile.open(RELEASES[release] / "files.tar.xz") as archive:
         for member in archive:
             if member.name.startswith(prefixes):
                 path = folder / member.name
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(archive.extractfile(member).read())
+                path.chmod(member.mode)
     return folder

@@ -9,6 +9,7 @@ import functools
 import inspect
 import json
 import re
+import socket
 from http import HTTPStatus
 from pathlib import Path
 from typing import get_args
@@ -22,17 +23,34 @@ import hvlab
 import hvlab.plugin
 from agent.storage.csv.owner import FENCED, NO_LEASE, NOT_OWNER, NOT_REDIRECTED
 from agent.storage.errors import error_from_code
-from cli.errors import CliError, Inconclusive, Interrupted, NoApi, UsageError, error_json
+from cli.commands.csv import NotAdded
+from cli.docker_commands import NeedsEngine
+from cli.errors import (
+    CliError,
+    Inconclusive,
+    Interrupted,
+    NoApi,
+    NoLinuxImage,
+    TlsFailed,
+    UsageError,
+    error_json,
+)
+from cli.pwsh.io.install import NoPowerShell
+from cli.pwsh.options import NodeUnreachable
+from cli.waiting import GroupFailed, MovedElsewhere, VmFailed
 from coordinator.migration.machine import State
 from lab.__main__ import program
+from lab.bench.linux.clients import GuestLost
 from lab.bench.testbed import NotAvailable
 from lab.chaos.live import InvariantViolated
 from lab.checker.record import KINDS
 from lab.errors import (
     LabError,
+    LabExists,
     LabRunning,
     NoSuchLab,
     StartFailed,
+    TopologyChanged,
     TopologyError,
     UnknownFabric,
     UnknownNode,
@@ -46,8 +64,10 @@ from lab.scenarios.live.triggers import TriggerMissed
 from lab.simulation.faults.catalog import FAULTS
 from lab.simulation.faults.storage import STORAGE_FAULTS
 from lab.topology.topology import builtin_names, topology_schema
+from lab.winrm.inventory import Connection, build_inventory
 from protocol.messages import RoundRecord
 from protocol.migration_options import MigrationOptions
+from tests.compatibility.pins import HERE, leaves
 from tests.support.pwsh import PowerShell
 
 CLI_ERRORS = (
@@ -67,6 +87,18 @@ CLI_ERRORS = (
     InvariantViolated,
     TriggerMissed,
     Diverged,
+    NotAdded,
+    NeedsEngine,
+    NoLinuxImage,
+    TlsFailed,
+    NoPowerShell,
+    NodeUnreachable,
+    VmFailed,
+    GroupFailed,
+    MovedElsewhere,
+    GuestLost,
+    LabExists,
+    TopologyChanged,
 )
 CSV_ERRORS = (
     "BadName BadRange BatchFull Damaged Deposed DiskTooSmall FileExists FileInUse FolderNotEmpty "
@@ -74,6 +106,9 @@ CSV_ERRORS = (
     "VolumeFull VolumeReadOnly WrongKind"
 )
 CODE = re.compile(r"[a-z]+(-[a-z]+)*")
+INDIRECT_CODES = ("store-access-denied", "tls-required")
+"""API error codes that the source does not write next to their status."""
+
 LEVELS = ("info", "warning", "error", "critical")
 
 
@@ -111,7 +146,8 @@ def commands():
 
 def cli_errors():
     for kind in CLI_ERRORS:
-        yield f"{error_json(kind('text'))['error']['code']} exits with {kind.exit_code}"
+        error = kind.__new__(kind)  # the code belongs to the class, whatever its arguments
+        yield f"{error_json(error)['error']['code']} exits with {kind.exit_code}"
 
 
 def csv_errors():
@@ -154,6 +190,7 @@ def api_errors():
         for code in arguments:
             if isinstance(code, str) and re.fullmatch(r"unknown(-[a-z]+)+", code):
                 yield code
+    yield from _coordinator_literals()[0].intersection(INDIRECT_CODES)
 
 
 def event_ids():
@@ -239,9 +276,26 @@ def simulated_faults():
         yield f"sim --matrix: {cell['actor']}: {cell['fault']}{duration}"
 
 
+def _run_without_lab(script):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        with PowerShell(f"http://127.0.0.1:{unused.getsockname()[1]}") as ps:
+            return ps(script)
+
+
 def cmdlets():
-    with PowerShell("http://127.0.0.1:1") as ps:  # listing commands makes no request
-        yield from ps("(Get-Command -CommandType Cmdlet, Function, Alias).Name")
+    return _run_without_lab("(Get-Command -CommandType Cmdlet, Function, Alias).Name")
+
+
+def powershell():
+    return _run_without_lab((HERE / "powershell.ps1").read_text(encoding="utf-8"))
+
+
+def inventory():
+    """Playbooks depend on the values too."""
+    for connection in Connection:
+        data = build_inventory("HOST", {"node1": 5985}, "USER", "PASSWORD", connection, ["GROUP"])
+        yield from leaves(data, connection.value)
 
 
 def _parameters(function, path):
@@ -317,9 +371,11 @@ SURFACES = {
     "commands": commands,
     "csv-errors": csv_errors,
     "event-ids": event_ids,
+    "inventory": inventory,
     "migration-states": migration_states,
     "package": package,
     "policies": policies,
+    "powershell": powershell,
     "pytest-plugin": pytest_plugin,
     "record-lines": record_lines,
     "simulated-faults": simulated_faults,

@@ -5,13 +5,15 @@ import pytest
 from lab.scenarios.script import parse
 from lab.scenarios.script_checks import find_error
 from tests.compatibility import wire
-from tests.compatibility.pins import PINNED, assert_kept, pinned
+from tests.compatibility.pins import RELEASES, added_by, assert_kept, pinned
 from tests.compatibility.surfaces import SURFACES
 from tests.support.pwsh import needs_pwsh
 
-SCENARIOS = (PINNED / "scenarios.txt").read_text(encoding="utf-8").split("\n\n")
+SCENARIOS = [
+    text for release in RELEASES for text in "\n".join(added_by("scenarios", release)).split("\n\n")
+]
 
-MARKS = {"cmdlets": (needs_pwsh, pytest.mark.live)}
+MARKS = dict.fromkeys(("cmdlets", "powershell"), (needs_pwsh, pytest.mark.live))
 
 
 @pytest.mark.parametrize("name", [pytest.param(one, marks=MARKS.get(one, ())) for one in SURFACES])
@@ -25,8 +27,9 @@ def test_every_released_message_decodes_and_encodes_unchanged():
     assert [wire.to_line(wire.from_line(line)) for line in lines] == lines
 
 
-def test_message_fields_keep_their_positions():
-    before = {place: names for place, *names in map(str.split, pinned("wire-fields"))}
+@pytest.mark.parametrize("release", RELEASES)
+def test_message_fields_keep_their_positions(release):
+    before = {place: names for place, *names in map(str.split, added_by("wire-fields", release))}
 
     assert wire.moved_fields(before, wire.field_names(pinned("wire-messages"))) == []
 

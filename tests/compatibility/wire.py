@@ -10,6 +10,7 @@ import msgpack
 
 from protocol.codec import decode, encode
 from protocol.messages import Message
+from protocol.schema import wire_tag
 
 VERSION = 1
 SCALARS = {int: 1, float: 0.5, str: "x", bytes: b"x", bool: True, types.NoneType: None}
@@ -56,10 +57,11 @@ def sample_lines():
 
 def _field_names(value, plain, place):
     if dataclasses.is_dataclass(value):
-        fields = [one for one in dataclasses.fields(value) if not one.metadata.get("optional")]
+        fields = dataclasses.fields(value)
         names = [field.name for field in fields if field.metadata.get("since", 0) <= VERSION]
-        if len(plain) > len(names):
+        if plain[:1] == [wire_tag(type(value))]:
             place, *plain = plain
+        names = names[: len(plain)]  # optional fields are not sent while they have their default
         yield place, names
         value = tuple(getattr(value, name) for name in names)
     if isinstance(value, tuple):
@@ -71,7 +73,8 @@ def field_names(lines):
     """Map each tag, and each position of an untagged structure inside it, to its field names."""
     found = {}
     for line in lines:
-        found.update(_field_names(from_line(line), json.loads(line), ""))
+        for place, names in _field_names(from_line(line), json.loads(line), ""):
+            found[place] = max(found.get(place, []), names, key=len)
     return found
 
 

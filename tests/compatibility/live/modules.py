@@ -8,6 +8,7 @@ from tests.compatibility.live.batch import environment
 
 WITH_HELP = (
     "agent",
+    "cli",
     "coordinator",
     "coordinator backup",
     "coordinator restore",
@@ -24,8 +25,11 @@ WITH_HELP = (
     "shell",
 )
 WITHOUT_HELP = (
+    "cli.pwsh.io.install",
+    "lab.command_reference",
     "lab.containers.stores",
     "lab.diagrams",
+    "protocol.linux_image.io.cache",
     "tests.fuzz.__main__",
     "tests.guide.__main__",
     "tests.hunting",
