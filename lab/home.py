@@ -218,6 +218,10 @@ class LabRecord:
         return self.state_dir / "relay.sock"
 
     @property
+    def write_log_dir(self) -> Path:
+        return self.san_dir / "evidence"
+
+    @property
     def san_dir(self) -> Path:
         """The SAN's state folder."""
         return self.state_dir / "san"

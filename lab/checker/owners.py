@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Literal
 
 from lab.checker.finding import Counterexample, NotCheckable, counterexample
-from lab.checker.record import Event, Guest, Keys, Leader, Line, Owner, Program, Record, Write
+from lab.checker.record import End, Event, Guest, Keys, Leader, Line, Owner, Program, Record, Write
 
 OWNER_EVENTS = (1200, 1201, 20418)
 """The ids of events that name a VM's new owner and epoch."""
@@ -67,7 +67,8 @@ def check_fencing(record: Record) -> Iterator[Counterexample]:
 
     Each writer is reported once.
     """
-    if not record.lines_of(Write):
+    is_truncated = any(end.writes_missing for end in record.lines_of(End))
+    if not record.lines_of(Write) and not is_truncated:
         raise NotCheckable("the record has no writes to a shared disk")
     keys: dict[str, Keys] = {}
     epochs: dict[tuple[Literal["vm", "volume"], str], Owner] = {}
@@ -82,6 +83,8 @@ def check_fencing(record: Record) -> Iterator[Counterexample]:
                 if violation := _check_write(line, keys.get(line.disk), epochs):
                     reported.add((line.disk, line.key, line.epoch))
                     yield violation
+    if is_truncated and not reported:
+        raise NotCheckable("the SAN's write log was truncated during the recording")
 
 
 def _check_write(

@@ -247,6 +247,8 @@ class End(Line):
     """The last line, which shows that recording ended normally."""
 
     what: ClassVar[str] = "end"
+    writes_missing: bool | None = None
+    """A part of the SAN's write log was deleted before the recorder read it."""
 
 
 LINES: tuple[type[Line], ...] = (

@@ -14,7 +14,7 @@ from lab.recording.file import ChangeFilter
 from lab.recording.programs import ProgramRecorder
 from lab.recording.workers import WorkerRecorder
 from protocol.io.clock import boottime
-from san.io.write_log import KeysEntry, read_write_log
+from san.io.write_log import KeysEntry, keeping_write_log, read_write_log, write_log_files
 
 SAMPLE_INTERVAL_S = 0.01
 """A running guest updates its heartbeat at least this often."""
@@ -45,8 +45,17 @@ class LiveRecorder:
 
         An API error is raised only at the start; later ones are ignored.
         """
-        self._write(await lab_line(self._api, self.lab.name, self._now()))
-        await self._api_recorder.begin()
+        with keeping_write_log(self.lab.write_log_dir):
+            current_file = write_log_files(self.lab.write_log_dir)[-1:]
+            self._write(await lab_line(self._api, self.lab.name, self._now()))
+            await self._api_recorder.begin()
+            await self._sample_until_stopped()
+            for line in read_san_log(self.lab, self._began_s, self._wall_s):
+                self._write(line)
+            is_missing = not all(path.exists() for path in current_file)
+        self._write(End(at=self._now(), writes_missing=is_missing or None))
+
+    async def _sample_until_stopped(self) -> None:
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self._repeat(self._sample_workers, SAMPLE_INTERVAL_S))
@@ -55,9 +64,6 @@ class LiveRecorder:
                     group.create_task(self._repeat(sample, POLL_INTERVAL_S))
         finally:
             self._workers.close()
-        for line in read_san_log(self.lab, self._began_s, self._wall_s):
-            self._write(line)
-        self._write(End(at=self._now()))
 
     def _now(self) -> float:
         return boottime() + self._wall_s
@@ -105,7 +111,7 @@ def read_san_log(lab: LabRecord, began_s: float, wall_s: float) -> Iterator[Keys
     if not lab.sans:
         return
     names = list(lab.san.ready["luns"])
-    for logged in read_write_log(lab.san_dir / "evidence"):
+    for logged in read_write_log(lab.write_log_dir):
         at_s, disk = logged.at_ns / 1e9, names[logged.lun]
         if isinstance(logged, KeysEntry):
             # Keep older registrations, since a recorded write may depend on one.

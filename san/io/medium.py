@@ -35,6 +35,10 @@ class Medium:
         self.file = file
         self.evidence = evidence
         self._io_count = 0
+        # The entry that first logged these may be deleted before they change again.
+        if evidence is not None and (saved := file.load()) is not None:
+            keys = [(nexus.transport_id, key) for nexus, key in saved.registrations]
+            evidence.log_keys(lun, 0, keys)
 
     def execute(self, operation: MediumOperation, nexus: Nexus) -> memoryview | None:
         """Run an operation and return the data if it is a read. Raises `MediumFailed`."""

@@ -4,9 +4,14 @@ An entry is appended before the response is sent, so no acknowledged write is mi
 is killed. Entries are not flushed, so they may not survive a host crash. The last entry may be
 torn, or describe a write that was never acknowledged. A file starts with `MAGIC`; an entry consists
 of length, kind, body and the low 32 bits of the body's xxh64.
+
+The oldest files are deleted beyond `LIMIT_BYTES`, except while a reader is in `keeping_write_log`.
+Each file begins with the current registrations, so that its writes can be checked without the rest.
 """
 
+import contextlib
 import enum
+import fcntl
 import os
 import struct
 import threading
@@ -26,7 +31,13 @@ WRITE = struct.Struct(">QIQHQIQ")
 KEYS = struct.Struct(">QHIH")
 KEY = struct.Struct(">IQ")
 WRITER_HEAD = struct.Struct(">I")
-ROTATE_BYTES = 64 << 20
+ROTATE_BYTES = 512 << 10
+LIMIT_BYTES = 2 << 20
+"""The maximum size of all files but the current one."""
+
+FILE_BYTES_MIN = 4096
+"""What a smaller file counts as, so that many restarts do not leave thousands of empty files."""
+
 PREFIX, SUFFIX = "writes-", ".log"
 
 
@@ -76,14 +87,19 @@ WriteLogEntry = WriteEntry | KeysEntry
 class WriteLog:
     """Appends to the newest log file in `folder`. Thread-safe."""
 
-    def __init__(self, folder: Path, rotate_bytes: int = ROTATE_BYTES) -> None:
+    def __init__(
+        self, folder: Path, rotate_bytes: int = ROTATE_BYTES, limit_bytes: int = LIMIT_BYTES
+    ) -> None:
         self.folder = folder
         self.rotate_bytes = rotate_bytes
+        self.limit_bytes = limit_bytes
+        self._keys: dict[int, KeysEntry] = {}
         self._lock = threading.Lock()
         folder.mkdir(parents=True, exist_ok=True)
         # A file from an earlier run may end in a torn entry, so always start a new one.
         self._number = max((_number(path) for path in write_log_files(folder)), default=0)
-        self._file = -1
+        self._file, self._bytes = -1, 0
+        self._writers: dict[str, int] = {}
         self._rotate()
 
     def log_write(
@@ -102,6 +118,7 @@ class WriteLog:
             digest.update(piece)
         total = digest.intdigest() if data else 0
         with self._lock:
+            self._rotate_if_full()
             number = self._writer_number(writer)
             now = boottime_ns()
             self._append(kind, WRITE.pack(now, number, key, lun, lba, blocks, total))
@@ -109,10 +126,12 @@ class WriteLog:
     def log_keys(self, lun: int, generation: int, keys: Sequence[tuple[str, int]]) -> None:
         """Log a unit's registrations after a change has become durable."""
         with self._lock:
-            numbered = [(self._writer_number(writer), key) for writer, key in keys]
-            now = boottime_ns()
-            body = KEYS.pack(now, lun, generation, len(numbered))
-            self._append(Kind.KEYS, body + b"".join(KEY.pack(*pair) for pair in numbered))
+            self._rotate_if_full()
+            for writer, _ in keys:
+                self._writer_number(writer)
+            entry = KeysEntry(boottime_ns(), lun, generation, tuple(keys))
+            self._append(Kind.KEYS, _keys_body(entry, self._writers))
+            self._keys[lun] = entry
 
     def close(self) -> None:
         with self._lock:
@@ -124,18 +143,16 @@ class WriteLog:
 
     def _writer_number(self, writer: str) -> int:
         """Return the writer's number in the current file, appending a WRITER entry on first use."""
-        if self._bytes >= self.rotate_bytes:
-            self._rotate()
         number = self._writers.get(writer)
         if number is None:
             number = len(self._writers)
-            self._append(Kind.WRITER, WRITER_HEAD.pack(number) + writer.encode())
+            self._append(Kind.WRITER, _writer_body(writer, number))
             self._writers[writer] = number
         return number
 
     def _append(self, kind: Kind, body: bytes) -> None:
         """Append an entry in one write, so that a kill cannot tear it. Roll back a short write."""
-        entry = HEAD.pack(len(body), kind) + body + TAIL.pack(_checksum(kind, body))
+        entry = _encode(kind, body)
         count = 0
         try:
             count = os.write(self._file, entry)
@@ -147,15 +164,18 @@ class WriteLog:
             raise
         self._bytes += count
 
+    def _rotate_if_full(self) -> None:
+        if self._bytes >= self.rotate_bytes:
+            self._rotate()
+
     def _rotate(self) -> None:
         path = self.folder / f"{PREFIX}{self._number + 1:08}{SUFFIX}"
+        header, writers = _header(list(self._keys.values()))
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC
         fresh = os.open(path, flags, 0o600)
         try:
-            if os.write(fresh, MAGIC) != len(MAGIC):
+            if os.write(fresh, header) != len(header):
                 raise OSError(None, "the header was only partly written")
-            if self._file >= 0:
-                os.fdatasync(self._file)
         except OSError:  # the next entry tries again, so leave nothing behind
             os.close(fresh)
             path.unlink()
@@ -163,9 +183,42 @@ class WriteLog:
         self._number += 1
         if self._file >= 0:
             os.close(self._file)
-        self._file = fresh
-        self._bytes = len(MAGIC)
-        self._writers: dict[str, int] = {}
+        self._file, self._bytes, self._writers = fresh, len(header), writers
+        # A reader has the lock, or deletion failed. The next rotation tries again.
+        with contextlib.suppress(OSError), _locked(self.folder, fcntl.LOCK_EX | fcntl.LOCK_NB):
+            self._delete_oldest()
+
+    def _delete_oldest(self) -> None:
+        *older, _ = write_log_files(self.folder)
+        sizes = [max(path.stat().st_size, FILE_BYTES_MIN) for path in older]
+        excess = sum(sizes) - self.limit_bytes
+        for path, size in zip(older, sizes, strict=True):
+            if excess <= 0:
+                return
+            path.unlink()
+            excess -= size
+
+
+def _header(registrations: Sequence[KeysEntry]) -> tuple[bytes, dict[str, int]]:
+    """Return the start of a file, and the writer numbers that it assigns."""
+    names = dict.fromkeys(writer for entry in registrations for writer, _ in entry.keys)
+    writers = {writer: number for number, writer in enumerate(names)}
+    entries = [_encode(Kind.WRITER, _writer_body(*item)) for item in writers.items()]
+    entries += [_encode(Kind.KEYS, _keys_body(entry, writers)) for entry in registrations]
+    return MAGIC + b"".join(entries), writers
+
+
+def _writer_body(writer: str, number: int) -> bytes:
+    return WRITER_HEAD.pack(number) + writer.encode()
+
+
+def _keys_body(entry: KeysEntry, writers: dict[str, int]) -> bytes:
+    head = KEYS.pack(entry.at_ns, entry.lun, entry.generation, len(entry.keys))
+    return head + b"".join(KEY.pack(writers[writer], key) for writer, key in entry.keys)
+
+
+def _encode(kind: Kind, body: bytes) -> bytes:
+    return HEAD.pack(len(body), kind) + body + TAIL.pack(_checksum(kind, body))
 
 
 def _checksum(kind: int, body: bytes) -> int:
@@ -181,8 +234,39 @@ def write_log_files(folder: Path) -> list[Path]:
     return sorted(folder.glob(f"{PREFIX}*{SUFFIX}"), key=_number)
 
 
+@contextlib.contextmanager
+def _locked(folder: Path, operation: int) -> Iterator[None]:
+    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(descriptor, operation)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+@contextlib.contextmanager
+def keeping_write_log(folder: Path) -> Iterator[None]:
+    """Stop the SAN from deleting files until the block or this process ends.
+
+    Does nothing if the folder does not exist.
+    """
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(FileNotFoundError):
+            stack.enter_context(_locked(folder, fcntl.LOCK_SH))
+        yield
+
+
+def is_truncated(folder: Path) -> bool:
+    """Return whether files of the log have been deleted."""
+    numbers = [_number(path) for path in write_log_files(folder)]
+    return len(numbers) < max(numbers, default=0)
+
+
 def read_write_log(folder: Path) -> Iterator[WriteLogEntry]:
-    """Yield all entries in order. A torn final entry was never acknowledged and is skipped."""
+    """Yield all entries in order. A torn final entry was never acknowledged and is skipped.
+
+    While the SAN runs, call it within `keeping_write_log`.
+    """
     for path in write_log_files(folder):
         yield from _read_file(path)
 

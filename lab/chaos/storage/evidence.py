@@ -58,15 +58,17 @@ def check_storage(
     owners: Sequence[Ownership],
     window: int,
     head_blocks: int,
+    is_truncated: bool = False,
 ) -> Findings:
     """Run all checks.
 
     `acknowledged` gives for each ledger the highest number of acknowledged entries that was
     observed, and `window` how many more may be on disk. `head_blocks` is the size of the LUN's
-    header, where the owner writes its signature.
+    header, where the owner writes its signature. A log that `is_truncated` can show a violation,
+    but not that there was none.
     """
     violations = [*check_registrations(log), *check_owner_order(log, owners, head_blocks)]
-    inconclusive = []
+    inconclusive = ["the SAN's log is truncated"] if is_truncated else []
     by_ledger: dict[int, list[LedgerEntry]] = {}
     for entry in entries:
         by_ledger.setdefault(entry.owner, []).append(entry)

@@ -32,7 +32,7 @@ from lab.topology.topology import Topology, parse_topology
 from protocol.disks import key_prefix
 from protocol.names import ClusterId, Incarnation
 from protocol.units import plural
-from san.io.write_log import read_write_log
+from san.io.write_log import is_truncated, keeping_write_log, read_write_log
 
 NODES = ("node1", "node2", "node3")
 VOLUMES = 2
@@ -233,9 +233,10 @@ class StorageChaos:
         for lun in range(VOLUMES):
             path = lab.san_dir / "luns" / f"data{lun + 1}.img"
             found += scan_entries(path, lun, ENTRY_BYTES)
-        log = list(read_write_log(lab.san_dir / "evidence"))
+        with keeping_write_log(folder := lab.write_log_dir):
+            log, truncated = list(read_write_log(folder)), is_truncated(folder)
         head = HEAD_BLOCKS * BLOCK_BYTES // LUN_BLOCK_BYTES
-        return check_storage(log, found, self.monitor.acknowledged, owners, WINDOW, head)
+        return check_storage(log, found, self.monitor.acknowledged, owners, WINDOW, head, truncated)
 
     async def _all_stopped(self) -> bool | None:
         self.monitor.sample_workers()

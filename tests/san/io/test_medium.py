@@ -106,3 +106,12 @@ def test_a_removed_file_is_found_by_the_next_flush(medium: Medium) -> None:
 def test_tasks_are_no_business_of_the_medium(medium: Medium) -> None:
     with pytest.raises(AssertionError):
         medium.execute(AbortTasks((A,)), A)
+
+
+def test_saved_registrations_are_logged_again_after_a_restart(medium, tmp_path):
+    medium.file.save(ReservationRecord(1, True, ((A, 7),)))
+
+    Medium(0, medium.file, medium.evidence)
+
+    (logged,) = read_write_log(tmp_path / "evidence")
+    assert logged.keys == ((A.transport_id, 7),)

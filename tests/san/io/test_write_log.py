@@ -12,6 +12,8 @@ from san.io.write_log import (
     Kind,
     WriteEntry,
     WriteLog,
+    is_truncated,
+    keeping_write_log,
     read_write_log,
     write_log_files,
 )
@@ -102,3 +104,48 @@ def test_many_threads_append_whole_entries(tmp_path: Path) -> None:
     evidence.close()
 
     assert sorted(lbas(tmp_path)) == list(range(400))
+
+
+def test_oldest_files_are_deleted_beyond_the_limit(tmp_path):
+    evidence = WriteLog(tmp_path, rotate_bytes=5000, limit_bytes=11_000)
+    assert not is_truncated(tmp_path)
+    for lba in range(2000):
+        wrote(evidence, lba)
+    evidence.close()
+
+    assert len(write_log_files(tmp_path)) == 3
+    assert is_truncated(tmp_path)
+    assert lbas(tmp_path) == list(range(lbas(tmp_path)[0], 2000))
+
+
+def test_truncated_log_begins_with_the_current_registrations(tmp_path):
+    evidence = WriteLog(tmp_path, rotate_bytes=300, limit_bytes=0)
+    evidence.log_keys(0, 1, [("preempted", 6)])
+    evidence.log_keys(0, 2, [("other", 8), (WRITER, 7)])
+    for lba in range(20):
+        wrote(evidence, lba)
+    evidence.close()
+
+    keys, *writes = read_write_log(tmp_path)
+    assert keys.keys == (("other", 8), (WRITER, 7))
+    assert {write.writer for write in writes} == {WRITER}
+
+
+def test_nothing_is_deleted_while_a_reader_keeps_the_log(tmp_path):
+    evidence = WriteLog(tmp_path, rotate_bytes=300, limit_bytes=0)
+    with keeping_write_log(tmp_path):
+        for lba in range(20):
+            wrote(evidence, lba)
+        assert lbas(tmp_path) == list(range(20))
+    for lba in range(20):
+        wrote(evidence, lba)
+    evidence.close()
+
+    assert len(write_log_files(tmp_path)) == 1
+
+
+def test_restarts_do_not_accumulate_empty_files(tmp_path):
+    for _ in range(10):
+        WriteLog(tmp_path, limit_bytes=8192).close()
+
+    assert len(write_log_files(tmp_path)) == 3

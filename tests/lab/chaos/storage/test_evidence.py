@@ -166,3 +166,14 @@ def test_evidence_that_is_missing_is_no_success(hurt: Callable[[Story], None], s
 
 def test_a_lab_in_which_nothing_was_written_proves_nothing() -> None:
     assert check_storage([], [], {}, [], 2, HEAD_BLOCKS).verdict is Verdict.INCONCLUSIVE
+
+
+def test_truncated_log_without_violation_is_inconclusive():
+    story = Story()
+    assert story.judged().verdict is Verdict.PASS
+
+    arguments = story.log, story.entries, story.counted, story.owners, 2, HEAD_BLOCKS
+    findings = check_storage(*arguments, is_truncated=True)
+
+    assert findings.verdict is Verdict.INCONCLUSIVE
+    assert "truncated" in findings.inconclusive[0]
