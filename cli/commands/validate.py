@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK, UsageError
 from cli.render import validations
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 
@@ -74,6 +74,8 @@ def validate(
         if report is not None:
             await save_report(session, row["validation"], report)
         session.show(row, lambda: validations.summary(row))
+        if row.get("inconclusive"):
+            return EXIT_INCONCLUSIVE
         return EXIT_FAILED if row["result"] in ("ClusterNotApproved", None) else EXIT_OK
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)

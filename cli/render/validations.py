@@ -86,7 +86,11 @@ def summary(row: Data) -> Renderables:
         if line["result"] in PRINTED_RESULTS
     ]
     head = f"{', '.join(row['nodes'])}, {plural(row['tested'], 'test')} in {seconds:.1f} s"
-    return [table(head, headings, cells), *details, f"{row['result']}: {row['sentence']}"]
+    return [table(head, headings, cells), *details, f"{_result(row)}: {row['sentence']}"]
+
+
+def _result(row: Data) -> str:
+    return "Inconclusive" if row.get("inconclusive") else str(row["result"] or row["state"])
 
 
 def _counts(tests: Iterable[Data], category: str) -> list[str]:
@@ -104,7 +108,7 @@ def history(rows: list[Data]) -> Any:
     cells = [
         [
             *(str(row["validation"]), format_clock(row["begun_at"]), ", ".join(row["nodes"])),
-            *(row["result"] or row["state"], row["report"]),
+            *(_result(row), row["report"]),
         ]
         for row in rows
     ]

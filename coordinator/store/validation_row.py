@@ -36,9 +36,9 @@ class ValidationRow:
 
     @property
     def summary(self) -> ValidationSummary | None:
-        """The result, or None if the run is in progress, was cancelled or lost its leader."""
+        """The result, or None if the run is unfinished, cancelled or inconclusive."""
         data = self.data
-        if data["state"] != "Completed":
+        if data["state"] != "Completed" or data.get("inconclusive"):
             return None
         return ValidationSummary(
             frozenset(data["nodes"]), data["report"], data["result"], data["ended_at"]

@@ -17,6 +17,9 @@ NO_ENDPOINT = Endpoint((), 0, 0)
 NO_INVENTORY = HostInventory(())
 
 
+TIMED_OUT = "it did not respond in time."
+
+
 @dataclass(slots=True)
 class NodeFacts:
     """The facts of one node.
@@ -31,6 +34,8 @@ class NodeFacts:
     inventory: HostInventory = NO_INVENTORY
     paths: tuple[PathProbe, ...] = ()
     error: str = ""
+    is_responsive: bool = False
+    """Whether some path returned all its echoes in the last connectivity test."""
 
     def rows(self, topic: Topic) -> Rows:
         """Return the node's non-empty inventory rows on a topic."""
@@ -56,6 +61,8 @@ class Facts:
     disk_results: list[OperationResult] = field(default_factory=list)
     cluster: dict[str, Any] | None = None
     advice: tuple[str, ...] = ()
+    overload: str = ""
+    """Describes an overloaded machine, if a node reported one in a connectivity test."""
 
     def node(self, name: NodeName) -> NodeFacts:
         return next(node for node in self.nodes if node.name == name)

@@ -19,6 +19,7 @@ class Verdict(enum.Enum):
 
 
 BY_SEVERITY = tuple(Verdict)
+INCONCLUSIVE = "This is inconclusive"
 
 
 def worst(verdicts: Iterable[Verdict]) -> Verdict:
@@ -62,7 +63,9 @@ class Finding:
 
     @property
     def verdict(self) -> Verdict:
-        return worst(line.verdict for line in self.lines)
+        """The worst verdict of the lines. A warning does not hide that the test is incomplete."""
+        verdicts = {line.verdict for line in self.lines}
+        return worst(verdicts - {Verdict.WARNING} if Verdict.CANCELED in verdicts else verdicts)
 
     def ok(self, text: str) -> None:
         self.lines.append(Line(Verdict.SUCCESS, text))
@@ -75,6 +78,13 @@ class Finding:
 
     def cancel(self, text: str) -> None:
         self.lines.append(Line(Verdict.CANCELED, text))
+
+    def time_out(self, text: str, overload: str) -> None:
+        """Report a timeout: as a failure, or as inconclusive if `overload` may have caused it."""
+        if overload:
+            self.cancel(f"{text} {INCONCLUSIVE}: {overload}.")
+        else:
+            self.fail(text)
 
 
 def inapplicable(reason: str) -> Finding:
@@ -93,6 +103,10 @@ APPROVAL_MESSAGES = {
     Approval.NOT_APPROVED: "These nodes are not suitable for a cluster: fix the failures and "
     "validate again.",
 }
+INCONCLUSIVE_MESSAGE = (
+    "No test failed, but some timed out on an overloaded machine and are inconclusive: validate "
+    "again when it is less busy."
+)
 
 
 def approval(verdicts: Iterable[Verdict]) -> Approval:

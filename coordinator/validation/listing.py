@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 
-from coordinator.validation.facts import Facts, NodeFacts, Rows
+from coordinator.validation.facts import TIMED_OUT, Facts, NodeFacts, Rows
 from coordinator.validation.findings import Finding, Table, canceled, inapplicable
 from protocol.messages.validations import Topic
 from protocol.units import plural
@@ -33,7 +33,8 @@ def new_finding(facts: Facts) -> Finding:
     found = Finding()
     for node in facts.nodes:
         if node.error:
-            found.fail(f"Node {node.name} was not tested: {node.error}")
+            overload = facts.overload if node.error == TIMED_OUT else ""
+            found.time_out(f"Node {node.name} was not tested: {node.error}", overload)
     return found
 
 

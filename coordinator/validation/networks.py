@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, ip_interface
 
 from coordinator.config import Network
+from coordinator.validation import timeouts
 from coordinator.validation.facts import Facts, NodeFacts
 from coordinator.validation.findings import Finding, Table, inapplicable
 from coordinator.validation.listing import (
@@ -15,7 +16,7 @@ from coordinator.validation.listing import (
     require_two_nodes,
     tables_by_node,
 )
-from protocol.messages.validations import PathProbe, Topic
+from protocol.messages.validations import NO_RESPONSE, PathProbe, Topic
 from protocol.names import NodeName
 
 REACH_TIMEOUT_S = 2.0
@@ -181,17 +182,28 @@ def _row(node: NodeFacts, path: PathProbe) -> tuple[str, ...]:
 def _check_path(finding: Finding, facts: Facts, node: NodeFacts, path: PathProbe) -> None:
     ends = f"{node.name} and {path.node} are on network {path.network}"
     is_cluster_network = any(n.role for n in facts.networks if n.name == path.network)
+    load = f" At the time, {facts.overload}." if facts.overload else ""
     if not path.received:
-        report = finding.fail if is_cluster_network else finding.warn
-        report(f"{ends}, but {node.name} could not reach {path.node} within {REACH_TIMEOUT_S:g} s.")
+        text = f"{ends}, but {node.name} could not reach {path.node} within {REACH_TIMEOUT_S:g} s."
+        if is_cluster_network:
+            finding.time_out(text, _overload(facts, node, path))
+        else:
+            finding.warn(text)
     elif path.received < path.sent * (1 - LOSS_MAX):
         lost = path.sent - path.received
-        finding.warn(f"{ends}, and {lost} of {path.sent} datagrams from {node.name} were lost.")
+        finding.warn(
+            f"{ends}, and {lost} of {path.sent} datagrams from {node.name} were lost.{load}"
+        )
     elif path.delay_s > facts.timing.delay_s:
         finding.warn(
             f"{ends}, and a round trip takes {path.delay_s * 1000:.0f} ms, longer than the "
-            f"heartbeat interval of {facts.timing.delay_s * 1000:.0f} ms."
+            f"heartbeat interval of {facts.timing.delay_s * 1000:.0f} ms.{load}"
         )
+
+
+def _overload(facts: Facts, node: NodeFacts, path: PathProbe) -> str:
+    peers = (peer for peer in facts.nodes if peer.name == path.node)
+    return timeouts.possible_overload(facts, node, *peers)
 
 
 def _check_redundancy(finding: Finding, facts: Facts) -> None:
@@ -223,7 +235,9 @@ def firewall(facts: Facts) -> Finding:
         for path in node.paths:
             if path.node != node.name and path.received:
                 for service in path.closed_ports:
-                    result.fail(f"Node {node.name} reaches {path.node}, but not {service}.")
+                    text = f"Node {node.name} reaches {path.node}, but not {service}."
+                    overload = _overload(facts, node, path) if NO_RESPONSE in service else ""
+                    result.time_out(text, overload)
     if not result.lines:
         result.ok("Heartbeat, migration and volume traffic is allowed between all nodes.")
     return result

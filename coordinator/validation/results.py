@@ -9,6 +9,8 @@ from coordinator.store.validation_row import RUNNING
 from coordinator.validation.catalogue import ValidationTest, applicable_tests
 from coordinator.validation.findings import (
     APPROVAL_MESSAGES,
+    INCONCLUSIVE,
+    INCONCLUSIVE_MESSAGE,
     Category,
     Finding,
     Line,
@@ -59,13 +61,20 @@ def final_row(
     tests = _fit_to_row([results.get(test.name) or _unselected(test) for test in listed])
     verdicts = [Verdict(test["result"]) for test in tests]
     overall = approval(verdicts)
+    is_inconclusive = Verdict.FAILED not in verdicts and any(
+        INCONCLUSIVE in line["text"]
+        for test in tests
+        for line in test["lines"]
+        if line["result"] == Verdict.CANCELED.value
+    )
     return {
         **row,
         "state": state,
         "doing": "",
         "ended_at": at,
         "result": overall.value,
-        "sentence": APPROVAL_MESSAGES[overall],
+        "inconclusive": is_inconclusive,
+        "sentence": INCONCLUSIVE_MESSAGE if is_inconclusive else APPROVAL_MESSAGES[overall],
         "categories": categories(tests),
         "tests": tests,
     }

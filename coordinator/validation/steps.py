@@ -7,9 +7,9 @@ and fills in the facts as it goes. The caller handles timeouts.
 from collections.abc import Generator, Mapping
 from dataclasses import dataclass
 
-from coordinator.validation import disk_tests, storage
+from coordinator.validation import disk_tests, storage, timeouts
 from coordinator.validation.catalogue import Stage
-from coordinator.validation.facts import Facts
+from coordinator.validation.facts import TIMED_OUT, Facts
 from protocol.messages.validations import (
     CollectInventory,
     DiskTestResults,
@@ -24,7 +24,8 @@ from protocol.messages.validations import (
 from protocol.names import NodeName
 
 Answers = Mapping[NodeName, ValidationResult]
-TIMED_OUT = "it did not respond in time."
+PROBES, PROBES_UNDER_LOAD = 2, 4
+"""How often connectivity is tested at most, as long as something times out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,17 +64,29 @@ def measurement_steps(facts: Facts, last: Stage) -> Steps:
 
 
 def _connectivity_steps(facts: Facts) -> Steps:
-    """Have every node test its paths to all nodes, including itself."""
+    """Have every node test its paths to all nodes, including itself. Retry after timeouts."""
     peers = tuple(Peer(node.name, node.endpoint) for node in facts.measured)
     tasks: dict[NodeName, ValidationTask] = {
         node.name: ProbePeers(peers) for node in facts.measured
     }
-    answers = yield Step("Testing connectivity between nodes.", Stage.REACH, tasks, 10.0)
+    silent, description = set(tasks), "Testing connectivity between nodes."
+    for attempt in range(1, PROBES_UNDER_LOAD + 1):
+        answers = yield Step(description, Stage.REACH, tasks, 15.0)
+        for node in facts.measured:
+            reached, node.is_responsive = answers.get(node.name), False
+            if isinstance(reached, PeerProbeResults):
+                silent.discard(node.name)
+                node.paths = timeouts.merge(node.paths, reached.paths)
+                node.is_responsive = any(map(timeouts.is_fully_answered, reached.paths))
+                if reached.overload:
+                    facts.overload = f"the machine of {node.name} had {reached.overload}"
+        if not silent and not timeouts.has_any(facts):
+            break
+        if attempt >= PROBES and not facts.overload:
+            break
+        description = "Testing connectivity again after a timeout."
     for node in facts.measured:
-        reached = answers.get(node.name)
-        if isinstance(reached, PeerProbeResults):
-            node.paths = reached.paths
-        else:
+        if node.name in silent:
             node.error = TIMED_OUT
 
 

@@ -197,11 +197,11 @@ def latency(facts: Facts) -> Finding:
             )
         )
         slowest_s = max(test_result.read_s, test_result.write_s)
-        if slowest_s > LATENCY_WARNING_S:
-            report = result.fail if slowest_s > LATENCY_FAILURE_S else result.warn
-            report(
-                f"Disk {test_result.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}."
-            )
+        text = f"Disk {test_result.disk} took {slowest_s * 1000:.0f} ms to respond to node {node}."
+        if slowest_s > LATENCY_FAILURE_S:
+            result.time_out(text, facts.overload)
+        elif slowest_s > LATENCY_WARNING_S:
+            result.warn(text)
     if not rows:
         return canceled("No disk could be written to: see Validate SCSI-3 Persistent Reservation.")
     columns = ("Disk", "Node", "Slowest read, ms", "Slowest write, ms")

@@ -1,6 +1,7 @@
 """The System Configuration tests, which check that the nodes are configured consistently."""
 
 from coordinator.membership.installations import ineligible_reason
+from coordinator.validation import timeouts
 from coordinator.validation.facts import Facts, NodeFacts, Rows
 from coordinator.validation.findings import Finding, Table, inapplicable
 from coordinator.validation.listing import (
@@ -9,7 +10,7 @@ from coordinator.validation.listing import (
     new_finding,
     tables_by_node,
 )
-from protocol.messages.validations import Topic
+from protocol.messages.validations import NO_RESPONSE, Topic
 
 UNSIGNED = "E"
 
@@ -108,13 +109,16 @@ def services(facts: Facts) -> Finding:
         ]
         unreachable = [path.network for path in own if not path.received]
         blocked = [service for path in own for service in path.closed_ports]
+        overload = timeouts.possible_overload(facts, node)
         if unreachable:
-            result.fail(
+            result.time_out(
                 f"Node {node.name} does not receive its own heartbeats on "
-                f"{join_names(unreachable)}."
+                f"{join_names(unreachable)}.",
+                overload,
             )
         for service in blocked:
-            result.fail(f"Node {node.name} does not serve {service}.")
+            text = f"Node {node.name} does not serve {service}."
+            result.time_out(text, overload if NO_RESPONSE in service else "")
         if not unreachable and not blocked and node.installation.clustering:
             result.ok(f"All services of node {node.name} respond.")
     return result

@@ -4,7 +4,7 @@ None of them needs a cluster, because nodes are validated before one is formed.
 """
 
 import enum
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import ClassVar
 
 from protocol.disks import DiskContent, DiskId
@@ -145,6 +145,10 @@ class HostInventory:
     disks: tuple[DiskInventory, ...] = ()
 
 
+NO_RESPONSE = "no response"
+"""Part of a reason in `PathProbe.closed_ports`, if the port timed out instead of refusing."""
+
+
 @dataclass(frozen=True, slots=True)
 class PathProbe:
     """The connectivity from this node's address on `network` to `node` on `peer_network`.
@@ -164,11 +168,12 @@ class PathProbe:
 
 @dataclass(frozen=True, slots=True)
 class PeerProbeResults:
-    """The result of `ProbePeers`."""
+    """The result of `ProbePeers`. `overload` describes the machine's load, if it was too high."""
 
     wire_tag: ClassVar[str] = "PeersReached"
 
     paths: tuple[PathProbe, ...]
+    overload: str = field(default="", metadata={"optional": True})
 
 
 @dataclass(frozen=True, slots=True)

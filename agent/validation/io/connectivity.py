@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from agent.membership.io.heartbeat_socket import HeartbeatSockets
-from protocol.messages.validations import PathProbe, Peer
+from protocol.messages.validations import NO_RESPONSE, PathProbe, Peer
 from protocol.names import NetworkName
 
 ECHOES = 10
@@ -28,7 +28,7 @@ class ConnectivityProbe:
     timeout_s: float = 2.0
 
     async def probe(self, peers: tuple[Peer, ...]) -> tuple[PathProbe, ...]:
-        """Probe all paths concurrently, so that it takes little more than `timeout_s`."""
+        """Probe all paths concurrently, so that a silent peer costs about twice `timeout_s`."""
         probes = [
             self._probe_path(network, peer, peer_network)
             for peer in peers
@@ -57,30 +57,48 @@ class ConnectivityProbe:
     async def _echoes(
         self, network: NetworkName, address: str, port: int, count: int
     ) -> list[float | None]:
-        async def series() -> list[float | None]:
-            echoes = (self._echo(network, address, port, index) for index in range(count))
-            return await asyncio.gather(*echoes)
+        if self.beats.is_authenticated:  # the first datagrams on a path wait for a challenge
+            delays = await self._series(network, address, port, count, until_answered=True)
+            if all(delay is None for delay in delays):
+                return delays
+        return await self._series(network, address, port, count)
 
-        delays = await series()
-        if self.beats.is_authenticated and any(delay is not None for delay in delays):
-            return await series()  # the first datagrams on a path wait for a challenge
-        return delays
+    async def _series(
+        self,
+        network: NetworkName,
+        address: str,
+        port: int,
+        count: int,
+        until_answered: bool = False,
+    ) -> list[float | None]:
+        """Send `count` echoes, more slowly while they go unanswered.
 
-    async def _echo(
-        self, network: NetworkName, address: str, port: int, index: int
-    ) -> float | None:
-        await asyncio.sleep(index * ECHO_INTERVAL_S)
-        return await self.beats.echo(network, address, port, self.timeout_s)
+        All nodes probe at once, and at full speed they would swamp a relay that is short of CPU.
+        """
+        echoes: list[asyncio.Task[float | None]] = []
+        async with asyncio.TaskGroup() as group:
+            for _ in range(count):
+                echo = group.create_task(self.beats.echo(network, address, port, self.timeout_s))
+                echoes.append(echo)
+                await asyncio.sleep(ECHO_INTERVAL_S)
+                await asyncio.wait([echo], timeout=self.timeout_s / ECHOES)
+                if until_answered and any(one.done() and one.result() for one in echoes):
+                    break
+        return [echo.result() for echo in echoes]
 
     async def _closed_ports(
         self, local_address: str, address: str, ports: Mapping[str, int]
     ) -> tuple[str, ...]:
         """Describe each TCP port at `address` that cannot be connected to. Port 0 is skipped."""
-        closed = []
-        for name, port in ports.items():
-            if port and (reason := await self._connect_error(local_address, address, port)):
-                closed.append(f"{name} at {address} TCP port {port}: {reason}")
-        return tuple(closed)
+        ports = {name: port for name, port in ports.items() if port}
+        reasons = await asyncio.gather(
+            *(self._connect_error(local_address, address, port) for port in ports.values())
+        )
+        return tuple(
+            f"{name} at {address} TCP port {port}: {reason}"
+            for (name, port), reason in zip(ports.items(), reasons, strict=True)
+            if reason
+        )
 
     async def _connect_error(self, local_address: str, address: str, port: int) -> str:
         with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as sock:
@@ -90,7 +108,7 @@ class ConnectivityProbe:
                 async with asyncio.timeout(self.timeout_s):
                     await asyncio.get_running_loop().sock_connect(sock, (address, port))
             except TimeoutError:
-                return f"no response within {self.timeout_s:g} s"
+                return f"{NO_RESPONSE} within {self.timeout_s:g} s"
             except (OSError, ValueError, OverflowError) as error:
                 return getattr(error, "strerror", None) or str(error)
         return ""

@@ -9,6 +9,7 @@ from agent.membership.io.heartbeat_socket import HeartbeatSockets
 from agent.validation import answers
 from agent.validation.actions import RunMeasurement
 from agent.validation.io.connectivity import ConnectivityProbe
+from agent.validation.io.load import read_overload
 from protocol.messages.validations import (
     CollectInventory,
     DiskTestResults,
@@ -44,9 +45,8 @@ class MeasurementRunner:
             case CollectInventory():
                 result = await self._collect_inventory(action)
             case ProbePeers(peers):
-                result = PeerProbeResults(
-                    await ConnectivityProbe(self._addresses, self._beats).probe(peers)
-                )
+                paths = await ConnectivityProbe(self._addresses, self._beats).probe(peers)
+                result = PeerProbeResults(paths, read_overload())
             case RunDiskTests():
                 result = await self._test_disks(action, action.order.task)
         feed(QueryAnswered(answers.build_reply(action.order, result)))

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from cli.errors import EXIT_FAILED, EXIT_OK, EXIT_USAGE
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_USAGE
 from tests.cli.calling import call
 from tests.cli.fake_api import FakeApi, error
 
@@ -63,6 +63,16 @@ def test_what_is_not_approved_is_a_failure(validated: FakeApi) -> None:
     assert validated.bodies("POST /validations") == [
         {"nodes": [], "include": ["Network"], "ignore": ["Storage"]}
     ]
+
+
+def test_inconclusive_validation_exits_4_and_is_not_called_unapproved(validated: FakeApi) -> None:
+    row = {**ROW, "result": "ClusterNotApproved", "inconclusive": True}
+    validated.say("GET /validations/3", (200, row))
+
+    said = call(validated.url, "validate")
+
+    assert said.code == EXIT_INCONCLUSIVE
+    assert f"Inconclusive: {row['sentence']}" in said.out
 
 
 def test_tests_and_earlier_validations_are_listed_and_shown_again(validated: FakeApi) -> None:

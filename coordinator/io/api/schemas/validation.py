@@ -76,6 +76,9 @@ class ValidationShort(Answered):
         description="ClusterApproved, ClusterConditionallyApproved, ClusterSkippedTestsCompleted or"
         " ClusterNotApproved"
     )
+    inconclusive: bool = Field(
+        default=False, description="no test failed, but some timed out on an overloaded machine"
+    )
     sentence: str
     categories: list[CategoryResult]
     total: int = Field(description="number of selected tests")
