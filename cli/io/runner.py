@@ -134,6 +134,8 @@ def invoke(
         if code == INTERRUPTED:
             return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
         return int(code or 0)
+    except KeyboardInterrupt:  # while the command's modules were imported
+        return _report_error(runner, args, Interrupted(STOPPED), EXIT_FAILED)
     except known as exc:
         return _report_error(runner, args, exc, getattr(exc, "exit_code", EXIT_FAILED))
     except typer.exceptions.TyperException as exc:

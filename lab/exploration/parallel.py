@@ -4,7 +4,7 @@ import functools
 import pickle
 import time
 from concurrent.futures import ProcessPoolExecutor, as_completed
-from multiprocessing import get_context
+from multiprocessing import active_children, get_context
 
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
@@ -12,6 +12,7 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from lab.exploration.deviations import Budget
 from lab.exploration.explorer import Explorer, SearchStats
 from lab.exploration.stories import SCENARIOS, Scenario
+from lab.process.interrupts import shielding_children
 from protocol.units import plural
 
 BATCH_SIZE = 20
@@ -62,8 +63,14 @@ def explore(
     )
     with bar, ProcessPoolExecutor(processes, mp_context=get_context("spawn")) as pool:
         task = bar.add_task("", total=len(batches))
-        jobs = [pool.submit(explore_batch, scenario.name, batch, until_s) for batch in batches]
-        for job in as_completed(jobs):
-            stats.add(job.result())
-            bar.advance(task)
+        try:
+            with shielding_children():  # the first jobs start the workers
+                jobs = [pool.submit(explore_batch, scenario.name, one, until_s) for one in batches]
+            for job in as_completed(jobs):
+                stats.add(job.result())
+                bar.advance(task)
+        except KeyboardInterrupt:
+            for worker in active_children():
+                worker.terminate()
+            raise
     return stats

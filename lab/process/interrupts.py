@@ -47,6 +47,20 @@ def interrupt_on_termination() -> Iterator[None]:
             signal.signal(sig, signal.SIG_DFL)
 
 
+@contextlib.contextmanager
+def shielding_children() -> Iterator[None]:
+    """Keep Ctrl-C from the processes that are started in this block. The caller must end them.
+
+    A terminal signals the whole process group, and each Python child would print a traceback.
+    Children inherit the blocked signal, except those of uvloop. This process gets it afterwards.
+    """
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 def _on_signal(sig: int, frame: object) -> None:
     """Raise only once: `timeout` signals both its child and the whole process group."""
     signal.signal(sig, signal.SIG_IGN)

@@ -68,6 +68,7 @@ async def bare_loops(nodes: int, subnets: list[str]) -> AsyncIterator[list[int]]
             process = await asyncio.create_subprocess_exec(
                 *(sys.executable, "-P", bare_heartbeats.__file__, *words),
                 stdout=asyncio.subprocess.PIPE,
+                stderr=asyncio.subprocess.DEVNULL,  # or each prints a traceback on Ctrl-C
             )
             processes.append(process)
         for process in processes:

@@ -22,6 +22,7 @@ from lab.bench.stats import Spread, format_number, ratios
 from lab.bench.testbed import NODES, MigrationLab, MigrationLabManager
 from lab.errors import LabError
 from lab.home import LabRecord
+from lab.process.interrupts import shielding_children
 from lab.process.procfs import descendants
 
 MB = 1e6
@@ -139,8 +140,9 @@ def busy_loops(processor: int, programs: int) -> Iterator[None]:
     started = []
     try:
         for _ in range(programs):
-            program = subprocess.Popen([sys.executable, "-S", "-c", "while True: pass"])
-            started.append(program)
+            with shielding_children():
+                program = subprocess.Popen([sys.executable, "-S", "-c", "while True: pass"])
+                started.append(program)
             os.sched_setaffinity(program.pid, {processor})
         yield
     finally:

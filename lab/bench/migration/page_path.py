@@ -32,6 +32,7 @@ from agent.migration.stream.io.pages import build_iovecs, piece_checksums
 from agent.migration.stream.io.receiver import PageReceiver, RoundReceived
 from agent.migration.stream.io.sender import STRIPE_PAGES, PageSender
 from agent.vm.io.fill import fill_memory
+from lab.process.interrupts import shielding_children
 from protocol.names import PAGE_BYTES, AttemptId, Fill
 
 CHUNK_BYTES = 1024 * 1024
@@ -219,7 +220,9 @@ def measure(method: TransferMethod, ends: Ends, runs: Runs) -> tuple[float, floa
 def _receive(end: multiprocessing.connection.Connection) -> Any:
     if not end.poll(DEADLINE_S):
         raise TimeoutError(f"one side of a transfer did not respond within {DEADLINE_S:g} s")
-    return end.recv()
+    if isinstance(received := end.recv(), Exception):
+        raise received
+    return received
 
 
 @contextmanager
@@ -244,8 +247,15 @@ def _forked(
         for sock in socks:
             sock.close()
 
-    process = fork.Process(target=run_child)
-    process.start()
+    def run_or_report() -> None:
+        try:
+            run_child()
+        except Exception as error:  # also after Ctrl-C, when the other side is killed first
+            child_end.send(RuntimeError(f"one side of a transfer failed: {error!r}"))
+
+    process = fork.Process(target=run_or_report, daemon=True)
+    with shielding_children():
+        process.start()
     child_end.close()  # so that a read sees EOF at once if the child dies
     try:
         yield parent_end

@@ -12,6 +12,7 @@ from agent.memory.io.dirty_tracker import KernelTracker
 from agent.memory.io.guest_memory import VmMemory
 from agent.memory.io.hot_page_tracker import with_hot_page_tracking
 from agent.memory.io.uffd_write_protect import track_writes
+from lab.process.interrupts import shielding_children
 from protocol.names import PAGE_BYTES, Workload
 
 SET_BYTES = 64 << 20
@@ -39,8 +40,9 @@ def _steps(tracked: bool) -> float:
     parent_end, child_end = fork.Pipe()
     with closing(VmMemory.create("bench-tracked", SET_BYTES + PAGE_BYTES)) as memory:
         memory.populate()
-        child = fork.Process(target=_guest, args=(memory, tracked, child_end))
-        child.start()
+        child = fork.Process(target=_guest, args=(memory, tracked, child_end), daemon=True)
+        with shielding_children():
+            child.start()
         try:
             address: int = parent_end.recv()
             assert child.pid is not None

@@ -27,6 +27,7 @@ from hvlab._root import child_environment
 from lab.bench.labels import label
 from lab.bench.migration.page_path import format_spread
 from lab.bench.tgtd import TARGET, tgtd
+from lab.process.interrupts import shielding_children
 
 LUN_BYTES = 256 << 20
 SMALL_BYTES, LARGE_BYTES = 4096, 1 << 20
@@ -79,7 +80,7 @@ def run_san(folder: Path, lun_bytes: int = LUN_BYTES) -> Iterator[TargetAddress]
     ready_fd, write_fd = os.pipe()
     argv = [sys.executable, "-m", "san", "--name", "san", "--state-dir", str(folder / "san")]
     argv += ["--target", TARGET, "--lun", f"one={lun_bytes}", "--portal", "127.0.0.1:0"]
-    with (folder / "san.log").open("wb") as log:
+    with (folder / "san.log").open("wb") as log, shielding_children():
         argv += ["--ready-fd", str(write_fd)]
         process = subprocess.Popen(
             argv, pass_fds=(write_fd,), stdout=log, stderr=log, env=child_environment()

@@ -35,6 +35,7 @@ from lab.bench.storage import initiators
 from lab.bench.storage.initiators import PairedResult
 from lab.bench.tgtd import TARGET
 from lab.deploy.tokens import ensure_cluster_secret
+from lab.process.interrupts import shielding_children
 from protocol.auth.io.authenticator import NO_SECRET, Authenticator
 from protocol.auth.io.secret_file import read_secret
 from protocol.disks import DiskId, RegistrationKey, VolumeMode, key_prefix
@@ -214,9 +215,10 @@ def compare_redirected(rounds: int, note: Callable[[str], None]) -> list[PairedR
             auth = _authenticator(secret_file)
             argv = [sys.executable, "-m", "lab.bench.storage.redirected"]
             argv += [str(place.port), str(secret_file)]
-            owner = subprocess.Popen(
-                argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
-            )
+            with shielding_children():
+                owner = subprocess.Popen(
+                    argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=child_environment()
+                )
             assert owner.stdin is not None
             assert owner.stdout is not None
             try:

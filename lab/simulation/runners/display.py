@@ -1,13 +1,16 @@
 """Run seeds in a process pool and print progress, failures and replay commands."""
 
+import contextlib
 import multiprocessing
-import signal
 from collections.abc import Callable, Iterable, Iterator
+from multiprocessing import resource_tracker
 from multiprocessing.pool import Pool
 from typing import Protocol, TypeVar
 
 from rich.console import Console
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
+
+from lab.process.interrupts import shielding_children
 
 LOG_LINES = 60
 
@@ -43,12 +46,14 @@ S = TypeVar("S")
 T = TypeVar("T")
 
 
-def worker_pool(processes: int) -> Pool:
-    """Return a process pool whose workers ignore Ctrl-C; the parent handles it and terminates
-    them.
-    """
-    ignoring = signal.SIGINT, signal.SIG_IGN
-    return multiprocessing.get_context("spawn").Pool(processes, signal.signal, ignoring)
+@contextlib.contextmanager
+def worker_pool(processes: int) -> Iterator[Pool]:
+    """Run a process pool whose workers never see Ctrl-C. They end with the block."""
+    resource_tracker.ensure_running()  # starting it would unblock the signal
+    with contextlib.ExitStack() as stack:
+        with shielding_children():
+            pool = stack.enter_context(multiprocessing.get_context("spawn").Pool(processes))
+        yield pool
 
 
 def map_seeds(run: Callable[[int], R], seeds: Iterable[int], processes: int = 2) -> Iterator[R]:

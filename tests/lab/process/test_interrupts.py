@@ -1,9 +1,12 @@
 import contextlib
+import os
 import signal
+import subprocess
+import sys
 
 import pytest
 
-from lab.process.interrupts import interrupt_on_termination, uninterrupted
+from lab.process.interrupts import interrupt_on_termination, shielding_children, uninterrupted
 
 
 def test_the_last_who_clears_away_lets_ctrl_c_through_again() -> None:
@@ -26,3 +29,60 @@ def test_whoever_ends_a_program_twice_at_once_lets_it_clear_away_all_the_same() 
         signal.raise_signal(signal.SIGTERM)  # while it clears away
 
     assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
+
+
+POOL = """
+import sys, time
+from lab.simulation.runners.display import worker_pool
+try:
+    with worker_pool(2) as pool:
+        print("started", flush=True)
+        pool.map(time.sleep, [600, 600])
+except KeyboardInterrupt:
+    sys.exit("interrupted")
+"""
+IMPORT = """
+import sys, time
+class Slow:
+    def find_spec(self, name, *_):
+        if name == sys.argv[2]:
+            print("started", flush=True)
+            time.sleep(600)
+sys.meta_path.insert(0, Slow())
+from hvlab._root import main
+main()
+"""
+
+
+@pytest.mark.live
+@pytest.mark.parametrize(
+    "program",
+    [[POOL], [IMPORT, "bench", "typer"], [IMPORT, "bench", "lab.commands.bench"]],
+    ids=["workers start", "program is imported", "command is imported"],
+)
+def test_ctrl_c_to_the_process_group_prints_one_line(program) -> None:
+    with subprocess.Popen(
+        [sys.executable, "-c", *program],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        process_group=0,
+    ) as process:
+        assert process.stdout.readline() == "started\n"
+        os.killpg(process.pid, signal.SIGINT)
+        _, err = process.communicate(timeout=60)
+
+    (line,) = err.splitlines()
+    assert (process.returncode, "interrupted" in line) == (1, True)
+
+
+@pytest.mark.live
+def test_shielded_child_survives_sigint_and_the_parent_still_gets_it() -> None:
+    with shielding_children():
+        child = subprocess.run(
+            [sys.executable, "-c", "import signal; signal.raise_signal(2)"], check=False
+        )
+
+    assert child.returncode == 0
+    with pytest.raises(KeyboardInterrupt):
+        signal.raise_signal(signal.SIGINT)
