@@ -64,7 +64,7 @@ class StoreCache:
     def __init__(self) -> None:
         self.revisions: dict[str, int] = {}
         self.changes: ChangeLog[str] = ChangeLog()
-        """The keys of the rows that were written or deleted."""
+        """The keys of the rows that were written or deleted, except attempts that are not here."""
 
         self.cluster: ClusterRow | None = None
         self.view: ViewRow | None = None
@@ -188,7 +188,9 @@ class StoreCache:
             case "validation":
                 self._apply_validation(int(name), value)
             case "attempt":
+                self.changes.record(key)
                 self._apply_attempt(AttemptId(int(name)), value)
+                return
             case _:
                 self.revisions.pop(key, None)  # plans never read events or the term row
                 return
@@ -222,6 +224,7 @@ class StoreCache:
         self._records.pop(attempt, None)
         if value is None:
             self.attempts.drop(attempt)
+            self._forget_attempts([attempt])
             return
         row = AttemptRow.read(value)
         self._forget_attempts(self.attempts.put(row, self.deleted))
@@ -233,6 +236,7 @@ class StoreCache:
         for number in numbers:
             self._records.pop(number, None)
             self.revisions.pop(attempt_key(number), None)
+            self.changes.discard(attempt_key(number))
 
 
 def _set_row(

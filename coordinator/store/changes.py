@@ -26,6 +26,10 @@ class ChangeLog(Generic[K]):
         if len(self._versions) > self._keys_max:
             _, self._forgotten_version = self._versions.popitem(last=False)
 
+    def discard(self, key: K) -> None:
+        """Forget a key without telling the readers, who must not need its last change."""
+        self._versions.pop(key, None)
+
     def since(self, version: int) -> list[K] | None:
         """Return the keys that changed after `version`, oldest first, or None if it is too old."""
         if version < self._forgotten_version:

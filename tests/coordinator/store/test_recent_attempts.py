@@ -58,3 +58,11 @@ def test_failures_of_deleted_and_unknown_vms_do_not_stay():
 
     assert len(cache.attempts) == RECENT_MAX
     assert cache.attempts.latest("quiet") is cache.attempts.latest("typo") is None
+
+
+def test_change_log_forgets_old_and_deleted_attempts():
+    cache = aged()
+
+    cache.apply(attempt_key(NEWEST), 9999, None)
+
+    assert cache.changes.since(0) == list(map(attempt_key, range(51, NEWEST)))
