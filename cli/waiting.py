@@ -1,6 +1,7 @@
 """Polls the API until a VM, group, node or operation reaches a state."""
 
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import Any
 
 from cli.errors import CliError, Inconclusive, Interrupted, NoApi, RequestRefused
@@ -32,6 +33,32 @@ class MovedElsewhere(CliError):
     code = "moved-elsewhere"
 
 
+class Superseded(CliError):
+    """The cluster no longer tries to reach the requested state."""
+
+    code = "superseded"
+
+
+def check_wish(row: Data, state: str) -> None:
+    """Raise Superseded if the desired state of a VM, group or resource is no longer `state`."""
+    name, wish = row.get("name"), row.get("wish")
+    if (state, wish) == ("Online", "off"):
+        cause = "another request stopped it, its guest powered off, or its node was lost"
+    elif (state, wish) == ("Offline", "on"):
+        cause = "its memory could not be saved, or another request started it"
+    else:
+        return
+    raise Superseded(f"{name} will not be {state}, because {cause}: hvlab events says which")
+
+
+def check_latest(kind: str, number: int, latest: int) -> None:
+    """Raise Inconclusive if a VM's record of its latest storage move or transfer is of another."""
+    if latest != number:
+        raise Inconclusive(
+            f"the {kind} has ended, but a later one replaced its record: see hvlab events"
+        )
+
+
 def check_owner(name: str, row: Data, node: str | None) -> None:
     """Raise MovedElsewhere if the move of a disk or volume has ended without `node` owning it."""
     if node is not None and not same_name(row["owner"] or "", node):
@@ -46,12 +73,13 @@ async def wait_for_vm(
 ) -> Data:
     """Wait until the VM is in `state` and return its row.
 
-    Raises VmFailed if it fails, and Inconclusive on timeout.
+    Raises VmFailed if it fails, Superseded if it is no longer wanted, and Inconclusive on timeout.
     """
     deadline = session.now() + timeout_s
     last_line = ""
     while True:
-        now: Data = await session.api.get(path("vms", vm))
+        now: Data = await get_after_request(session, path("vms", vm))
+        check_wish(now, state)
         if now["state"] == state:
             return now
         if now["state"] == "Failed":
@@ -78,7 +106,8 @@ async def wait_for_group(
     """Wait until the group is in `state` and return its row."""
 
     def is_done(now: Data) -> bool:
-        if now["state"] == state:
+        check_wish(now, state)
+        if now["state"] == state or (now.get("core") and _is_core_group_at(now, state)):
             return True
         if now["state"] == "Failed" != state:
             raise GroupFailed(
@@ -90,6 +119,15 @@ async def wait_for_group(
         return f"{group} is still {now['state']} on {now['owner']}"
 
     return await wait_for_row(session, path("groups", group), is_done, describe, timeout_s)
+
+
+def _is_core_group_at(row: Data, state: str) -> bool:
+    """A core group may be empty, or have a witness that stays online or has failed."""
+    if state == "Online":
+        return not row["resources"]
+    if row["state"] == "Online":
+        raise Superseded(f"{row['name']} was started again by another request: see hvlab events")
+    return bool(row["state"] != "Pending")
 
 
 def is_moved(before: Data, now: Data, node: str) -> bool:
@@ -115,6 +153,10 @@ def is_moved(before: Data, now: Data, node: str) -> bool:
             "longer take it, its memory could not be saved, or another request intervened: "
             "hvlab events says which"
         )
+    if before["state"] == "Online" and not is_moving:
+        check_wish(now, "Online")
+        if now.get("wish") == "on":
+            return bool(state == "Online")
     return (
         now["owner"] == node and not is_moving and state in (before["state"], "Online", "Offline")
     )
@@ -143,7 +185,7 @@ async def wait_for_row(
     """
     deadline = session.now() + timeout_s
     while True:
-        now: Data = await session.api.get(url_path)
+        now: Data = await get_after_request(session, url_path)
         if is_done(now):
             return now
         if session.now() >= deadline:
@@ -161,28 +203,47 @@ def reason_suffix(row: Data) -> str:
 async def wait_for_node(
     session: Session, node: str, states: tuple[str, ...], timeout_s: float = WAIT_TIMEOUT_S
 ) -> Data:
-    """Wait until the node is in one of `states` and return its row."""
+    """Wait until the node is in one of `states` and return its row.
+
+    A node is Down before the VMs that it was running have failed over, so this waits for them too.
+    """
+
+    def is_done(now: Data) -> bool:
+        is_stopping = "Down" in states
+        if now.get("stopped", is_stopping) != is_stopping:
+            action = "started" if is_stopping else "stopped"
+            raise Superseded(f"{node} was {action} by another request: see hvlab events")
+        return now["state"] in states and not (is_stopping and now.get("running_vms"))
 
     def describe(now: Data) -> str:
         return f"{node} is still {now['state']}"
 
-    url_path = path("nodes", node)
-    return await wait_for_row(
-        session, url_path, lambda now: now["state"] in states, describe, timeout_s
-    )
+    return await wait_for_row(session, path("nodes", node), is_done, describe, timeout_s)
 
 
-async def get_during_outage(session: Session, url_path: str, since: float, **query: str) -> Any:
-    """GET `url_path`, or return None if no coordinator answers.
+async def get_during_outage(session: Session, url_path: str, since: float, **query: Any) -> Any:
+    """GET `url_path` for an accepted request, or return None if no coordinator can answer.
 
-    Raises NoApi once OUTAGE_TIMEOUT_S have passed since `since`.
+    Raises Inconclusive once OUTAGE_TIMEOUT_S have passed since `since`.
     """
     try:
         return await session.api.get(url_path, **query)
-    except NoApi:
-        if session.now() >= since + OUTAGE_TIMEOUT_S:
+    except (NoApi, RequestRefused) as exc:
+        if isinstance(exc, RequestRefused) and exc.status != HTTPStatus.SERVICE_UNAVAILABLE:
             raise
+        if session.now() >= since + OUTAGE_TIMEOUT_S:
+            raise Inconclusive(
+                f"the request was accepted, but its result is unknown: {exc}"
+            ) from exc
         return None
+
+
+async def get_after_request(session: Session, url_path: str, **query: Any) -> Any:
+    """GET `url_path` for an accepted request, and wait out a change of leader."""
+    since = session.now()
+    while (data := await get_during_outage(session, url_path, since, **query)) is None:
+        await session.sleep()
+    return data
 
 
 async def follow(

@@ -7,6 +7,7 @@ import typer
 from cli.errors import EXIT_FAILED, EXIT_OK, CliError, RequestRefused, UsageError
 from cli.paths import path
 from cli.render import storage as views
+from cli.results import watch_memory
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -44,7 +45,8 @@ async def wait_until_settled(session: Session, name: str, no_wait: bool) -> Data
     """Wait until the volume is online and not moving, unless `no_wait`. Return its row."""
 
     def is_done(row: Data) -> bool:
-        return no_wait or (row["state"] != "offline" and not row["moving_to"])
+        is_online = row["state"] != "offline" and row.get("resource_state", "Online") == "Online"
+        return no_wait or (is_online and not row["moving_to"])
 
     def describe(row: Data) -> str:
         return f"{name} is still {views.state(row)}"
@@ -191,10 +193,10 @@ def move(
     """Move ownership of a volume to another node. Guests keep running."""
 
     async def command(session: Session) -> int:
-        await session.api.post(path("volumes", name, "move"), {"to": to})
+        reply = await session.api.post(path("volumes", name, "move"), {"to": to})
         row = await wait_until_settled(session, name, no_wait)
         if not no_wait:
-            check_owner(name, row, to)
+            check_owner(name, row, reply.get("node", to))
         moving = f", and is moving to {row['moving_to']}" if row["moving_to"] else ""
         session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}{moving}."])
         return EXIT_OK
@@ -206,9 +208,18 @@ def set_mode(ctx: typer.Context, call: CommonOptions, name: str, what: str, on: 
     """Turn redirected access or maintenance mode on or off."""
 
     async def command(session: Session) -> int:
-        row = await session.api.post(path("volumes", name, what), {"on": on})
-        session.show(row, lambda: views.volume(row))
-        return EXIT_OK
+        stops_vms = what == "maintenance" and on
+        async with watch_memory(session, not stops_vms) as watch:
+            row = await session.api.post(path("volumes", name, what), {"on": on})
+            watch.vms = row["vms"] if stops_vms else ()
+            for vm in watch.vms:
+                await wait_for_row(
+                    session,
+                    path("vms", vm),
+                    lambda now: now["state"] != "OfflinePending",
+                    lambda now: f"{now['name']} is still being turned off",
+                )
+            return await watch.show(row, lambda: views.volume(row))
 
     get_runner(ctx).run(call, command)
 

@@ -1,11 +1,12 @@
 """`hvlab disk`: clustered disks and disks that can be added."""
 
+from http import HTTPStatus
 from typing import Annotated
 
 import typer
 
 from cli.confirmation import DISK_PHRASE, UNFENCED_WARNING, confirm, confirm_phrase
-from cli.errors import EXIT_OK
+from cli.errors import EXIT_OK, RequestRefused
 from cli.paths import path
 from cli.render import storage as views
 from cli.session import (
@@ -35,6 +36,20 @@ async def wait_until_online(session: Session, name: str, no_wait: bool) -> Data:
     return await wait_for_row(
         session, path("disks", name), lambda row: no_wait or row["state"] == "Online", describe
     )
+
+
+async def wait_until_removed(session: Session, name: str) -> None:
+    """Wait until the disk's owner has released it, and it is no longer clustered."""
+    try:
+        await wait_for_row(
+            session,
+            path("disks", name),
+            lambda row: not row["clustered"],
+            lambda row: f"{name} is still {views.state(row)}",
+        )
+    except RequestRefused as error:
+        if error.status != HTTPStatus.NOT_FOUND:
+            raise
 
 
 @disk.command(
@@ -106,14 +121,21 @@ def add(
 
 @disk.command(epilog=examples('hvlab disk remove "Cluster Disk 2"'))
 def remove(
-    ctx: typer.Context, name: Name, as_json: Json = False, lab: Lab = None, api: ApiUrl = None
+    ctx: typer.Context,
+    name: Name,
+    no_wait: NoWait = False,
+    as_json: Json = False,
+    lab: Lab = None,
+    api: ApiUrl = None,
 ) -> None:
     """Remove a disk in Available Storage from the cluster. Its data is kept."""
 
     async def command(session: Session) -> int:
         await session.api.delete(path("disks", name))
-        data = {"disk": name, "removed": True}
-        session.show(data, lambda: [f"{name} is being removed from the cluster."])
+        if not no_wait:
+            await wait_until_removed(session, name)
+        data, verb = {"disk": name, "removed": True}, "is being" if no_wait else "was"
+        session.show(data, lambda: [f"{name} {verb} removed from the cluster."])
         return EXIT_OK
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)

@@ -1,16 +1,17 @@
 """`hvlab drain` and `hvlab resume`: take a node out of service and bring it back."""
 
 import enum
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, Inconclusive, RequestRefused
+from cli.errors import EXIT_OK, Inconclusive, RequestRefused
 from cli.paths import path
 from cli.render import forecasts
 from cli.render.progress import MigrationProgress
+from cli.results import MemoryWatch, OperationFailed, show_result, watch_memory
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
-from cli.waiting import get_during_outage, wait_for_row
+from cli.waiting import Superseded, get_after_request, get_during_outage, wait_for_row
 from protocol.naming import resolve
 from protocol.units import plural
 
@@ -53,6 +54,12 @@ async def try_estimate(session: Session, node: str) -> Data | None:
 
 async def drain_node(session: Session, node: str, options: Data | None = None) -> int:
     """Drain the node, showing progress until it is empty or the remaining VMs cannot move."""
+    async with watch_memory(session, node=node) as watch:
+        return await _drain(watch, node, options)
+
+
+async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
+    session = watch.session
     forecast = await try_estimate(session, node)
     if forecast is not None and forecast["vms"] and not session.options.as_json:
         session.stderr.print(*forecasts.drain(forecast), sep="\n")
@@ -84,40 +91,53 @@ async def drain_node(session: Session, node: str, options: Data | None = None) -
                 if drain_is_over(left, rows, node):
                     break
             await session.sleep()
-    reason = next((row.get("drain_reason") for row in rows if row["name"] == node), "")
-    if reason and not session.options.as_json:
-        session.stderr.print(reason, markup=False, highlight=False, soft_wrap=True)
+    status: Data = next((row for row in rows if row["name"] == node), {})
+    if status.get("drain_status") == "Failed":
+        left = [vm["name"] for vm in vms if vm["node"] == node and vm.get("clustered", True)]
+    running = [vm for vm in vms if vm["state"] not in STOPPED_STATES]
+    ignored = [vm["name"] for vm in running if not vm.get("clustered", True)]
     if set(initial) - {vm["name"] for vm in vms}:  # one that has left may be offline too
-        vms = await session.api.get("/vms", state="Offline")
+        vms = await get_after_request(session, "/vms", state="Offline")
     offline = [vm["name"] for vm in vms if vm["name"] in initial and vm["state"] == "Offline"]
-    took: Data = {"taken_offline": offline} if offline else {}
-    took |= {"predicted": forecast, "took_s": session.now() - began}
-    return report_drain(session, node, initial, left, {"attempts": drain_attempts, **took})
+    data: Data = {
+        "node": node,
+        "moved": [vm for vm in initial if vm not in left and vm not in offline],
+        "left": left,
+        "attempts": drain_attempts,
+        **({"taken_offline": offline} if offline else {}),
+        **({"not_clustered": ignored} if ignored else {}),
+        "predicted": forecast,
+        "took_s": session.now() - began,
+    }
+    failure = _drain_failure(node, status, left)
+    if left and status.get("drain_reason") and not session.options.as_json:
+        session.stderr.print(status["drain_reason"], markup=False, highlight=False, soft_wrap=True)
+    error = OperationFailed("drain-failed", failure) if failure else None
+    return await watch.show(data, lambda: _render_drain(data, failure), error)
 
 
-def report_drain(
-    session: Session, node: str, initial: list[str], left: list[str], extra: Data
-) -> int:
-    offline = extra.get("taken_offline", [])
-    moved = [vm for vm in initial if vm not in left and vm not in offline]
-    data: dict[str, Any] = {"node": node, "moved": moved, "left": left, **extra}
+def _drain_failure(node: str, status: Data, left: list[str]) -> str:
+    """Return why the drain has not completed, or an empty string if it has."""
+    if status.get("drain_status") == "NotInitiated":
+        return f"{node} was resumed before its drain was complete: see hvlab events"
+    if left:
+        return f"{node} is paused, but {', '.join(left)} could not be moved: see hvlab events"
+    return str(status.get("drain_reason") or "")
 
-    def render() -> list[str]:
-        summary = f"{plural(len(moved), 'VM')} moved" if moved else "nothing to move"
-        if offline:
-            summary = f"{plural(len(moved), 'VM')} moved, {', '.join(offline)} taken offline"
-        if left:
-            return [f"{node} is paused, but {', '.join(left)} could not be moved: see hvlab events"]
-        done = f"{node} is drained: {summary}. Run hvlab resume {node} to return it to service."
-        predicted = extra["predicted"]
-        return (
-            [done, forecasts.compare_duration(predicted, extra["took_s"])]
-            if moved and predicted
-            else [done]
-        )
 
-    session.show(data, render)
-    return EXIT_FAILED if left else EXIT_OK
+def _render_drain(data: Data, failure: str) -> list[str]:
+    node, moved, offline = data["node"], data["moved"], ", ".join(data.get("taken_offline", ()))
+    summary = f"{plural(len(moved), 'VM')} moved" if moved or offline else "nothing to move"
+    summary += f", {offline} taken offline" if offline else ""
+    done = f"{node} is drained: {summary}. Run hvlab resume {node} to return it to service."
+    lines = [failure or done]
+    if failure and offline:
+        lines.append(f"Taken offline: {offline}.")
+    if ignored := data.get("not_clustered"):
+        lines.append(f"Not clustered, and still running on {node}: {', '.join(ignored)}.")
+    if moved and data["predicted"] and not failure:
+        lines.append(forecasts.compare_duration(data["predicted"], data["took_s"]))
+    return lines
 
 
 def drain(
@@ -184,8 +204,11 @@ def resume(
         if body is not None:
             data["failback"] = await failback_status(session, node, failback)
             lines.append(f"Failback: {data['failback']}.")
-        session.show(data, lambda: lines)
-        return EXIT_FAILED if data.get("failback") == "Failed" else EXIT_OK
+        error = None
+        if data.get("failback") == "Failed":
+            message = f"Not all groups could return to {node}: see hvlab events."
+            error = OperationFailed("failback-failed", message)
+        return show_result(session, data, lambda: lines, error)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
@@ -199,6 +222,8 @@ async def failback_status(session: Session, node: str, failback: Failback) -> st
         lambda now: f"groups are still returning to {node}",
         FAILBACK_TIMEOUT_S,
     )
+    if row.get("paused"):
+        raise Superseded(f"{node} was paused again by another request: see hvlab events")
     return str(row["failback_status"])
 
 

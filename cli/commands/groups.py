@@ -9,6 +9,7 @@ from cli.errors import EXIT_OK
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
+from cli.results import MemoryWatch, watch_memory
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -21,7 +22,7 @@ from cli.session import (
     get_runner,
 )
 from cli.settings import parse_settings
-from cli.waiting import wait_for_group, wait_for_move, wait_for_row
+from cli.waiting import wait_for_group, wait_for_move
 
 Name = Annotated[
     str, typer.Argument(metavar="GROUP", help="Name of the group. A VM's group has the VM's name.")
@@ -150,29 +151,27 @@ def move(
         before = await session.api.get(path("groups", name))
         body = {"to": to, "type": None if move_type is None else move_type.value}
         given = {key: value for key, value in body.items() if value is not None}
-        row = await session.api.post(path("groups", name, "move"), given)
-        if not no_wait:
-            row = await wait_for_move(session, before, row["node"])
-        return report(session, row, "was moved")
+        async with watch_memory(session, no_wait, group=name) as watch:
+            row = await session.api.post(path("groups", name, "move"), given)
+            if not no_wait:
+                row = await wait_for_move(session, before, row["node"])
+            return await report(watch, row, "was moved")
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
-async def wait_for_state(session: Session, name: str, row: Data, state: str) -> Data:
-    """Wait for `state`. A core group may be empty, or have a witness that stays online."""
-    if not row.get("core"):
-        return await wait_for_group(session, name, state)
-    return await wait_for_row(
-        session,
-        path("groups", name),
-        lambda now: now["state"] != "Pending",
-        lambda now: f"{name} is still Pending",
-    )
+async def report(watch: MemoryWatch, row: Data, done: str) -> int:
+    line = f"{row['name']} {done}: {row['state']} on {row['owner']}."
+    return await watch.show(row, lambda: [line])
 
 
-def report(session: Session, row: Data, done: str) -> int:
-    session.show(row, lambda: [f"{row['name']} {done}: {row['state']} on {row['owner']}."])
-    return EXIT_OK
+async def start_or_stop(session: Session, name: str, action: str, no_wait: bool) -> int:
+    state, done = ("Online", "was started") if action == "start" else ("Offline", "was stopped")
+    async with watch_memory(session, no_wait, group=name) as watch:
+        row = await session.api.post(path("groups", name, action))
+        if not no_wait:
+            row = await wait_for_group(session, name, state)
+        return await report(watch, row, done)
 
 
 @group.command(epilog=examples("hvlab group start sql01"))
@@ -187,12 +186,7 @@ def start(
     """Bring a group's resources online in dependency order."""
 
     async def command(session: Session) -> int:
-        row = await session.api.post(path("groups", name, "start"))
-        return report(
-            session,
-            row if no_wait else await wait_for_state(session, name, row, "Online"),
-            "was started",
-        )
+        return await start_or_stop(session, name, "start", no_wait)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
@@ -209,12 +203,7 @@ def stop(
     """Take a group offline. Its OfflineAction decides whether the VM is saved or turned off."""
 
     async def command(session: Session) -> int:
-        row = await session.api.post(path("groups", name, "stop"))
-        return report(
-            session,
-            row if no_wait else await wait_for_state(session, name, row, "Offline"),
-            "was stopped",
-        )
+        return await start_or_stop(session, name, "stop", no_wait)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

@@ -13,6 +13,7 @@ from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, Pattern
 from cli.paths import path
 from cli.render import cluster, quorum
+from cli.results import watch_memory
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -134,20 +135,21 @@ async def stop_or_start(
     Idempotent: a node that is already stopped or started is not an error.
     """
     warnings = []
-    try:
-        warnings = (await session.api.post(path("nodes", name, action), body)).get("warnings", [])
-    except RequestRefused as exc:
-        if exc.code != ALREADY_DONE_CODES[action]:
-            raise
-    for warning in warnings:
-        session.stderr.print(warning, markup=False, highlight=False)
-    if warnings and await _is_cluster_stopped(session):
-        state = ()  # the node stays Joining until enough others are started
-    row = await (
-        wait_for_node(session, name, state) if state else session.api.get(path("nodes", name))
-    )
-    session.show(row, lambda: [f"{name}: {row['state']}."])
-    return EXIT_OK
+    async with watch_memory(session, state != ("Down",), node=name) as watch:
+        try:
+            reply = await session.api.post(path("nodes", name, action), body)
+            warnings = reply.get("warnings", [])
+        except RequestRefused as exc:
+            if exc.code != ALREADY_DONE_CODES[action]:
+                raise
+        for warning in warnings:
+            session.stderr.print(warning, markup=False, highlight=False)
+        if warnings and await _is_cluster_stopped(session):
+            state = ()  # the node stays Joining until enough others are started
+        row = await (
+            wait_for_node(session, name, state) if state else session.api.get(path("nodes", name))
+        )
+        return await watch.show(row, lambda: [f"{name}: {row['state']}."])
 
 
 async def _is_cluster_stopped(session: Session) -> bool:

@@ -6,13 +6,24 @@ from typing import Annotated
 import typer
 
 from cli.commands.groups import WithCore
-from cli.errors import EXIT_FAILED, EXIT_OK
+from cli.errors import EXIT_OK
 from cli.listing import InState, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import cluster
-from cli.session import ApiUrl, CommonOptions, Json, Lab, NoWait, Session, examples, get_runner
+from cli.results import OperationFailed, watch_memory
+from cli.session import (
+    ApiUrl,
+    CommonOptions,
+    Data,
+    Json,
+    Lab,
+    NoWait,
+    Session,
+    examples,
+    get_runner,
+)
 from cli.settings import parse_settings
-from cli.waiting import reason_suffix, wait_for_row
+from cli.waiting import check_wish, get_after_request, reason_suffix, wait_for_row
 
 Name = Annotated[
     str,
@@ -136,17 +147,32 @@ def fail(
 
 async def switch(session: Session, name: str, action: str, state: str | None) -> int:
     """Start or stop a resource, and wait until it is in `state`, if given, or has failed."""
-    row = await session.api.post(path("resources", name, action))
-    if state is not None:
-        row = await wait_for_row(
-            session,
-            path("resources", name),
-            lambda now: now["state"] in (state, "Failed"),
-            lambda now: f"{name} is still {now['state']}",
-        )
-    failure = reason_suffix(row) if row["state"] == "Failed" else ""
-    session.show(row, lambda: [f"{row['name']}: {row['state']}{failure}."])
-    return EXIT_FAILED if row["state"] == "Failed" else EXIT_OK
+
+    def is_over(now: Data) -> bool:
+        check_wish(now, str(state))
+        return now["state"] in (state, "Failed")
+
+    async with watch_memory(session, state is None) as watch:
+        row = await session.api.post(path("resources", name, action))
+        if state is not None:
+            watch.vms = await _dependent_vms(session, row)
+            row = await wait_for_row(
+                session,
+                path("resources", name),
+                is_over,
+                lambda now: f"{name} is still {now['state']}",
+            )
+        has_failed = row["state"] == "Failed"
+        line = f"{row['name']}: {row['state']}{reason_suffix(row) if has_failed else ''}."
+        error = OperationFailed("resource-failed", line) if has_failed else None
+        return await watch.show(row, lambda: [line], error)
+
+
+async def _dependent_vms(session: Session, row: Data) -> list[str]:
+    """Return the VM of the resource's group. A resource without a group is a shared volume."""
+    if row.get("group") != "":
+        return [row.get("group", "")]
+    return list((await get_after_request(session, path("volumes", row["name"])))["vms"])
 
 
 @resource.command(epilog=examples('hvlab resource start "Cluster Disk 1"'))

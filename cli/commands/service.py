@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from cli.errors import EXIT_OK
+from cli.results import watch_memory
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -16,7 +17,7 @@ from cli.session import (
     examples,
     get_runner,
 )
-from cli.waiting import wait_for_row
+from cli.waiting import Superseded, wait_for_row
 
 STOP_TIMEOUT_S = 1200.0
 """Saving many large guests takes long. This is the default ShutdownTimeoutInMinutes."""
@@ -51,17 +52,13 @@ def stop(
     """
 
     async def command(session: Session) -> int:
-        row = await session.api.post("/cluster/stop")
-        if not no_wait:
-            row = await wait_for_row(
-                session,
-                "/cluster",
-                lambda now: now["state"] == "Stopped",
-                _describe,
-                STOP_TIMEOUT_S,
-            )
-        session.show(row, lambda: [f"{_describe(row)}."])
-        return EXIT_OK
+        async with watch_memory(session, no_wait) as watch:
+            row = await session.api.post("/cluster/stop")
+            if not no_wait:
+                row = await wait_for_row(
+                    session, "/cluster", _is_stopped, _describe, STOP_TIMEOUT_S
+                )
+            return await watch.show(row, lambda: [f"{_describe(row)}."])
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
@@ -86,7 +83,15 @@ def start(
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
 
+def _is_stopped(row: Data) -> bool:
+    if row["state"] == "Running":
+        raise Superseded("the cluster was started again by another request: see hvlab events")
+    return bool(row["state"] == "Stopped")
+
+
 def _is_up(row: Data) -> bool:
+    if row["state"] != "Running":
+        raise Superseded("the cluster was stopped again by another request: see hvlab events")
     return bool(row["has_quorum"]) and all(node["state"] != "Joining" for node in row["nodes"])
 
 

@@ -115,8 +115,11 @@ class Agent:
             return True
         report = self.vms.get(vm)
         aborted = self.aborted_epochs.get(vm)
-        if report is not None and aborted and report.epoch in aborted and epoch == aborted.stop:
-            return self.is_online(vm, report.epoch)
+        if aborted and epoch == aborted.stop:
+            if self.online.get(vm, aborted.stop) in aborted:
+                return True  # it started or arrived here, perhaps after the last report
+            if report is not None and report.epoch in aborted:
+                return self.is_online(vm, report.epoch)
         if report is None or report.epoch != epoch or self.is_operator_paused(vm, epoch):
             return False
         return report.running or report.steps > 0
@@ -137,6 +140,9 @@ class Agent:
         self.vm_changes.record(vm)
 
     def on_vm_stopped(self, vm: VmName, epoch: Epoch) -> None:
+        if (aborted := self.aborted_epochs.get(vm)) and epoch >= aborted.start:
+            del self.aborted_epochs[vm]
+            self.vm_changes.record(vm)
         report = self.vms.get(vm)
         if report is not None and report.epoch <= epoch:
             self._stopped_reports[vm] = self.vms.pop(vm)
@@ -259,12 +265,17 @@ class Agents:
             return None
         return agent
 
-    def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
-        """Return when the incarnation last reported, even if its link has since closed."""
+    def last_known(self, node: NodeName, incarnation: Incarnation | None) -> Agent | None:
+        """Return the incarnation's agent, even if its link has since closed."""
         for agent in (self._by_node.get(node), self._disconnected.get(node)):
             if agent is not None and agent.incarnation == incarnation:
-                return agent.heard_at
+                return agent
         return None
+
+    def last_heard(self, node: NodeName, incarnation: Incarnation) -> float | None:
+        """Return when the incarnation last reported, even if its link has since closed."""
+        agent = self.last_known(node, incarnation)
+        return None if agent is None else agent.heard_at
 
     def heard_at(self) -> dict[NodeName, float]:
         return {agent.node: agent.heard_at for agent in self if agent.welcomed}

@@ -3,6 +3,7 @@
 Ids and levels follow Windows where it has a matching event; the texts are hvlab's.
 """
 
+import enum
 from dataclasses import dataclass
 from typing import Any
 
@@ -25,6 +26,16 @@ NAMES_MAX = 100
 """The most VMs that one entry lists by name, because an entry must fit into a row."""
 
 
+class MemoryFate(enum.Enum):
+    """Why a guest's memory no longer exists."""
+
+    DISCARDED = "discarded"
+    """A request or the VM's OfflineAction asked for that."""
+
+    LOST = "lost"
+    """It was meant to be kept."""
+
+
 @dataclass(frozen=True, slots=True)
 class LogEntry:
     """One event. The time and the term are added when it is written."""
@@ -40,6 +51,9 @@ class LogEntry:
     since: float | None = None
     """The earliest wall-clock time at which the reported condition may have started."""
 
+    memory: MemoryFate | None = None
+    """Set if the memory of `vm` was given up."""
+
     def data(self, at: float, term: Term) -> dict[str, Any]:
         return {
             "at": at,
@@ -54,6 +68,7 @@ class LogEntry:
             "vm": self.vm,
             "attempt": self.attempt,
             "since": self.since,
+            "memory": self.memory and self.memory.value,
         }
 
 
@@ -264,6 +279,11 @@ def drain_ended(node: NodeName, left: tuple[VmName, ...]) -> LogEntry:
     return LogEntry(9025, "info", f"The drain of node {node} is complete.", node)
 
 
+def drain_interrupted(node: NodeName) -> LogEntry:
+    text = f"Node {node} was removed from the cluster before its drain had ended."
+    return LogEntry(1137, "error", text, node)
+
+
 def failback_ended(node: NodeName, away: tuple[VmName, ...]) -> LogEntry:
     if away:
         more = f" and {len(away) - NAMES_MAX} more" if len(away) > NAMES_MAX else ""
@@ -372,8 +392,12 @@ def group_going_offline(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
     return LogEntry(1203, "info", f"Group {vm} is going offline on node {node}.", node, vm, epoch)
 
 
-def group_offline(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
-    return LogEntry(1204, "info", f"Group {vm} is offline on node {node}.", node, vm, epoch)
+def group_offline(
+    vm: VmName, node: NodeName, epoch: Epoch, memory: MemoryFate | None = None
+) -> LogEntry:
+    fate = "" if memory is None else f" Its memory was {memory.value}."
+    text = f"Group {vm} is offline on node {node}.{fate}"
+    return LogEntry(1204, "info", text, node, vm, epoch, memory=memory)
 
 
 def group_not_placed(vm: VmName, reason: str) -> LogEntry:
@@ -412,10 +436,15 @@ def group_moved(vm: VmName, node: NodeName, target: NodeName, detail: str) -> Lo
 
 
 def resource_failed(
-    vm: VmName, node: NodeName, epoch: Epoch, reason: str, kind: str = "Virtual Machine"
+    vm: VmName,
+    node: NodeName,
+    epoch: Epoch,
+    reason: str,
+    kind: str = "Virtual Machine",
+    memory: MemoryFate | None = None,
 ) -> LogEntry:
     text = f"Resource {kind} {vm} in group {vm} failed on node {node}: {reason.rstrip('.')}."
-    return LogEntry(1069, "error", text, node, vm, epoch)
+    return LogEntry(1069, "error", text, node, vm, epoch, memory=memory)
 
 
 def resource_deadlocked(
@@ -431,9 +460,16 @@ def resource_deadlocked(
     )
 
 
-def owner_lost(vm: VmName, node: NodeName, epoch: Epoch, last_seen_at: float | None) -> LogEntry:
-    text = f"Resource Virtual Machine {vm} and its memory were lost with node {node}."
-    return LogEntry(1069, "error", text, node, vm, epoch, since=last_seen_at)
+def owner_lost(
+    vm: VmName,
+    node: NodeName,
+    epoch: Epoch,
+    last_seen_at: float | None,
+    memory: MemoryFate | None = MemoryFate.LOST,
+) -> LogEntry:
+    verb = "was" if memory is None else "and its memory were"
+    text = f"Resource Virtual Machine {vm} {verb} lost with node {node}."
+    return LogEntry(1069, "error", text, node, vm, epoch, since=last_seen_at, memory=memory)
 
 
 def group_moving(
@@ -498,13 +534,14 @@ def save_failed(
 ) -> LogEntry:
     instead = "keeps running on its node" if keeps_running else "is turned off instead"
     text = f"{vm} was not saved and {instead}: {reason.rstrip('.')}."
-    return LogEntry(9035, "error", text, node, vm, epoch)
+    memory = None if keeps_running else MemoryFate.LOST
+    return LogEntry(9035, "error", text, node, vm, epoch, memory=memory)
 
 
 def save_interrupted(vm: VmName, node: NodeName, epoch: Epoch, reason: str) -> LogEntry:
     why = f": {reason.rstrip('.')}" if reason else ""
     text = f"{vm} stopped on node {node} before it was saved, and its memory is lost{why}."
-    return LogEntry(9035, "error", text, node, vm, epoch)
+    return LogEntry(9035, "error", text, node, vm, epoch, memory=MemoryFate.LOST)
 
 
 def saved_state_restored(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
@@ -515,7 +552,8 @@ def saved_state_restored(vm: VmName, node: NodeName, epoch: Epoch) -> LogEntry:
 
 
 def saved_state_discarded(vm: VmName, node: NodeName) -> LogEntry:
-    return LogEntry(9037, "warning", f"The saved state of {vm} was discarded.", node, vm)
+    text = f"The saved state of {vm} was discarded."
+    return LogEntry(9037, "warning", text, node, vm, memory=MemoryFate.DISCARDED)
 
 
 def transfer_started(vm: VmName, node: NodeName, folder: str, is_import: bool) -> LogEntry:

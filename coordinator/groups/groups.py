@@ -5,8 +5,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.groups.holding import is_stopped_with_cluster
+from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.restarting import failover_limit
-from coordinator.groups.saving import saves_on_stop
+from coordinator.groups.starts import was_starting
 from coordinator.groups.stops import KINDS
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import group_disks
@@ -64,7 +65,7 @@ def vm_state(state: CoreState, vm: VmRow) -> ResourceState:
     if owner is None:
         # The owner is not connected. Its guests run while it has a lease, and then stop on their
         # own.
-        return ResourceState.ONLINE
+        return ResourceState.ONLINE_PENDING if was_starting(state, vm) else ResourceState.ONLINE
     if state.is_split or state.lacks_lease(owner):
         return ResourceState.ONLINE_PENDING  # the guest is paused until its node has a lease
     attempt = None if vm.attempt is None else state.cache.attempts.get(vm.attempt)
@@ -160,6 +161,7 @@ def group_data(core_state: CoreState, row: VmRow) -> dict[str, Any]:
         "preferred_owners": list(group.preferred),
         "reason": reason(row, group),
         "moving_to": group.move_to,
+        "wish": "on" if row.on else "off",
         "failovers": group.failovers,
         "failover_limit": failover_limit(group, len(core_state.cache.nodes)),
         "retry_at": group.retry_at if row.failed else None,

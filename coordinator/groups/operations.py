@@ -9,6 +9,7 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors, saving, vm_checks
 from coordinator.groups.lifecycle import TurnOn
+from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.ownership import nodes_cleaning_up
 from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
 from coordinator.groups.stops import KINDS
@@ -218,7 +219,7 @@ class Relocate(RequestPlan):
             return node
         group = core_state.cache.group(vm.name)
         if vm.live:
-            is_saved = saving.saves_on_stop(vm, group)
+            is_saved = saves_on_stop(vm, group)
             detail = "it is saved here and resumed there" if is_saved else COLD_MOVE
             row, group = vm, replace(group, move_to=node if vm.on else None)
         else:
@@ -253,7 +254,7 @@ class Relocate(RequestPlan):
         if self.node != vm.owner and (refusal := requirements.check_may_leave(state, vm)):
             return refusal
         avoid = nodes_cleaning_up(state, vm.name) | {vm.owner}
-        is_saved = vm.live and saving.saves_on_stop(vm, group)
+        is_saved = vm.live and saves_on_stop(vm, group)
         if is_saved:
             avoid |= processors.incompatible_nodes(state, vm.spec)
         if self.node is None:
@@ -291,7 +292,7 @@ class Relocate(RequestPlan):
     def answer(self, state: CoreState) -> dict[str, Any]:
         vm, group = state.cache.vms[self.group], state.cache.group(self.group)
         detail = "cold" if vm.live else "at rest"
-        detail = "saved" if vm.live and saving.saves_on_stop(vm, group) else detail
+        detail = "saved" if vm.live and saves_on_stop(vm, group) else detail
         return {
             "group": vm.name,
             "from": vm.owner,

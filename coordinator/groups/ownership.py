@@ -12,6 +12,7 @@ from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import capabilities, holding, processors
+from coordinator.groups.memory import memory_fate
 from coordinator.groups.placement import (
     NO_GROUP,
     Candidates,
@@ -21,6 +22,7 @@ from coordinator.groups.placement import (
     free_bytes,
     without_anti_affinity,
 )
+from coordinator.groups.starts import was_starting
 from coordinator.networks import switches
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import moves, requirements
@@ -329,7 +331,9 @@ class FailOver(InternalPlan):
         reason = f"node {vm.owner}, the source, was removed from the cluster"
         row, puts, log_entries = release_vm(core_state, vm, reason)
         heard_at = core_state.last_heard(vm.owner, self.incarnation)
-        log_entries.insert(0, entries.owner_lost(vm.name, vm.owner, vm.epoch, heard_at))
+        has_run = not was_starting(core_state, vm)
+        fate = memory_fate(vm, core_state.cache.group(vm.name), has_run, has_failed=True)
+        log_entries.insert(0, entries.owner_lost(vm.name, vm.owner, vm.epoch, heard_at, fate))
         if vm.on:
             row, more_puts, more_entries = self._restart_elsewhere(core_state, row)
             puts += more_puts

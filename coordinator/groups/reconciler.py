@@ -3,11 +3,12 @@
 from collections.abc import Iterable
 
 from coordinator.connectivity.agents import Agent
-from coordinator.groups import health, holding, saving
+from coordinator.groups import health, holding
+from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.saving import ConsumeSavedState, RecordSaveFailure
-from coordinator.groups.starts import StartLimiter
+from coordinator.groups.starts import StartLimiter, is_starting
 from coordinator.groups.stops import Deadlocked, RecordStopped, Retry
 from coordinator.groups.transfer_reconciler import TransferReconciler
 from coordinator.groups.worklist import Worklist
@@ -107,7 +108,7 @@ class VmReconciler:
         if agent is None or self._is_migrating(row.name, incarnation):
             self._monitor.forget(row.name)
             return
-        if self._must_stop(row) and saving.saves_on_stop(row, state.cache.group(row.name)):
+        if self._must_stop(row) and saves_on_stop(row, state.cache.group(row.name)):
             self._save(agent, row)
         elif self._must_stop(row):
             self.stop(agent, row.name, row.epoch)
@@ -292,13 +293,15 @@ class VmReconciler:
         )
 
     def on_stopped(self, agent: Agent, message: VmStopped) -> None:
+        row = self._context.state.cache.vms.get(message.vm)
+        has_run = row is not None and not is_starting(agent, row)
         agent.on_vm_stopped(message.vm, message.epoch)
         part, reason = MACHINE, message.reason
         failure = self._monitor.stop_cause(message.vm, agent.incarnation, message.epoch)
         if failure is not None:
             part, reason = failure.part, failure.reason
         stopped = RecordStopped(
-            message.vm, agent.incarnation, message.epoch, reason, part, message.saved
+            message.vm, agent.incarnation, message.epoch, reason, part, message.saved, has_run
         )
         self._context.writer.put(stopped)
         self._start_next(agent, message.vm)

@@ -12,11 +12,10 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import holding
 from coordinator.groups.lifecycle import TurnOff, clear_persistent_state
+from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.ownership import group_puts
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
-from coordinator.store.group_properties import OfflineAction
-from coordinator.store.group_rows import GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
@@ -29,18 +28,6 @@ def not_clustered(vm: VmRow) -> Declined:
         "`hvlab vm make-ha`."
     )
     return Declined(404, "unknown-group", message)
-
-
-def saves_on_stop(vm: VmRow, group: GroupRow) -> bool:
-    """Return whether the VM's memory is saved when it stops.
-
-    An explicit request wins. Otherwise OfflineAction decides, provided that other nodes can read
-    the file.
-    """
-    if vm.saves is not None:
-        return vm.saves
-    action = group.machine.number("OfflineAction")
-    return vm.on and bool(vm.spec.home) and action == OfflineAction.SAVE
 
 
 @dataclass(frozen=True, slots=True)

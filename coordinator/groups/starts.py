@@ -21,6 +21,12 @@ def is_starting(agent: Agent, row: VmRow) -> bool:
     return requested is not None and requested[0] == row.epoch
 
 
+def was_starting(state: CoreState, row: VmRow) -> bool:
+    """Return whether a live VM was starting when its owner was last heard, connected or not."""
+    agent = state.agents.last_known(row.owner, row.owner_incarnation)
+    return agent is not None and is_starting(agent, row)
+
+
 class StartLimiter:
     """Tracks starts in flight: recounted on each full reconciliation, updated in between."""
 

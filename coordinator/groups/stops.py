@@ -3,9 +3,10 @@
 from dataclasses import dataclass, replace
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import LogEntry
+from coordinator.eventlog.entries import LogEntry, MemoryFate
 from coordinator.groups import holding
 from coordinator.groups.lifecycle import clear_persistent_state
+from coordinator.groups.memory import memory_fate
 from coordinator.groups.ownership import (
     Puts,
     assign_owner,
@@ -34,7 +35,7 @@ class RecordStopped(InternalPlan):
     """Record the owner's confirmation that the VM will never run there again at this epoch.
 
     A non-empty `reason` makes it a failure of resource `part`, unless it is `POWERED_OFF`. `saved`
-    means that the memory is in a file.
+    means that the memory is in a file. Without `has_run`, the VM was still starting.
     """
 
     vm: VmName
@@ -43,6 +44,7 @@ class RecordStopped(InternalPlan):
     reason: str
     part: str = MACHINE
     saved: bool = False
+    has_run: bool = True
 
     def prepare(self, core_state: CoreState) -> WriteSet | None:
         vm = core_state.cache.vms.get(self.vm)
@@ -54,23 +56,26 @@ class RecordStopped(InternalPlan):
             return None
         row, puts, log_entries = release_vm(core_state, vm, "the VM stopped on the source")
         group = core_state.cache.group(vm.name)
+        is_saved = self.saved and vm.saves is not False
+        is_intact = is_saved or (self.reason == POWERED_OFF and not vm.saves)
+        fate = None if is_intact else memory_fate(vm, group, self.has_run, bool(self.reason))
         if vm.on and self.reason == POWERED_OFF:
             row = replace(row, on=False)
             offline = replace(clear_persistent_state(group), move_to=None, retry_at=None)
             more_puts = group_puts(core_state, offline)
             more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
         elif vm.on and self.reason and group.move_to is None:
-            row, more_puts, more_entries = self._handle_failure(core_state, row, group)
+            row, more_puts, more_entries = self._handle_failure(core_state, row, group, fate)
         else:
             # If it should still be on, it is being moved, its node is stopping, or it was started
             # again before the stop was confirmed.
             more_puts = []
-            more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch)]
-        if self.saved and vm.saves is not False:
+            more_entries = [entries.group_offline(vm.name, vm.owner, vm.epoch, fate)]
+        if is_saved:
             node = NodeName("") if vm.spec.home else vm.owner
             row = replace(row, spec=replace(row.spec, saved=SavedState(self.epoch, node)))
             more_entries.append(entries.save_completed(vm.name, vm.owner, vm.epoch))
-        elif vm.saves and vm.spec.saved is None:
+        elif fate is MemoryFate.LOST and (vm.saves or not self.reason):
             more_entries.append(entries.save_interrupted(vm.name, vm.owner, vm.epoch, self.reason))
         puts += more_puts
         log_entries += more_entries
@@ -79,10 +84,12 @@ class RecordStopped(InternalPlan):
         return WriteSet(read_set=read_set, puts=tuple(puts), log_entries=tuple(log_entries))
 
     def _handle_failure(
-        self, state: CoreState, vm: VmRow, group: GroupRow
+        self, state: CoreState, vm: VmRow, group: GroupRow, fate: MemoryFate | None
     ) -> tuple[VmRow, Puts, list[LogEntry]]:
         kind = KINDS[self.part]
-        log_entries = [entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind)]
+        log_entries = [
+            entries.resource_failed(vm.name, vm.owner, vm.epoch, self.reason, kind, fate)
+        ]
         cleaning, size = nodes_cleaning_up(state, vm.name), vm.spec.memory_bytes
         other = next_node(state, size, group, vm.owner, cleaning)
         # No node is eligible while a volume recovers, which must not leave the group failed.

@@ -11,11 +11,15 @@ from coordinator.groups.placement import best_node, eligible_nodes
 from coordinator.groups.saving import offline_row
 from coordinator.requests import Declined, FailbackMode
 from coordinator.resources import core_groups
+from coordinator.storage.vm import requirements
 from coordinator.store import ids
 from coordinator.store.rows import Drain, NodeRow, VmRow, node_key, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import NodeName, NodeState, VmName
+
+OBSTACLES_MAX = 3
+"""A failed drain gives the causes for this many running VMs, and as many others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +122,8 @@ class EndDrain(InternalPlan):
     """End a drain that has no VMs left to migrate. The node stays paused.
 
     Before that, in parts, a forced drain takes the remaining VMs offline, and the groups that are
-    not running get another owner. `obstacles` says why VMs could not migrate.
+    not running get another owner. `obstacles` says why VMs could not migrate. The drain has failed
+    if the node still owns a group, or if its groups left because it did.
     """
 
     node: NodeName
@@ -135,8 +140,13 @@ class EndDrain(InternalPlan):
             return None
         if part := _move_next_idle_group(core_state, self.node, drain.target):
             return part
-        log_entry = entries.drain_ended(self.node, left)
-        failure = " ".join((log_entry.text, *self.obstacles)) if left else ""
+        owned = _groups_on(core_state, self.node)
+        log_entry = entries.drain_ended(self.node, tuple(vm.name for vm in owned))
+        if core_state.committed_incarnation(self.node) is None:
+            log_entry = entries.drain_interrupted(self.node)
+        idle = [_idle_obstacle(core_state, vm) for vm in owned if not vm.live][:OBSTACLES_MAX]
+        is_complete = log_entry.level == "info"
+        failure = "" if is_complete else " ".join((log_entry.text, *self.obstacles, *idle))
         ended = replace(row, draining=False, drain=replace(drain, failure=failure))
         return WriteSet(puts=((node_key(self.node), ended.data()),), log_entries=(log_entry,))
 
@@ -171,6 +181,17 @@ def _move_next_idle_group(
                 is_partial=True,
             )
     return None
+
+
+def _idle_obstacle(state: CoreState, vm: VmRow) -> str:
+    """Say why a group that is not running has no other owner."""
+    refusal = (
+        preconditions.check_vm_idle(vm)
+        or preconditions.check_no_storage_move(vm)
+        or requirements.check_may_leave(state, vm)
+    )
+    cause = refusal.message if refusal else "No other possible owner can take it."
+    return f"{vm.name} is {'off' if vm.spec.saved is None else 'saved'}: {cause}"
 
 
 def _groups_on(state: CoreState, node: NodeName) -> list[VmRow]:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from coordinator import preconditions
-from coordinator.membership.pauses import EndDrain, has_stopping_vms, remaining_vms
+from coordinator.membership.pauses import OBSTACLES_MAX, EndDrain, has_stopping_vms, remaining_vms
 from coordinator.migration import admission, queue
 from coordinator.migration.admission import migration_target
 from coordinator.migration.attempts import Open
@@ -17,8 +17,6 @@ from protocol.names import NodeName, Verify, VmName
 
 PERMANENT_REFUSALS = frozenset({"no-memory", "no-switch", "other-processor"})
 """Refusals that waiting cannot resolve. They count as failed tries, so the drain can end."""
-
-OBSTACLES_MAX = 3
 
 
 class DrainController:

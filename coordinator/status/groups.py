@@ -7,7 +7,7 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from coordinator.groups import groups
-from coordinator.groups.saving import saves_on_stop
+from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.stops import KINDS
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
@@ -16,6 +16,7 @@ from coordinator.resources.core_groups import ADDRESS, CLUSTER_GROUP, NETWORK_NA
 from coordinator.status.quorum import quorum_data
 from coordinator.status.storage import disk_resource_state
 from coordinator.storage.disks import queries
+from coordinator.storage.disks.offline import is_wanted_offline
 from coordinator.storage.vm import group_disks
 from coordinator.store import ids
 from coordinator.store.disk_rows import DiskRow
@@ -113,8 +114,11 @@ class GroupStatus:
                 }
             elif _is_configuration_kept_online(self.state, row, group, resource):
                 resource["state"] = ResourceState.ONLINE.value
+            is_kept = resource["type"] == KINDS[CONFIGURATION] and (
+                group.configuration_online_at == row.epoch
+            )
             guid = ids.guid(cache, resource["type"], vm_guid)
-            resource |= _resource_fields(guid, parameters)
+            resource |= _resource_fields(guid, parameters, row.on or is_kept)
         return {
             **data,
             "guid": ids.guid(cache, "group", vm_guid),
@@ -177,6 +181,7 @@ class GroupStatus:
             "preferred_owners": list(row.preferred),
             "reason": "",
             "moving_to": moving_to,
+            "wish": None,
             "failovers": 0,
             "failover_limit": max(1, len(state.cache.nodes) - 1),
             "retry_at": None,
@@ -249,8 +254,9 @@ def _progress(row: AttemptRow, active: ActiveAttempt | None) -> tuple[int, int]:
     return TRANSFER, min(90, 90 * active.pages_sent // max(1, active.pages_total))
 
 
-def _resource_fields(guid: str, parameters: Data) -> Data:
-    more = {"core": False, "maintenance": False, "disk_id": None}
+def _resource_fields(guid: str, parameters: Data, is_wanted: bool) -> Data:
+    wish = "on" if is_wanted else "off"
+    more = {"core": False, "maintenance": False, "disk_id": None, "wish": wish}
     return {"guid": guid, **more, "parameters": parameters}
 
 
@@ -262,7 +268,7 @@ def _disk_fields(state: CoreState, row: DiskRow) -> Data:
         "MaintenanceMode": int(row.maintenance),
     }
     return {
-        **_resource_fields(guid, parameters),
+        **_resource_fields(guid, parameters, not is_wanted_offline(state, row)),
         "state": disk_resource_state(state, row).value,
         "maintenance": row.maintenance,
         "disk_id": row.id,
@@ -292,9 +298,10 @@ def _disk_resource(state: CoreState, row: DiskRow, group: str, group_owner: Node
 def _core_resource(
     state: CoreState, name: str, kind: str, shown: ResourceState, owner: NodeName, parameters: Data
 ) -> Data:
+    is_wanted = shown is not ResourceState.OFFLINE
     return {
         **_plain_resource(state, name, kind, CLUSTER_GROUP, owner),
-        **_resource_fields(ids.guid(state.cache, kind, name), parameters),
+        **_resource_fields(ids.guid(state.cache, kind, name), parameters, is_wanted),
         "state": shown.value,
         "core": True,
     }

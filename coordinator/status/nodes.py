@@ -55,9 +55,11 @@ def with_lists(state: CoreState, facts: Data) -> Data:
     """Add a node's VMs and routes to the result of `node_facts`."""
     agent = state.agents.by_node(facts["name"])
     routes = () if agent is None else agent.routes
+    vms = sorted(state.cache.ownership.owned_by(facts["name"]).groups)
     return {
         **facts,
-        "vms": sorted(state.cache.ownership.owned_by(facts["name"]).groups),
+        "vms": vms,
+        "running_vms": [vm for vm in vms if state.cache.vms[vm].live],
         "routes": [{"node": r.node, "network": r.network, "up": r.up} for r in routes],
     }
 

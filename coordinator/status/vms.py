@@ -5,7 +5,7 @@ from ipaddress import IPv4Address
 from typing import Any, NamedTuple
 
 from coordinator.groups.groups import vm_state
-from coordinator.groups.saving import saves_on_stop
+from coordinator.groups.memory import saves_on_stop
 from coordinator.status.storage import storage_move, transfer, vm_files
 from coordinator.storage.vm import requirements
 from coordinator.store import ids

@@ -72,6 +72,9 @@ class DiskRow:
     offline: bool = False
     """An operator took the disk offline. Stored only if true."""
 
+    placed_among: tuple[Incarnation, ...] = ()
+    """The members that could own disks when an operator last moved this one. Stored only if set."""
+
     @property
     def name(self) -> DiskName:
         return DiskName(f"Cluster Disk {self.number}")
@@ -103,6 +106,7 @@ class DiskRow:
             "leaving": self.leaving,
             "reason": self.reason,
             **({"offline": True} if self.offline else {}),
+            **({"placed_among": list(self.placed_among)} if self.placed_among else {}),
         }
 
     @staticmethod
@@ -126,6 +130,7 @@ class DiskRow:
             leaving=data["leaving"],
             reason=data["reason"],
             offline=data.get("offline", False),
+            placed_among=tuple(data.get("placed_among", ())),
         )
 
 

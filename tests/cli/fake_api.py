@@ -33,6 +33,8 @@ class FakeApi:
     async def answer(self, request: web.Request) -> web.StreamResponse:
         path = request.path.removeprefix(PREFIX)
         question = f"{request.method} {path}"
+        if question == "GET /log" and question not in self.answers:
+            return web.json_response([])  # commands that wait look for lost memory in the log
         body = await request.json() if request.body_exists else dict(request.query)
         self.asked.append((question, body))
         self.credentials = request.headers.get("Authorization", "")

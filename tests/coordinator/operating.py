@@ -31,11 +31,13 @@ def formed_as(personality: Personality, names="abc", **more):
     return world
 
 
-def add_vm(world, name, node="a", start=True, shared=False, memory_bytes=None, **settings):
+def add_vm(
+    world, name, node="a", start=True, shared=False, memory_bytes=None, local=False, **settings
+):
     wanted = spec() if memory_bytes is None else spec(memory_bytes)
     if shared:
         wanted = replace(wanted, disks=(VmDisk(V1, f"{name}/disk1.vhd", 1 << 20),), home=V1)
-    accepted(world, CreateVm(name, wanted, node, start), 2)
+    accepted(world, CreateVm(name, wanted, node, start, local), 2)
     if settings:
         accepted(world, SetGroup(name, tuple(settings.items())), 0)
 

@@ -15,6 +15,7 @@ from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.listing import After, InState, Limit, Listing, OnNode, Pattern
 from cli.paths import path
 from cli.render import tables
+from cli.results import MemoryWatch, watch_memory
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -132,13 +133,16 @@ async def _prepare_linux_image(session: Session) -> None:
         await session.require_linux_image()
 
 
-async def report(session: Session, name: str, state: str | None, done: str) -> int:
+async def report(watch: MemoryWatch, name: str, state: str | None, done: str) -> int:
     """Wait for `state`, if given, then print the VM's current state."""
+    session = watch.session
     row = await (wait_for_vm(session, name, state) if state else session.api.get(path("vms", name)))
     where = f" on {row['node']}" if row.get("node") else ""
     files = f", with its files on {row['home']}" if row.get("home") else ""
-    session.show(row, lambda: [f"{name} {done}: {row['state']}{where}{files}."])
-    return EXIT_OK
+    lines = [f"{name} {done}: {row['state']}{where}{files}."]
+    if state == "Offline" and row.get("saved"):
+        lines.append(f"It keeps its saved state: hvlab vm discard-state {name} discards that.")
+    return await watch.show(row, lambda: lines)
 
 
 @vm.command(
@@ -285,9 +289,10 @@ def create(
     async def command(session: Session) -> int:
         if guest is GuestKind.LINUX and not (kernel or boot is BootSource.DISK):
             await _prepare_linux_image(session)
-        await session.api.post("/vms", body)
-        done = f"was created with {format_size(body['memory'])} of memory"
-        return await report(session, name, None if off or no_wait else "Online", done)
+        async with watch_memory(session, off or no_wait, group=name) as watch:
+            await session.api.post("/vms", body)
+            done = f"was created with {format_size(body['memory'])} of memory"
+            return await report(watch, name, None if off or no_wait else "Online", done)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 
@@ -340,13 +345,15 @@ async def start_or_stop(
     session: Session, name: str, action: str, already_code: str, state: str | None
 ) -> int:
     """Start or stop a VM. Idempotent: the error code `already_code` counts as success."""
-    try:
-        await session.api.post(path("vms", name, action))
-    except RequestRefused as exc:
-        if exc.code != already_code:
-            raise
-        return await report(session, name, state, f"is already {already_code.removeprefix('vm-')}")
-    return await report(session, name, state, "was started" if action == "start" else "was stopped")
+    done = "was started" if action == "start" else "was stopped"
+    async with watch_memory(session, state is None, group=name) as watch:
+        try:
+            await session.api.post(path("vms", name, action))
+        except RequestRefused as exc:
+            if exc.code != already_code:
+                raise
+            done = f"is already {already_code.removeprefix('vm-')}"
+        return await report(watch, name, state, done)
 
 
 @vm.command(epilog=examples("hvlab vm start sql01"))

@@ -6,6 +6,7 @@ import typer
 
 from cli.errors import EXIT_OK
 from cli.paths import path
+from cli.results import watch_memory
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -38,14 +39,16 @@ def save(
     """
 
     async def command(session: Session) -> int:
-        row: Data = await session.api.post(path("vms", name, "save"))
-        if not no_wait:
-            row = await wait_for_row(
-                session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
-            )
-            if row["state"] != "Offline":
-                raise VmFailed(f"{name} was not saved and is still running: see hvlab events")
-        outcome = "was saved" if row["saved"] else "is being saved" if no_wait else "was not saved"
+        async with watch_memory(session, no_wait, group=name):
+            row: Data = await session.api.post(path("vms", name, "save"))
+            if not no_wait:
+                row = await wait_for_row(
+                    session, path("vms", name), _is_over, _describe_pending, SAVE_TIMEOUT_S
+                )
+                if row["wish"] == "on" or not row["saved"]:
+                    state = "still running" if row["state"] == "Online" else row["state"]
+                    raise VmFailed(f"{name} is not saved and is {state}: see hvlab events")
+        outcome = "was saved" if row["saved"] else "is being saved"
         session.show(row, lambda: [f"{name} {outcome}: {row['state']} on {row['node']}."])
         return EXIT_OK
 

@@ -4,10 +4,11 @@ from typing import Annotated
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, UsageError
+from cli.errors import UsageError
 from cli.paths import path
+from cli.results import OperationFailed, show_result
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
-from cli.waiting import follow
+from cli.waiting import check_latest, follow
 from protocol.units import exact_size
 
 
@@ -23,7 +24,8 @@ async def _follow_move(session: Session, name: str, number: int) -> Data:
     def is_over(vm: Data) -> bool:
         nonlocal last_line
         row = vm["storage_move"]
-        if row["move"] != number or row["state"] == "Closed":
+        check_latest(f"storage migration of {name}", number, row["move"])
+        if row["state"] == "Closed":
             return True
         if (progress := _format_progress(row)) != last_line and not session.options.as_json:
             last_line = progress
@@ -82,9 +84,10 @@ def move_storage(
             row: Data = (await session.api.get(path("vms", name)))["storage_move"]
         else:
             row = await _follow_move(session, name, response["move"])
-        session.show({"vm": name, **row}, lambda: [_format_outcome(name, row)])
+        line = _format_outcome(name, row)
         expected = ("cancelled",) if cancel else ("completed", None) if no_wait else ("completed",)
-        return EXIT_OK if row["outcome"] in expected else EXIT_FAILED
+        error = None if row["outcome"] in expected else OperationFailed("storage-move-failed", line)
+        return show_result(session, {"vm": name, **row}, lambda: [line], error)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

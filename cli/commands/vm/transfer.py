@@ -6,8 +6,9 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, RequestRefused, UsageError
+from cli.errors import EXIT_OK, RequestRefused, UsageError
 from cli.paths import path
+from cli.results import OperationFailed, show_result
 from cli.session import (
     ApiUrl,
     CommonOptions,
@@ -19,7 +20,7 @@ from cli.session import (
     examples,
     get_runner,
 )
-from cli.waiting import follow
+from cli.waiting import check_latest, follow
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.units import exact_size
@@ -43,7 +44,8 @@ async def _follow_transfer(session: Session, name: str, number: int, kind: str) 
     def is_over(vm: Data) -> bool:
         nonlocal last_line
         row = vm["transfer"]
-        if row["transfer"] != number or row["outcome"] is not None:
+        check_latest(f"{kind} of {name}", number, row["transfer"])
+        if row["outcome"] is not None:
             return True
         if (progress := _format_progress(row)) != last_line and not session.options.as_json:
             last_line = progress
@@ -75,8 +77,9 @@ async def _show(session: Session, name: str, response: Data, kind: str, no_wait:
         session.show(response, lambda: [f"Started the {kind} of {name}."])
         return EXIT_OK
     row = await _follow_transfer(session, name, response["transfer"], kind)
-    session.show({"vm": name, **row}, lambda: [_format_outcome(name, row)])
-    return EXIT_OK if row["outcome"] == "completed" else EXIT_FAILED
+    line = _format_outcome(name, row)
+    error = None if row["outcome"] == "completed" else OperationFailed(f"{kind}-failed", line)
+    return show_result(session, {"vm": name, **row}, lambda: [line], error)
 
 
 def _absolute_path(folder: str) -> str:

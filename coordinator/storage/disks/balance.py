@@ -1,6 +1,7 @@
 """Balance disk ownership across nodes.
 
-The 2012 R2 personality does this automatically; 2008 R2 does not.
+The 2012 R2 personality does this automatically; 2008 R2 does not. Once an operator has moved a
+disk, all disks stay where they are for as long as the same nodes are members and not paused.
 """
 
 from coordinator.storage.disks import fencing, queries
@@ -23,6 +24,8 @@ def next_move(state: CoreState) -> MoveDisk | None:
     cluster = state.cache.cluster
     rows = [row for row in queries.sorted_disks(state) if row.role is not DiskRole.VM]
     if cluster is None or cluster.personality is not Personality.R2012 or state.cache.unclosed:
+        return None
+    if queries.active_members(state) in {row.placed_among for row in rows}:
         return None
     if any(r.state is not DiskState.ONLINE or not fencing.may_move(state, r) for r in rows):
         return None

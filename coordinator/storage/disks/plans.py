@@ -140,7 +140,8 @@ class MoveDisk(RequestPlan):
             else f"node {row.owner} is handing it over"
         )
         log_entry = entries.disk_moving(row.name, row.volume, row.owner, reason)
-        leaving = replace(leaving, move_to=target)
+        placed_among = () if self.request is None else queries.active_members(core_state)
+        leaving = replace(leaving, move_to=target, placed_among=placed_among)
         return WriteSet(puts=((disk_key(row.id), leaving.data()),), log_entries=(log_entry,))
 
     def _target(self, state: CoreState, row: DiskRow) -> NodeName | Declined:

@@ -78,6 +78,15 @@ def members(state: CoreState) -> list[Agent]:
     ]
 
 
+def active_members(state: CoreState) -> tuple[Incarnation, ...]:
+    """Return the committed view's members that are not paused. Only stored rows decide this."""
+    view, nodes = state.committed_view, state.cache.nodes
+    found = () if view is None else view.members
+    return tuple(
+        sorted(m.incarnation for m in found if m.node in nodes and not nodes[m.node].paused)
+    )
+
+
 def status_of(agent: Agent | None, disk: DiskId) -> DiskStatus | None:
     report = None if agent is None else agent.storage
     disks = () if report is None else report.disks

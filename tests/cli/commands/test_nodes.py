@@ -50,7 +50,8 @@ def test_show_tells_what_of_the_free_memory_are_kept_images(api: FakeApi) -> Non
 )
 def test_stop_and_start_wait_for_the_state(api: FakeApi, word: str, state: str) -> None:
     api.say(f"POST /nodes/node1/{word}", (202, {"node": "node1"}))
-    api.say("GET /nodes/node1", (200, node(state="Joining")), (200, node(state=state)))
+    rows = (node(state=one, stopped=word == "stop") for one in ("Joining", state))
+    api.say("GET /nodes/node1", *((200, row) for row in rows))
 
     said = call(api.url, "node", word, "node1")
 
@@ -65,7 +66,7 @@ def test_a_node_that_is_as_was_wished_is_fine(
     api: FakeApi, word: str, code: str, state: str
 ) -> None:
     api.say(f"POST /nodes/node1/{word}", (409, error(code, "It is already.")))
-    api.say("GET /nodes/node1", (200, node(state=state)))
+    api.say("GET /nodes/node1", (200, node(state=state, stopped=word == "stop")))
 
     assert call(api.url, "node", word, "node1").code == EXIT_OK
 

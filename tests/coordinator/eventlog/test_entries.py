@@ -7,17 +7,18 @@ from types import ModuleType
 from typing import Any, get_args, get_origin, get_type_hints
 
 from coordinator.eventlog import entries
-from coordinator.eventlog.entries import LogEntry
+from coordinator.eventlog.entries import LogEntry, MemoryFate
 from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
 from tests.coordinator.stage import member
 
 FIELDS = {
     "at", "id", "level", "node", "group", "text", "term", "epoch", "incarnation", "vm", "attempt",
-    "since",
+    "since", "memory",
 }  # fmt: skip
 VOTES = VoteConfig(1, ((NodeName("a"), 1), (NodeName("b"), 0)), witness_votes=1)
 SAMPLES = {str: "because", int: 3, float: 1.0, bool: True, VoteConfig: VOTES, Member: member("a")}
+SAMPLES[MemoryFate] = MemoryFate.LOST
 ROOT = Path(__file__).parents[3]
 DOCUMENT = ROOT / "docs/reference/events.md"
 

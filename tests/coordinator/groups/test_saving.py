@@ -6,6 +6,7 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Remove, TurnOff, TurnOn
+from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.operations import ConfigureResource, Relocate
 from coordinator.groups.ownership import FailOver, PlaceVm
 from coordinator.groups.processors import with_host_processor
@@ -16,7 +17,6 @@ from coordinator.groups.saving import (
     RecordSaveFailure,
     Save,
     TakeOffline,
-    saves_on_stop,
 )
 from coordinator.groups.stops import RecordStopped
 from coordinator.requests import SetVm

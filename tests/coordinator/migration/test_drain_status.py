@@ -87,13 +87,43 @@ def test_bad_targets_are_refused_before_the_node_is_paused():
     assert world.node("a")["state"] == "Up"
 
 
-def test_a_forced_drain_saves_what_cannot_move():
+def test_a_forced_drain_saves_what_cannot_move_and_fails_if_it_stays():
     world, _, _ = shared()
     add_vm(world, "stays", shared=True)
     pin(world, "stays", "a")
     accepted(world, PauseNode("a", True, force=True), 8)
 
-    assert (status(world), world["a"].vms, world.vm("stays")["saved"]) == ("Completed", {}, True)
+    assert (status(world), world["a"].vms, world.vm("stays")["saved"]) == ("Failed", {}, True)
+    assert "stays is saved" in world.node("a")["drain_reason"]
+
+
+def test_a_forced_drain_completes_if_the_saved_vm_gets_another_owner():
+    world, _, _ = shared()
+    add_vm(world, "saved", shared=True)
+    pin(world, "saved", "a", "b")
+    accepted(world, PauseNode("a", True, "c", force=True), 8)
+
+    assert (status(world), placement(world, "saved")) == ("Completed", ["Offline@b"])
+
+
+def test_a_drain_fails_if_an_offline_group_stays():
+    world = formed()
+    add_vm(world, "stays", start=False)
+    pin(world, "stays", "a")
+    accepted(world, PauseNode("a", True))
+
+    assert (status(world), "stays is off" in world.node("a")["drain_reason"]) == ("Failed", True)
+
+
+def test_a_drain_fails_if_its_vms_leave_because_the_node_died():
+    world = formed()
+    add_vm(world, "runs")
+    world["a"].consents = False
+    accepted(world, PauseNode("a", True))
+    world.die("a")
+    world.after(DETECTED_S)
+
+    assert (status(world), world.node("a")["vms"]) == ("Failed", [])
 
 
 def paused_owner_of_the_volume(drain):

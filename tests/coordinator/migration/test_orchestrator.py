@@ -231,6 +231,17 @@ def test_vm_stays_online_after_two_aborts_between_reports():
     assert not source.is_online(SQL, Epoch(5))
 
 
+def test_vm_that_arrived_since_the_last_report_stays_online_after_an_abort():
+    source = Led().stage.agent("a")
+    source.on_vm_started(SQL, Epoch(2))
+
+    source.on_migration_aborted(SQL, Epoch(2))
+    assert source.is_online(SQL, Epoch(3))
+
+    source.on_vm_stopped(SQL, Epoch(2))
+    assert not source.is_online(SQL, Epoch(3))
+
+
 def test_both_are_told_what_was_written_until_both_have_ended() -> None:
     led = Led().travelling()
     led.stage.write(Abort(FIRST, "the link broke"))

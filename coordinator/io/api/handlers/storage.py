@@ -1,5 +1,6 @@
 """Routes and handlers for disks and shared volumes."""
 
+from collections.abc import Callable
 from http import HTTPStatus
 
 from coordinator.io.api.core_client import CoreClient, is_success
@@ -57,7 +58,13 @@ class StorageHandlers:
 
     async def move_disk(self, call: Call) -> Reply:
         disk = call.path_params["disk"]
-        return await self._change_disk(MoveClusterDisk(disk, _target_node(call)), disk, ACCEPTED)
+        return await self._move(MoveClusterDisk(disk, _target_node(call)), self._disk_reply)
+
+    async def _move(self, request: MoveClusterDisk, find: Callable[[str, int], Reply]) -> Reply:
+        """Add the chosen node to the row, which may already show where the move has ended."""
+        reply = await self._core.ask(request, ACCEPTED)
+        row = find(request.disk, ACCEPTED) if is_success(reply) else reply
+        return Reply(ACCEPTED, {**row.data, "node": reply.data["node"]}) if is_success(row) else row
 
     async def maintain_disk(self, call: Call) -> Reply:
         disk = call.path_params["disk"]
@@ -103,10 +110,8 @@ class StorageHandlers:
         return Reply(ACCEPTED, {"disk": "", "volume": volume}) if is_success(reply) else reply
 
     async def move_volume(self, call: Call) -> Reply:
-        volume = call.path_params["volume"]
-        return await self._change_volume(
-            MoveClusterDisk(volume, _target_node(call), True), volume, ACCEPTED
-        )
+        request = MoveClusterDisk(call.path_params["volume"], _target_node(call), True)
+        return await self._move(request, self._volume_reply)
 
     async def maintain_volume(self, call: Call) -> Reply:
         volume = call.path_params["volume"]
@@ -183,7 +188,7 @@ def _disk_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
             "/disks/{disk}/owner",
             "moveDisk",
             "Move a disk to another owner",
-            responses.Disk,
+            responses.MovedDisk,
             handlers.move_disk,
             ACCEPTED,
             body=requests.OwnerBody,
@@ -267,7 +272,7 @@ def _volume_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
             "/volumes/{volume}/move",
             "moveVolume",
             "Move a shared volume to another owner",
-            responses.Volume,
+            responses.MovedVolume,
             handlers.move_volume,
             ACCEPTED,
             body=requests.OwnerBody,

@@ -161,6 +161,7 @@ class Node(NodeInStatus):
     )
     linux_problem: str | None = Field(description="what it lacks for them, and the remedy")
     addresses: dict[str, str]
+    running_vms: list[str] = Field(description="those of `vms` that may still be running on it")
     routes: list[Route]
 
 
@@ -220,6 +221,7 @@ class Resource(Answered):
     settings: dict[str, int | str | list[str]] = Field(description="by their Windows names")
     possible_owners: list[str]
     restarts: int = Field(description="in the current RestartPeriod")
+    wish: str = Field(description="the desired state: on or off")
     reason: str = Field(description="why it failed or is waiting")
 
 
@@ -243,6 +245,7 @@ class Group(GroupInStatus):
     preferred_owners: list[str]
     reason: str = Field(description="why it failed or is waiting")
     moving_to: str | None = Field(description="the node on which it starts after it has stopped")
+    wish: str | None = Field(description="the desired state, on or off; null for a core group")
     failovers: int = Field(description="in the current FailoverPeriod")
     failover_limit: int
     retry_at: float | None = Field(description="when a failed group is retried")
@@ -294,6 +297,10 @@ class Volume(VolumeInStatus):
     reason: str = Field(description="why it is or was not online")
 
 
+class MovedVolume(Volume):
+    node: str = Field(description="the node that is to own it")
+
+
 class DiskPaths(Answered):
     node: str
     up: int
@@ -324,6 +331,10 @@ class Disk(Answered):
     )
     moving_to: str | None
     reason: str = Field(description="why it is or was not online")
+
+
+class MovedDisk(Disk):
+    node: str = Field(description="the node that is to own it")
 
 
 class Named(Answered):
@@ -540,6 +551,11 @@ class LogEvent(Answered):
     vm: str | None
     attempt: int | None
     since: float | None = Field(None, description="for a lost node, when it last reported")
+    memory: str | None = Field(
+        None,
+        description="if the VM's memory was given up: discarded (as requested or configured) or "
+        "lost",
+    )
 
 
 class Asked(Answered):

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from coordinator.events import RequestId
 from coordinator.storage.disks import balance
 from coordinator.storage.disks.plans import MoveDisk
 from coordinator.store.disk_rows import DiskRow, DiskState, Registrant, disk_key
@@ -53,6 +54,18 @@ def test_owners_that_are_one_apart_stay(nodes: str) -> None:
 
 def test_the_cluster_of_2008_r2_moves_nothing_by_itself() -> None:
     assert balance.next_move(owned_by("aaaa", Personality.R2008).state) is None
+
+
+def test_an_operators_move_suspends_balancing_until_the_members_change() -> None:
+    stage = owned_by("aaab")
+    stage.write(MoveDisk(RequestId(1), "6003", NodeName("a")))
+    row = stage.state.cache.disks[DiskId("6003")]
+    row = replace(row, state=DiskState.ONLINE, owner=row.move_to, owner_incarnation=life("a"))
+    stage.put(disk_key(row.id), row.data())
+    assert balance.next_move(stage.state) is None
+
+    stage.node("b", paused=True)
+    assert balance.next_move(stage.state) == MoveDisk(None, DiskId("6000"), NodeName("c"))
 
 
 def test_nothing_moves_while_anything_else_does() -> None:

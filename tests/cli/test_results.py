@@ -1,0 +1,181 @@
+"""Exit code 0 means that the requested state holds, and memory that was given up is named."""
+
+import pytest
+
+from cli import waiting
+from cli.errors import EXIT_FAILED, EXIT_INCONCLUSIVE, EXIT_OK
+from tests.cli.calling import call
+from tests.cli.commands.test_groups import group
+from tests.cli.commands.test_nodes import node
+from tests.cli.commands.test_storage import DISK, VOLUME
+from tests.cli.fake_api import error
+
+VM = {"name": "sql01", "node": "node1", "reason": "", "saved": False}
+OFF, ON = {"state": "Offline", "wish": "off"}, {"state": "Online", "wish": "on"}
+RESOURCE = {"name": "R", "group": "sql01", "reason": ""}
+CLUSTER = {"name": "C1", "nodes": [], "has_quorum": True}
+LOST = "sql01 and its memory were lost with node1."
+
+
+def log(api, *fates):
+    """Let the log end at event 7 before the command, and then gain an event for each fate."""
+    events = [{"index": 8, "vm": vm, "memory": fate, "text": LOST} for vm, fate in fates]
+    api.say("GET /log", (200, [{"index": 7}]), (200, events))
+
+
+def operation(api, route, *rows):
+    api.say(f"POST {route}", (202, rows[0]))
+    api.say(f"GET {route.rpartition('/')[0]}", *((200, row) for row in rows))
+
+
+STOPS = [
+    ("vm stop sql01", "/vms/sql01/stop", {**VM, **OFF}),
+    ("group stop sql01", "/groups/sql01/stop", group(**OFF)),
+    ("resource stop R", "/resources/R/stop", {**RESOURCE, **OFF}),
+    ("node stop node1", "/nodes/node1/stop", node(state="Down", stopped=True)),
+    ("cluster stop", "/cluster/stop", {**CLUSTER, "state": "Stopped"}),
+    ("group move sql01", "/groups/sql01/move", group(**ON, node="node1", moving_to=None)),
+]
+
+
+@pytest.mark.parametrize(("words", "route", "row"), STOPS)
+def test_lost_memory_fails_an_operation_that_reached_its_state(api, words, route, row):
+    operation(api, route, row)
+    log(api, ("sql01", "lost"), ("sql01", "discarded"))
+
+    said = call(api.url, *words.split(), "--json")
+
+    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "memory-lost")
+    assert said.data["memory_given_up"] == [{"vm": "sql01", "memory": "lost", "reason": LOST}]
+    assert api.bodies("GET /log")[-1]["after"] == "7"
+
+
+@pytest.mark.parametrize(("words", "route", "row"), STOPS)
+def test_discarded_memory_is_named_and_is_no_failure(api, words, route, row):
+    operation(api, route, row)
+    log(api, ("sql01", "discarded"))
+
+    said = call(api.url, *words.split())
+
+    assert (said.code, "memory of sql01 was discarded" in said.out) == (EXIT_OK, True)
+
+
+def test_interrupted_save_fails_and_gives_the_cause(api):
+    operation(api, "/vms/sql01/save", {**VM, **OFF})
+    log(api, ("sql01", "lost"))
+
+    said = call(api.url, "vm", "save", "sql01")
+
+    assert (said.code, LOST in said.err) == (EXIT_FAILED, True)
+
+
+def test_stop_of_a_saved_vm_says_that_the_saved_state_is_kept(api):
+    api.say("POST /vms/sql01/stop", (409, error("vm-off", "It is off.")))
+    api.say("GET /vms/sql01", (200, {**VM, **OFF, "saved": True}))
+
+    said = call(api.url, "vm", "stop", "sql01")
+
+    assert (said.code, "discard-state sql01" in said.out) == (EXIT_OK, True)
+
+
+def test_maintenance_waits_for_the_vms_of_the_volume_and_names_only_those(api):
+    api.say("POST /volumes/Volume1/maintenance", (200, VOLUME))
+    api.say("GET /vms/sql01", (200, {**VM, "state": "OfflinePending"}), (200, {**VM, **OFF}))
+    log(api, ("sql01", "discarded"), ("other", "lost"))
+
+    said = call(api.url, "csv", "maintenance", "Volume1", "on", "--json")
+
+    assert (said.code, [row["vm"] for row in said.data["memory_given_up"]]) == (EXIT_OK, ["sql01"])
+    assert len(api.bodies("GET /vms/sql01")) == 2
+
+
+@pytest.mark.parametrize(
+    ("words", "route", "row"),
+    [
+        ("vm start sql01", "/vms/sql01/start", {**VM, **OFF}),
+        ("vm stop sql01", "/vms/sql01/stop", {**VM, **ON}),
+        ("group start sql01", "/groups/sql01/start", group(**OFF)),
+        ("group stop sql01", "/groups/sql01/stop", group(**ON)),
+        ("group stop Core", "/groups/Core/stop", group(state="Online", core=True)),
+        ("resource start R", "/resources/R/start", {**RESOURCE, **OFF}),
+        ("resource stop R", "/resources/R/stop", {**RESOURCE, **ON}),
+        ("node stop node1", "/nodes/node1/stop", node()),
+        ("node start node1", "/nodes/node1/start", node(state="Paused", stopped=True)),
+        ("cluster stop", "/cluster/stop", {**CLUSTER, "state": "Running"}),
+        ("cluster start", "/cluster/start", {**CLUSTER, "state": "Stopping"}),
+        (
+            "resume node1 --failback immediate",
+            "/nodes/node1/resume",
+            node(paused=True, failback_status="NotInitiated"),
+        ),
+    ],
+)
+def test_operation_fails_at_once_when_a_rival_request_reverses_it(api, words, route, row):
+    operation(api, route, row)
+
+    said = call(api.url, *words.split(), "--json")
+
+    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "superseded")
+
+
+def test_move_of_an_online_group_fails_if_it_arrives_offline(api):
+    arrived = group(**OFF, owner="node2", node="node2", moving_to=None)
+    operation(api, "/groups/sql01/move", group(**ON, node="node2"), arrived)
+
+    assert call(api.url, "group", "move", "sql01", "--json").data["error"]["code"] == "superseded"
+
+
+def test_node_stop_waits_until_the_vms_of_a_dead_node_have_failed_over(api):
+    down = node(state="Down", stopped=True)
+    operation(api, "/nodes/node1/stop", {**down, "running_vms": ["sql01"]}, down)
+
+    assert call(api.url, "node", "stop", "node1").code == EXIT_OK
+    assert len(api.bodies("GET /nodes/node1")) == 2
+
+
+def test_volume_move_without_a_target_fails_if_the_chosen_node_does_not_get_it(api):
+    operation(api, "/volumes/Volume1/move", {**VOLUME, "node": "node2"})
+
+    said = call(api.url, "csv", "move", "Volume1")
+
+    assert (said.code, "node1 instead of node2" in said.err) == (EXIT_FAILED, True)
+
+
+def test_disk_remove_waits_until_the_disk_has_left_the_cluster(api):
+    api.say("DELETE /disks/6001", (202, {}))
+    api.say("GET /disks/6001", (200, DISK), (404, error("unknown-disk", "No such disk.")))
+
+    assert call(api.url, "disk", "remove", "6001").code == EXIT_OK
+    assert len(api.bodies("GET /disks/6001")) == 2
+
+
+@pytest.mark.parametrize(
+    ("status", "left"), [("Failed", ["sql01"]), ("Failed", []), ("NotInitiated", [])]
+)
+def test_drain_fails_unless_the_cluster_calls_it_completed(api, status, left):
+    api.say("POST /nodes/node1/pause", (202, {}))
+    api.say("GET /attempts", (200, []))
+    api.say("GET /nodes", (200, [node(drain_status=status, drain_reason="It was stopped.")]))
+    api.say("GET /vms", (200, [{**VM, **ON}]), (200, [{**VM, **OFF} for _ in left]))
+
+    said = call(api.url, "drain", "node1", "--force", "--json")
+
+    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "drain-failed")
+    assert said.data["left"] == left
+
+
+def test_storage_move_does_not_report_the_result_of_a_later_one(api):
+    later = {"move": 2, "state": "Closed", "outcome": "completed", "to": "Volume3", "seconds": 1}
+    operation(api, "/vms/sql01/move-storage", {"move": 1, "storage_move": later})
+
+    assert call(api.url, "vm", "move-storage", "sql01", "--to", "V").code == EXIT_INCONCLUSIVE
+
+
+def test_wait_outlasts_an_outage_and_is_inconclusive_if_that_goes_on(api, monkeypatch):
+    outage = (503, error("no-quorum", "There is no leader."))
+    api.say("POST /vms/sql01/start", (202, VM))
+    api.say("GET /vms/sql01", outage, (200, {**VM, **ON}), outage)
+    assert call(api.url, "vm", "start", "sql01").code == EXIT_OK
+
+    monkeypatch.setattr(waiting, "OUTAGE_TIMEOUT_S", 0.0)
+    assert call(api.url, "vm", "start", "sql01").code == EXIT_INCONCLUSIVE

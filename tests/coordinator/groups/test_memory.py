@@ -1,0 +1,127 @@
+"""The event log says which guests' memory was given up, and whether that was intended."""
+
+import pytest
+
+from coordinator.requests import (
+    FailResource,
+    MoveGroup,
+    MoveType,
+    PauseNode,
+    StartVm,
+    StopCluster,
+    StopGroup,
+    StopNode,
+    StopVm,
+)
+from protocol.messages import SaveVm, VmNotSaved, VmStopped
+from protocol.messages import StartVm as StartOrder
+from tests.coordinator.operating import accepted, add_vm, group, placement, resource
+from tests.coordinator.storage.stories import DETECTED_S, shared
+
+SAVING = [StopGroup("vm"), MoveGroup("vm", "b", MoveType.QUICK), StopNode("a"), StopCluster()]
+
+
+def cluster(**more):
+    world, _, _ = shared()
+    add_vm(world, "vm", **{"shared": True, **more})
+    return world
+
+
+def fates(world):
+    events = (row.value for row in world.store.range("event/", limit=100_000))
+    return {(event["vm"], event["memory"]) for event in events if event["memory"]}
+
+
+def intercept(agent, kind, reply=lambda head, order: None):
+    """Make the scripted agent answer orders of `kind` with `reply`, by default not at all."""
+    hear = agent.hear
+
+    def intercepting(order):
+        if not isinstance(order, kind):
+            hear(order)
+        elif message := reply((agent.known, agent.term, agent.incarnation), order):
+            agent.say(message)
+
+    agent.hear = intercepting
+
+
+@pytest.mark.parametrize("operation", SAVING)
+def test_completed_save_gives_up_nothing(operation):
+    world = cluster()
+    accepted(world, operation, 8)
+
+    assert (world["a"].vms, fates(world)) == ({}, set())
+
+
+@pytest.mark.parametrize("operation", SAVING)
+def test_node_death_during_a_save_loses_the_memory(operation):
+    world = cluster()
+    intercept(world["a"], SaveVm)
+    accepted(world, operation, 1)
+    world.die("a")
+    world.after(DETECTED_S)
+
+    assert (world.vm("vm")["saved"], fates(world)) == (False, {("vm", "lost")})
+
+
+@pytest.mark.parametrize("operation", SAVING)
+def test_guest_failure_during_a_save_loses_the_memory(operation):
+    world = cluster()
+
+    def crash(head, order):
+        world["a"].vms.pop(order.vm, None)
+        return VmStopped(*head, order.vm, order.epoch, "its worker died")
+
+    intercept(world["a"], SaveVm, crash)
+    accepted(world, operation, 5)
+
+    assert fates(world) == {("vm", "lost")}
+
+
+@pytest.mark.parametrize(
+    ("operation", "is_lost"), list(zip(SAVING, (False, False, True, True), strict=True))
+)
+def test_failed_save_loses_the_memory_only_if_the_vm_must_stop(operation, is_lost):
+    world = cluster()
+    intercept(world["a"], SaveVm, lambda head, to: VmNotSaved(*head, to.vm, to.epoch, "no space"))
+    accepted(world, operation, 5)
+
+    assert (("vm", "lost") in fates(world), "vm" not in world["a"].vms) == (is_lost, is_lost)
+    assert group(world, "vm")["wish"] == resource(world, "Virtual Machine vm")["wish"] == "on"
+
+
+@pytest.mark.parametrize("operation", [StopVm("vm"), MoveGroup("vm", "b", MoveType.TURN_OFF)])
+def test_turning_off_discards_the_memory(operation):
+    world = cluster()
+    accepted(world, operation)
+
+    assert fates(world) == {("vm", "discarded")}
+
+
+@pytest.mark.parametrize("operation", [StopNode("a"), PauseNode("a", True, force=True)])
+def test_vm_without_a_volume_is_discarded_when_it_has_to_leave(operation):
+    world = cluster(shared=False, local=True)
+    accepted(world, operation, 8)
+
+    assert (fates(world), world.node("a")["running_vms"]) == ({("vm", "discarded")}, [])
+
+
+def test_resource_failure_loses_the_memory():
+    world = cluster()
+    accepted(world, FailResource("Virtual Machine vm"))
+
+    assert (placement(world, "vm"), fates(world)) == (["Online@a"], {("vm", "lost")})
+
+
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_vm_whose_node_dies_during_its_start_is_not_online_and_loses_nothing(is_saved):
+    world = cluster(start=is_saved)
+    if is_saved:
+        accepted(world, StopGroup("vm"))
+    intercept(world["a"], StartOrder)
+    accepted(world, StartVm("vm"), 0)
+    world.die("a")
+    assert world.vm("vm")["state"] == "OnlinePending"
+
+    world.after(DETECTED_S)
+    assert (world.vm("vm")["state"], fates(world)) == ("Online", set())
