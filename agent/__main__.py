@@ -2,7 +2,6 @@
 
 import argparse
 import ipaddress
-import json
 import os
 import sys
 from collections.abc import Callable
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING
 from protocol.auth.io.secret_file import add_secret_option, read_secret
 from protocol.errors import ClusterError
 from protocol.installation import DEFAULT_INSTALLATION, Edition, parse_management
+from protocol.json_text import parse_json
 from protocol.processors import DEFAULT_PROCESSOR, PROCESSORS
 
 if TYPE_CHECKING:
@@ -229,7 +229,7 @@ def _parse_vm_switch(text: str) -> "VmSwitchConfig":
     from agent.network.io.switch_link import VmSwitchConfig
 
     try:
-        return VmSwitchConfig.from_json(json.loads(text))
+        return VmSwitchConfig.from_json(parse_json(text))
     except (ValueError, KeyError, TypeError):
         message = "expected a JSON object with node, socket, command and tunnels"
         raise argparse.ArgumentTypeError(message) from None

@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import ipaddress
-import json
 import logging
 import math
 import os
@@ -31,6 +30,7 @@ from protocol.errors import ClusterError
 from protocol.io.log_rotation import OLD_FILES, SIZE_BYTES, LogRotation
 from protocol.io.log_stream import lossy
 from protocol.io.tls import server_context
+from protocol.json_text import parse_json
 from protocol.names import NetworkName, Timing
 from protocol.naming import escape_controls
 from protocol.units import exact_size, parse_size
@@ -327,7 +327,7 @@ def _parse_address(text: str) -> tuple[str, int]:
 def _parse_network(text: str) -> Network:
     name, _, given = text.partition("=")
     try:
-        match json.loads(given):
+        match parse_json(given):
             case {"subnet": str(subnet), "role": int(role), "metric": int(metric), **rest}:
                 ipaddress.ip_network(subnet)
                 flags = [rest.pop(flag, False) for flag in ("gateway", "auto_metric")]

@@ -32,6 +32,7 @@ from typing import Any, TypeVar
 
 from lab.errors import LabError, LabExists, LabRunning, NoSuchLab, UnknownNode
 from lab.process.procfs import Process, boot_id, is_running
+from protocol.json_text import parse_json
 from protocol.naming import resolve
 
 FORMAT = 1
@@ -331,7 +332,7 @@ def read_record(folder: Path) -> LabRecord | None:
     """Read a lab's record. Return None if there is none; raise LabError if it is unreadable."""
     path = folder / "lab.json"
     try:
-        data = json.loads(path.read_text(encoding="utf-8"))
+        data = parse_json(path.read_text(encoding="utf-8"))
         if data.pop("format") != FORMAT:
             raise ValueError("unsupported format version")
         nodes = tuple(NodeRecord(**_tuples(node)) for node in data.pop("nodes"))

@@ -1,7 +1,6 @@
 """Setup of the agent's SAN access from its command-line options."""
 
 import argparse
-import json
 from pathlib import Path
 
 from agent.io.clock import boottime
@@ -12,8 +11,11 @@ from agent.validation.io.disk_tests import DiskTester
 from agent.witness.io.lun import WitnessDisks
 from protocol.auth.io.authenticator import Authenticator
 from protocol.errors import Refused
+from protocol.io.text_file import read_text_file
 from protocol.iscsi.chap import Credentials
+from protocol.json_text import parse_json
 from protocol.names import NetworkName
+from protocol.units import MIB
 
 
 def create_disk_bridge(
@@ -36,7 +38,7 @@ def create_disk_bridge(
 
 def _read_chap_file(path: Path) -> Credentials:
     try:
-        fields = json.loads(path.read_text())
+        fields = parse_json(read_text_file(path, MIB))
         return Credentials(str(fields["name"]), str(fields["secret"]).encode())
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise Refused(

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from lab.errors import LabError
 from protocol.io.text_file import read_text_file
+from protocol.json_text import parse_json
 from protocol.units import MIB
 
 VERSION = 1
@@ -53,7 +54,7 @@ def read_manifest(folder: Path) -> Manifest:
     """Read the manifest of a host's folder. Raises LabError."""
     path, remedy = folder / MANIFEST, "copy this host's folder from those of hvlab hosts init"
     try:
-        data = json.loads(read_text_file(path, MIB))
+        data = parse_json(read_text_file(path, MIB))
         if data["version"] != VERSION:
             raise LabError(
                 f"{path} has version {data['version']!r}, but this hvlab reads version {VERSION}: "
@@ -71,5 +72,5 @@ def read_manifest(folder: Path) -> Manifest:
         return Manifest(str(data["cluster"]), str(data["host"]), programs)
     except OSError as exc:
         raise LabError(f"cannot read {path} ({exc.strerror}): {remedy}") from exc
-    except (ValueError, KeyError, TypeError, RecursionError) as exc:
+    except (ValueError, KeyError, TypeError) as exc:
         raise LabError(f"{path} is damaged: {remedy}") from exc

@@ -203,6 +203,16 @@ def test_local_vm_is_saved_exported_and_imported_to_the_default_path(ps):
     ) == [V2, r"C:\ProgramData\Microsoft\Windows\Hyper-V", "Saved", rf"{V2}\local", "Off"]
     assert error_of(ps, r"Import-VM C:\Temp\local -Copy")[0] == "vm-exists"
     assert error_of(ps, r"Import-VM C:\Temp -Copy")[0] == "bad-path"
+    quiet(ps, r"$global:manifest = Get-Content -Raw C:\Temp\local\local.json")
+    for old, new, cause in (
+        ('"saved"', '"lost"', "'saved'"),
+        ('"disks": []', '"disks": null', "'disks'"),
+        ('"seed"', '"seed": 1, "seed"', "seed"),
+        ('"disks": []', '"disks": ' + "[" * 40 + "]" * 40, "32"),
+    ):
+        quiet(ps, rf"Set-Content C:\Temp\local\local.json $manifest.Replace('{old}', '{new}')")
+        code, message = error_of(ps, r"Import-VM C:\Temp\local -Copy")
+        assert (code, cause in message) == ("bad-path", True), message
 
 
 def test_host_migration_settings_are_cluster_properties(ps):

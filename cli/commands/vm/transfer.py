@@ -1,6 +1,5 @@
 """`hvlab vm export` and `import`: copy a VM out of one cluster and into another."""
 
-import json
 from pathlib import PurePath
 from typing import Annotated, Any
 
@@ -23,9 +22,11 @@ from cli.session import (
 from cli.waiting import check_latest, follow
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
+from protocol.json_text import parse_json
 from protocol.units import exact_size
 
 MANIFEST_FIELDS = ("workload", "fill", "seed", "disks", "compatible", "processor", "saved")
+NULLABLE_FIELDS = ("switch", "processor", "saved")
 """The fields of an export's manifest that an import request passes on unchanged."""
 
 
@@ -168,8 +169,9 @@ def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
     """
     file = f"{folder}/{name}.json"
     try:
-        manifest = json.loads(session.read(file))
+        manifest = parse_json(session.read(file))
         check_format(manifest, f"The export {folder}", EXPORT_FORMAT)
+        _check_complete(manifest)
         body = {field: manifest[field] for field in MANIFEST_FIELDS}
         body |= {"name": manifest["name"], "memory": manifest["memory_bytes"]}
         body["switch"] = manifest["switch"] or None
@@ -186,6 +188,17 @@ def _read_manifest(session: Session, folder: str, name: str) -> dict[str, Any]:
             f"{file} describes VM {manifest['name']!r}: the folder must have the same name"
         )
     return body
+
+
+def _check_complete(manifest: object) -> None:
+    """Raise ValueError for a missing value, which the API would replace with a default."""
+    if not isinstance(manifest, dict):
+        raise ValueError("expected a JSON object")
+    for field in ("name", "memory_bytes", "switch", *MANIFEST_FIELDS):
+        if field not in manifest or (manifest[field] is None and field not in NULLABLE_FIELDS):
+            raise ValueError(f"it has no value for {field!r}")
+    if not isinstance(manifest.get("guest"), dict | None):
+        raise ValueError("'guest' is not an object")
 
 
 def add_to(vm: typer.Typer) -> None:

@@ -53,6 +53,7 @@ public sealed class ImportVM : ComputerCmdlet
     const int ExportFormat = 1;
 
     /// <summary>The fields of an export's configuration that the request passes on unchanged.</summary>
+    const int ExportDepthMax = 32, ExportBytesMax = 4 << 20;
     static readonly string[] Fields = ["name", "workload", "fill", "seed", "disks", "compatible", "processor", "saved"];
 
     [Parameter(Position = 0, Mandatory = true, ValueFromPipeline = true, HelpMessage = "The export's folder, or the file NAME.json in it.")]
@@ -89,10 +90,17 @@ public sealed class ImportVM : ComputerCmdlet
         var file = System.IO.Path.Join(folder, name + ".json");
         try
         {
-            var export = JsonNode.Parse(File.ReadAllText(file)) as JsonObject ?? throw new JsonException("expected an object");
+            if (new FileInfo(file).Length > ExportBytesMax) throw new JsonException($"{file} is larger than {ExportBytesMax} bytes");
+            var limits = new JsonDocumentOptions { MaxDepth = ExportDepthMax };
+            var export = JsonNode.Parse(File.ReadAllText(file), null, limits) as JsonObject ?? throw new JsonException("expected an object");
             if (export.Long("format") > ExportFormat)
                 throw new JsonException($"it has format {export.Long("format")}, but this version supports format {ExportFormat}");
             if (export.Str("name") != name) throw new JsonException($"it describes VM '{export.Str("name")}', so the folder must have that name");
+            // The API would take a default for these, and import another VM than was exported.
+            foreach (var field in Fields.Append("memory_bytes"))
+                if (!export.ContainsKey(field) || export[field] == null && field is not ("processor" or "saved"))
+                    throw new JsonException($"it has no value for '{field}'");
+            if (export["guest"] is not (null or JsonObject)) throw new JsonException("'guest' is not an object");
             var body = new JsonObject(Fields.Select(field => KeyValuePair.Create(field, export[field]?.DeepClone())))
             {
                 ["folder"] = folder,
@@ -109,7 +117,7 @@ public sealed class ImportVM : ComputerCmdlet
             }
             return body;
         }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException or JsonException or InvalidOperationException)
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException or JsonException or InvalidOperationException or ArgumentException)
         {
             throw new HvlabException("bad-path", $"{Path} is not a VM that hvlab exported: {error.Message}", ErrorCategory.InvalidArgument, Path);
         }
