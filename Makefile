@@ -11,7 +11,7 @@ LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
 .PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	bench-setup linux-faults clean compose-up compose-demo compose-test compose-down
+	bench-setup linux-faults soak clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
@@ -83,6 +83,12 @@ chaos: $(INSTALLED) ## inject random faults: 30 minutes on real processes, 100,0
 
 chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check disks against guest writes
 	@.venv/bin/python -m lab.chaos_storage
+
+MINUTES ?= 60
+
+soak: $(INSTALLED) ## migrate for MINUTES (60) in a lab with a SAN; check that no process or file keeps growing
+	@mkdir -p build
+	@.venv/bin/python -m tests.soak --minutes $(MINUTES) --samples build/soak.csv
 
 linux-faults: $(INSTALLED) ## kill and freeze every party of a Linux guest's migration: 30 cases
 	@.venv/bin/hvlab image build
