@@ -11,6 +11,7 @@ from pathlib import Path
 from tests.compatibility import wire
 from tests.compatibility.live.batch import batch
 from tests.compatibility.live.modules import WITH_HELP, help_lines
+from tests.compatibility.live.samples import write_hosts, write_vm_lab
 from tests.compatibility.live.tours import NETWORKS, TOURS, up
 from tests.compatibility.pins import NEWEST, RELEASES, added_by, pinned_path
 from tests.compatibility.surfaces import SURFACES
@@ -53,8 +54,8 @@ def copy_lab(cli, folder, files):
         copy = files / "labs" / lab.name
         shutil.copytree(lab, copy, ignore=shutil.ignore_patterns(*SKIPPED))
         # The boot id would identify the machine, and would make the old pids look current on it.
-        text = (copy / "lab.json").read_text()
-        (copy / "lab.json").write_text(text.replace(record["boot_id"], "0" * 32))
+        for path in (copy / "lab.json", *copy.glob("*.pid")):
+            path.write_text(path.read_text().replace(record["boot_id"], "0" * 32))
 
 
 def run_tour(name):
@@ -88,6 +89,24 @@ def copy_witness_folder():
         shutil.copytree(witness, FILES / "witness")
 
 
+def copy_vm_lab():
+    folder = WORK / "vms"
+    folder.mkdir()
+    with batch(folder) as cli:
+        answers = write_vm_lab(cli, folder)
+        copy_lab(cli, folder, FILES)
+    shutil.copy(folder / "backup.sqlite", FILES / "vms-backup.sqlite")
+    (FILES / "vms-answers.json").write_text(json.dumps(answers))
+
+
+def copy_hosts():
+    folder = WORK / "hosts"
+    folder.mkdir()
+    answers = write_hosts(folder)
+    shutil.copytree(folder / "site", FILES / "site", ignore=shutil.ignore_patterns(*SKIPPED))
+    (FILES / "site-answers.json").write_text(json.dumps(answers))
+
+
 def pack_files():
     shutil.copytree(WORK / "with-san/exports", FILES / "exports")
     shutil.copy(WORK / "without-san/backup.sqlite", FILES)
@@ -95,7 +114,7 @@ def pack_files():
     with tarfile.open(RELEASES[NEWEST] / "files.tar.xz", "w:xz") as archive:
         for path in sorted(one for one in FILES.rglob("*") if one.is_file()):
             member = tarfile.TarInfo(str(path.relative_to(FILES)))  # no owner and no time
-            member.size = path.stat().st_size
+            member.size, member.mode = path.stat().st_size, path.stat().st_mode & 0o777
             archive.addfile(member, io.BytesIO(path.read_bytes()))
 
 
@@ -116,4 +135,6 @@ if __name__ == "__main__":
         pin_static()
         list(tours)
     copy_witness_folder()
+    copy_vm_lab()
+    copy_hosts()
     pack_files()

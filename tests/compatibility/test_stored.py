@@ -1,4 +1,4 @@
-"""Files written by the released version open, and nothing in them is dropped."""
+"""Files written by the released commits open, and nothing in them is dropped."""
 
 import dataclasses
 import json
@@ -14,19 +14,23 @@ from agent.io.state_dir import StateFolder
 from agent.storage.csvfs.fsck import check
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.csvfs.recovery import replay_journal
+from agent.vm.qemu.device_state import decode_state
 from agent.witness.io.folder import WitnessFolder
 from agent.witness.io.folder_db_copy import CopyFolder
 from agent.witness.lun_layout import RECORDS_BYTES, copy_offset, newest_version, parse_copy_header
 from agent.witness.record import pack_record, unpack_record
+from coordinator.history.summary import SUMMARY, Summary
 from coordinator.store import database
 from coordinator.store.cache import StoreCache
 from coordinator.store.io.sqlite_check import check_store
 from lab.checker.record import read_record, serialize_line
 from lab.home import read_record as read_lab
 from lab.topology.topology import load_topology
+from protocol.names import DEVICE_STATE_BYTES
 from san.reservation_record import read_record as read_reservations
 from san.reservation_record import write_record as write_reservations
-from tests.compatibility.pins import assert_kept, leaves, unpack_files
+from tests.compatibility.live.samples import MEMO_PROGRAM, NOTE, VMS
+from tests.compatibility.pins import RELEASES, assert_kept, leaves, unpack_files
 
 BLOCK = 4096
 COMMON_ROWS = {"cluster", "view", "counter", "node", "vm", "attempt", "event"}
@@ -48,15 +52,21 @@ STORES = {
         {"disk", "gone-disk", "left"},
     ),
 }
+VM_STORES = ("labs/vms/coordinator/coordinator.sqlite", "vms-backup.sqlite")
 NOT_PARSED = ("event/", "term", "secret")
 """Rows that the coordinator uses as plain data."""
 
 
 @pytest.fixture(scope="module")
-def files(tmp_path_factory):
-    folder = unpack_files(tmp_path_factory.mktemp("released"), "")
-    yield folder
+def releases(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("released")
+    yield {one: unpack_files(folder / one, "", release=one) for one in RELEASES}
     shutil.rmtree(folder)
+
+
+@pytest.fixture(params=RELEASES)
+def files(request, releases):
+    return releases[request.param]
 
 
 def stored_rows(path):
@@ -73,10 +83,21 @@ def written_again(book):
 
 
 @pytest.mark.parametrize("name", STORES)
-def test_every_field_of_every_stored_row_is_read(name, files):
+@pytest.mark.parametrize("release", RELEASES)
+def test_every_field_of_every_stored_row_is_read(release, name, releases):
     cluster, vms, kinds = STORES[name]
-    assert check_store(files / name).cluster == cluster
-    rows = stored_rows(files / name)
+    later = {"b"} if (release, cluster) == ("c04dfc88", "plain") else set()
+    check_rows(releases[release] / name, cluster, vms | later, kinds)
+
+
+@pytest.mark.parametrize("name", VM_STORES)
+def test_rows_of_linux_guests_detached_disks_and_history_are_read(name, releases):
+    check_rows(releases["c04dfc88"] / name, "vms", set(VMS), {"deleted", "vhd", SUMMARY})
+
+
+def check_rows(path, cluster, vms, kinds):
+    assert check_store(path).cluster == cluster
+    rows = stored_rows(path)
     assert {key.partition("/")[0] for key in rows} >= COMMON_ROWS | kinds
 
     book = StoreCache()
@@ -87,7 +108,8 @@ def test_every_field_of_every_stored_row_is_read(name, files):
     parsed = {key: value for key, value in rows.items() if not key.startswith(NOT_PARSED)}
     # `by` identifies the transaction that wrote a row. Each write replaces it.
     content = {key: {k: v for k, v in row.items() if k != "by"} for key, row in parsed.items()}
-    assert_kept(leaves(content), leaves(written_again(book)))
+    summary = Summary.read(rows.get(SUMMARY)).data()
+    assert_kept(leaves(content), leaves(written_again(book) | {SUMMARY: summary}))
 
 
 def files_on_volume(image):
@@ -122,6 +144,27 @@ def test_volumes_hold_the_files_that_were_exported(files):
         exported = (files / "exports" / name).read_bytes()[:-512]  # without the footer
         assert any(exported)
         assert found[f"/{name}"][:-512] == exported, name
+
+
+def test_volume_has_only_the_disks_that_a_vm_has_started_with(releases):
+    found = files_on_volume((releases["c04dfc88"] / "labs/vms/san/luns/data1.img").read_bytes())
+
+    disks = {path for path in found if path.endswith(".vhd")}
+    folders = ("first", "grown", "memo", "web", "writer")
+    assert disks == {"/memo/saved/memory.vhd", *(f"/{one}/disk1.vhd" for one in folders)}
+    assert any(found["/writer/disk1.vhd"][:-512])
+    assert found["/memo/disk1.vhd"].startswith(MEMO_PROGRAM)
+
+
+def test_saved_guest_has_its_memory_and_device_state(releases):
+    found = files_on_volume((releases["c04dfc88"] / "labs/vms/san/luns/data1.img").read_bytes())
+    memory = found["/memo/saved/memory.vhd"][:-512]
+
+    state = decode_state(memory[-DEVICE_STATE_BYTES:])
+
+    assert memory[0x8000:].startswith(NOTE.encode())
+    assert state.stream.startswith(b"QEVM")
+    assert state.steps > 0
 
 
 def test_witness_folder_has_its_record_and_database_copy(files):

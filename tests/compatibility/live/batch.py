@@ -22,7 +22,7 @@ NOT_YET = {
     "vm-busy",
     "volume-offline",
 }
-GROUPS = "vm node quorum cluster group resource network disk csv fault topology"
+GROUPS = "vm node quorum cluster group resource network disk csv fault topology vhd secret hosts"
 
 
 def environment(folder):

@@ -1,19 +1,39 @@
-"""Files of the released version, used through the commands of this one."""
+"""Files of the released commits, used through the commands of this one."""
 
 import json
 import subprocess
 import sys
 
+import pytest
+
 from tests.compatibility.live.batch import batch, environment
-from tests.compatibility.live.tours import WITH_SAN, up
-from tests.compatibility.pins import assert_kept, leaves, unpack_files
+from tests.compatibility.live.samples import (
+    NOTE,
+    VMS,
+    hvlab,
+    one_host,
+    wait_for_books,
+    wait_for_steps,
+)
+from tests.compatibility.live.tours import SMALL, WITH_SAN, get, run_all, up
+from tests.compatibility.pins import OLDEST, RELEASES, assert_kept, key_paths, leaves, unpack_files
+from tests.compatibility.test_stored import files_on_volume
+from tests.live.wires import needs_rights
+from tests.support.needs import needs_linux_guest
 
 RESUMED = 9036
 """The event of a VM that starts from its saved state."""
 
+SETTINGS = """name memory_bytes workload fill seed guid created_at notes folder path home disks
+guest boot kernel initrd disk_image clustered highly_available saved wish"""
+"""The keys of `vm show` whose values do not change when a lab is resumed."""
 
-def test_exports_are_imported_and_the_saved_guest_resumes(tmp_path):
-    exports = unpack_files(tmp_path, "exports/") / "exports"
+EXTENDED = pytest.mark.extended
+
+
+@pytest.mark.parametrize("release", [OLDEST, pytest.param("c04dfc88", marks=EXTENDED)])
+def test_exports_are_imported_and_the_saved_guest_resumes(release, tmp_path):
+    exports = unpack_files(tmp_path, "exports/", release=release) / "exports"
 
     with batch(tmp_path) as cli:
         up(cli, tmp_path, WITH_SAN)
@@ -41,8 +61,9 @@ def _assert_same_export(old, new):
         assert (new / disk).read_bytes()[:-512] == (old / disk).read_bytes()[:-512], disk
 
 
-def test_backup_is_restored(tmp_path):
-    backup = unpack_files(tmp_path, "backup.sqlite") / "backup.sqlite"
+@pytest.mark.parametrize("release", RELEASES)
+def test_backup_is_restored(release, tmp_path):
+    backup = unpack_files(tmp_path, "backup.sqlite", release=release) / "backup.sqlite"
     state = tmp_path / "state"
     state.mkdir()
 
@@ -52,8 +73,9 @@ def test_backup_is_restored(tmp_path):
     assert (state / "coordinator.sqlite").read_bytes() == backup.read_bytes()
 
 
-def test_record_is_judged(tmp_path):
-    unpack_files(tmp_path, "record.jsonl")
+@pytest.mark.parametrize("release", RELEASES)
+def test_record_is_judged(release, tmp_path):
+    unpack_files(tmp_path, "record.jsonl", release=release)
 
     with batch(tmp_path) as cli:
         report = cli.run("check record.jsonl")
@@ -61,3 +83,93 @@ def test_record_is_judged(tmp_path):
     verdicts = {one["id"]: one["verdict"] for one in report["invariants"]}
     assert report["verdict"] == "kept"
     assert [verdicts[name] for name in ("I1", "I2", "I3", "I4")] == ["kept"] * 4
+
+
+@needs_linux_guest
+@pytest.mark.parametrize("start", ["resume", pytest.param("restore", marks=EXTENDED)])
+def test_lab_keeps_its_guests_disks_and_history(start, tmp_path, story):
+    story.append(tmp_path)
+    home = unpack_files(tmp_path / "home", "labs/vms/", "vms-", release="c04dfc88")
+    before = json.loads((home / "vms-answers.json").read_text())
+    volume = files_on_volume((home / "labs/vms/san/luns/data1.img").read_bytes())
+
+    with batch(tmp_path) as cli:
+        if start == "restore":
+            cli.run(f"cluster restore {home}/vms-backup.sqlite --force --name vms")
+        lab = cli.run("up --name vms")
+        _check_vms(cli, before)
+        _check_history(cli, before, lab["api"])
+        _check_disks(cli, before, volume["/writer/disk1.vhd"], tmp_path)
+        cli.run("vm start memo")
+        assert f"{NOTE} twice" in hvlab(tmp_path, "vm", "console", "memo", text=" twice?")
+        assert hvlab(tmp_path, "vm", "ssh", "web", "--", "cat /data/note") == f"{NOTE}\n"
+
+
+def _check_same_vm(old, new):
+    assert_kept(key_paths(old), key_paths(new))
+    assert_kept(leaves({key: old[key] for key in SETTINGS.split()}), leaves(new))
+
+
+def _check_vms(cli, before):
+    # A ledger that had lost its disk would count from 1 again.
+    assert wait_for_steps(cli, "solo")["steps"] >= before["vm show solo"]["steps"]
+    for name, node in (("solo", "node2"), ("scratch", "node1")):
+        assert cli.until(f"vm show {name}", lambda vm: vm["running"])["node"] == node
+    wait_for_steps(cli, "web")
+    assert {vm["name"] for vm in cli.run("vm list")} == set(VMS)
+    for name in VMS:
+        _check_same_vm(before[f"vm show {name}"], cli.run(f"vm show {name}"))
+
+
+def _check_history(cli, before, api):
+    """The retention has deleted the first of three migrations, but the metrics still count it."""
+    for line in ("migrations", "events --after 0"):
+        assert_kept(leaves(before[line]), leaves(cli.run(line)))
+    with get(f"{api}/metrics") as response:
+        assert b'hvlab_migrations_total{outcome="completed"} 3' in response.read()
+
+
+def _check_disks(cli, before, written, folder):
+    """Attach the detached disks to a VM with the deleted one's name, and start VMs that are off."""
+    assert_kept(leaves(before["vhd list"]), leaves(cli.run("vhd list")))
+    run_all(
+        cli,
+        f"""
+        vm create writer {SMALL} --volume Volume1 --off
+        vm add-disk writer --path Volume1/writer/disk1.vhd
+        vm add-disk writer --path Volume1/blank.vhd
+        vm start writer
+        vm start unstarted
+        vm start grown
+        """,
+    )
+    assert cli.run("vm show writer")["epoch"] > 1
+    wait_for_steps(cli, "unstarted")
+    assert wait_for_steps(cli, "grown")["steps"] >= 20
+    run_all(cli, f"vm stop writer\nvm export writer {folder}/exports")
+    disks = {path.read_bytes()[:-512] for path in folder.glob("exports/writer/*.vhd")}
+    assert disks == {written[:-512], bytes(2**20)}
+
+
+@needs_rights
+def test_host_folder_starts_with_its_secrets_and_its_vm(tmp_path):
+    site = unpack_files(tmp_path, "site", release="c04dfc88") / "site"
+    before = json.loads((tmp_path / "site-answers.json").read_text())
+    renewed = ("cert.pem", "key.pem", "env")
+    kept = {p: p.read_bytes() for p in site.rglob("*") if p.is_file() and p.name not in renewed}
+    manifest = kept.pop(site / "alpha/host.json")
+
+    with one_host(tmp_path) as run:
+        run("hosts init hosts.yaml site")  # the stored certificates expire
+        assert [path for path, data in kept.items() if path.read_bytes() != data] == []
+        (site / "alpha/host.json").write_bytes(manifest)
+        started = run(f"hosts start {site}/alpha", "ssh alpha")
+        run("topology form hosts.yaml --wait 2min")
+        run("vm start books")
+        shown = wait_for_books(run)
+        stopped = run(f"hosts stop {site}/alpha", "ssh alpha")
+
+    _check_same_vm(before["vm show books"], shown)
+    assert shown["steps"] >= before["vm show books"]["steps"]
+    assert_kept(key_paths(before["hosts start"]), key_paths(started))
+    assert_kept(key_paths(before["hosts stop"]), key_paths(stopped))

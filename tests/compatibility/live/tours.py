@@ -38,6 +38,29 @@ nodes:
 quorum: {{witness: {{disk: quorum1}}}}
 """
 SMALL = "--memory 1MiB --fill zero"
+HOSTS = """\
+name: site
+timing: {delay: 500ms, threshold: 10}
+networks: {lan: {subnet: 10.0.1.0/24}}
+nodes: {node1: {memory: 64MiB}}
+san: {networks: [lan], luns: [{name: data1, size: 16MiB, use: volume}]}
+hosts: {alpha: {addresses: [10.0.1.11], runs: [node1, coordinator, san]}}
+"""
+OBJECTS = """
+foreach ($class in -split 'OperatingSystem ComputerSystem Processor Volume LogicalDisk Service') {
+    "Win32_$class"; Get-CimInstance "Win32_$class"
+}
+foreach ($class in -split 'Cluster Node ResourceGroup Resource Network NetworkInterface
+        ClusterSharedVolume DiskPartition') {
+    "MSCluster_$class"; Get-CimInstance "MSCluster_$class" -Namespace root/MSCluster
+}
+foreach ($noun in -split 'Cluster ClusterNode ClusterGroup ClusterResource ClusterNetwork
+        ClusterNetworkInterface ClusterSharedVolume ClusterQuorum VM VMHost') {
+    "Get-$noun"; & "Get-$noun"
+}
+"""
+"""Prints objects whose properties or JSON keys their types do not show, each kind after a label."""
+
 SCENARIO = """\
 with volumes 1 mode NodeAndDiskMajority nodes 2
 1 vm a on node1
@@ -68,7 +91,9 @@ def without_lab(cli, folder):
     cli.run("play scenario --record played.jsonl")
     report = cli.run("check played.jsonl")
     cli.seen.update(f"invariant {one['id']}" for one in report["invariants"])
-    cli.run("sim --seed 1")
+    (folder / "hosts.yaml").write_text(HOSTS)
+    run_all(cli, "sim --seed 1\nsecret create secret\nhosts init hosts.yaml site")
+    cli.note("doctor", cli.ask("doctor")[1])  # its exit code depends on the machine
     (folder / "bad.yaml").write_text("nodes: 7\n")
     for line in ("status", "status --nonsense", "up bad.yaml", "up two-nodes --fabric nonsense"):
         cli.fails(line)
@@ -92,6 +117,7 @@ def with_san(cli, folder):
     for name in ("saved1", "off1"):
         cli.until(f"vm show {name}", lambda vm: vm["steps"] > 0)
     _http(cli, lab["api"])
+    _objects(cli, folder)
     run_all(
         cli,
         f"""
@@ -102,6 +128,12 @@ def with_san(cli, folder):
         vm delete off1
         vm import {folder}/exports/off1 --volume Volume1
         vm move-storage run1 --to Volume2
+        vhd create Volume1/spare.vhd 1MiB
+        vm add-disk off1 --path Volume1/spare.vhd
+        vm remove-disk off1 2
+        vhd list
+        vhd delete Volume1/spare.vhd
+        csv list
         disk list
         disk show '{volumes[0]["disk"]}'
         csv enable
@@ -118,6 +150,17 @@ def with_san(cli, folder):
     run_all(cli, f"disk remove '{spare['name']}'\nquorum show\nstatus")
     for line in ("csv show nothing", "disk show nothing", "csv remove Volume1"):
         cli.fails(line)
+
+
+def _objects(cli, folder):
+    (folder / "objects.ps1").write_text(OBJECTS)
+    code, answer = cli.ask("shell --node node1 -File objects.ps1")
+    assert (code, answer["errors"]) == (0, [])
+    for one in answer["output"]:
+        if isinstance(one, str):
+            label = one
+        else:
+            cli.note(label, one)
 
 
 def _http(cli, api):
@@ -178,6 +221,12 @@ def _vms(cli):
         vm create a {SMALL} --node node1 --workload uniform:rate=1MB/s
         vm create gone {SMALL} --node node1 --off
         vm set gone --compatible on
+        vm set gone --memory 2MiB --notes text
+        vm rename gone other
+        vm rename other gone
+        vm remove-role gone
+        vm make-ha gone
+        group refresh gone
         vm start gone
         vm save gone
         vm discard-state gone
@@ -192,6 +241,12 @@ def _vms(cli):
         group move a --to node1
         group stop a
         group start a
+        resource stop "Virtual Machine a"
+        resource start "Virtual Machine a"
+        migrations
+        token
+        list
+        power show node1
         group list
         group show a
         resource list
@@ -206,6 +261,7 @@ def _vms(cli):
     cli.run("validate --list", "validate --list")
     cli.run("validate --include 'Validate IP Configuration'")
     cli.run("validate --kept", "validate --kept")
+    cli.run("validate --history", "validate --history")
 
 
 def _networks_and_faults(cli):
@@ -222,6 +278,13 @@ def _networks_and_faults(cli):
         fault heal node3
         fault pause node3
         fault resume node3
+        fault packet-loss node3 --fraction 1% --network csv
+        fault drop-inbound node3
+        fault drop-outbound node3
+        fault isolate node3
+        fault heal node3
+        fault pause-agent node3
+        fault unpause node3
         logs node1 --lines 1
         """,
     )
@@ -276,7 +339,10 @@ def _states(api):
 
 
 def finish_with_san(cli):
-    run_all(cli, "quorum set NodeMajority\ndown")
+    run_all(cli, "quorum set NodeMajority\ncluster stop\ncluster start")
+    cli.run("down --keep", "down --keep")
+    cli.run("up --name san --winrm", "up --winrm")
+    run_all(cli, "inventory\ndown")
 
 
 def finish_without_san(cli):

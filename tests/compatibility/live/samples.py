@@ -1,0 +1,135 @@
+"""The VMs and hosts whose files a release stores. `generate.py` writes them; tests open them."""
+
+import contextlib
+import json
+import subprocess
+import sys
+import time
+
+from tests.compatibility.live.batch import TIMEOUT_S, environment
+from tests.compatibility.live.tours import HOSTS, SMALL, run_all, up
+from tests.live.machines import running_machines
+
+VM_LAB = """\
+name: vms
+timing: {delay: 500ms, threshold: 10}
+networks: {lan: {subnet: 10.0.1.0/24, gateway: true}}
+nodes: {node1: {memory: 512MiB}, node2: {memory: 512MiB}}
+san: {networks: [lan], luns: [{name: data1, size: 112MiB, use: volume}]}
+"""
+LEDGER = f"{SMALL} --disk 1MiB --workload ledger:rate=20/s"
+NOTE = "remembered"
+VMS = ("grown", "memo", "scratch", "solo", "unstarted", "web")
+QUESTIONS = ("vhd list", "migrations", "events --after 0", *(f"vm show {vm}" for vm in VMS))
+
+MEMO_PROGRAM = bytes.fromhex(
+    "31c0 8ed8 8ec0 bf0080 fc fb"  #       xor ax,ax; mov ds,ax; mov es,ax; mov di,8000h; cld; sti
+    "f4"  #                          idle: hlt
+    "bafd03 ec a801 74f7"  #         poll: mov dx,3fdh; in al,dx; test al,1; jz idle
+    "b2f8 ec 3c3f 7403"  #                 mov dl,0f8h; in al,dx; cmp al,'?'; je print
+    "aa ebee"  #                           stosb; jmp poll
+    "be0080 89f9 29f1 f36e ebe3"  # print: mov si,8000h; mov cx,di; sub cx,si; rep outsb; jmp poll
+)
+"""A boot sector that keeps what is typed on the serial port in memory, and prints it after `?`.
+
+It stands in for a kernel, which a saved state would otherwise bring into the repository.
+"""
+
+
+def hvlab(folder, *words, text=""):
+    """Run a command that a batch cannot, because it uses standard input. Return its output."""
+    argv, env = [sys.executable, "-m", "lab", *words], environment(folder)
+    done = subprocess.run(argv, input=text, env=env, capture_output=True, text=True, timeout=180)
+    assert done.returncode == 0, (words, done.stdout, done.stderr)
+    return done.stdout
+
+
+def wait_for_steps(cli, name, least=1):
+    return cli.until(f"vm show {name}", lambda vm: vm["running"] and vm["steps"] >= least)
+
+
+def write_vm_lab(cli, folder):
+    """Leave a lab running that has a VM or disk in each state. Return the answers to QUESTIONS."""
+    up(cli, folder, VM_LAB)
+    cli.until("csv show Volume1", lambda volume: volume["state"] == "direct")
+    sector = MEMO_PROGRAM.ljust(510, b"\0") + b"\x55\xaa"
+    (folder / "memo.img").write_bytes(sector.ljust(2**20, b"\0"))
+    run_all(
+        cli,
+        f"""
+        vm create web --guest linux --memory 128MiB --disk 8MiB
+        vm create memo --guest linux --memory 64MiB --disk-image {folder}/memo.img --boot disk
+        vm create unstarted {LEDGER} --off
+        vm create writer {LEDGER} --disk 1MiB
+        vm create grown {LEDGER} --node node1
+        vm create first {LEDGER} --no-ha --node node2
+        vm create scratch {SMALL} --no-ha --local --node node1
+        vhd create Volume1/blank.vhd 1MiB
+        """,
+    )
+    for name in ("writer", "grown", "first"):
+        wait_for_steps(cli, name, 20)
+    run_all(
+        cli,
+        """
+        migrate grown --to node2
+        migrate grown --to node1
+        migrate grown --to node2 --streams 2
+        cluster set MigrationRetentionCount=2
+        vm stop grown
+        vm add-disk grown 2MiB
+        vm stop writer
+        vm remove-disk writer 1
+        vm delete writer
+        vm stop first
+        vm rename first solo
+        vm set solo --notes 'Not clustered'
+        vm start solo
+        """,
+    )
+    hvlab(folder, "vm", "ssh", "web", "--", f"echo {NOTE} > /data/note && sync")
+    assert NOTE in hvlab(folder, "vm", "console", "memo", text=f"{NOTE}?")
+    cli.run("vm save memo")
+    cli.until("migrations", lambda records: len(records) == 2)
+    wait_for_steps(cli, "solo", 40)
+    cli.run("cluster backup backup.sqlite")
+    return {line: cli.run(line) for line in QUESTIONS}
+
+
+@contextlib.contextmanager
+def one_host(folder):
+    """Yield a function that runs `hvlab --json` for the hosts' folders in `folder/site`.
+
+    The host has namespaces of its own, because its programs listen on fixed ports.
+    """
+    (folder / "hosts.yaml").write_text(HOSTS)
+    with running_machines(folder) as machines:
+        machines.add_network(0, "10.0.1.100/24")
+        machines.add_host("alpha", ["10.0.1.11/24"], 0)
+
+        def run(line, where=""):
+            script = f"cd {folder}; if [ -e site ]; then . site/admin/env; fi"
+            output = machines.run(f"{script}\n{where} hvlab {line} --json 2>log || ! cat log")
+            return json.loads(output.splitlines()[-1])
+
+        yield run
+
+
+def wait_for_books(run, least=1):
+    deadline = time.monotonic() + TIMEOUT_S
+    while (shown := run("vm show books"))["steps"] < least:
+        assert time.monotonic() < deadline, shown
+    return shown
+
+
+def write_hosts(folder):
+    """Leave a stopped cluster with one VM in `folder/site`. Return the answers of the commands."""
+    with one_host(folder) as run:
+        run("hosts init hosts.yaml site")
+        started = run(f"hosts start {folder}/site/alpha", "ssh alpha")
+        run("topology form hosts.yaml --wait 2min")
+        run(f"vm create books {LEDGER} --volume Volume1")
+        shown = wait_for_books(run, 40)
+        run("vm stop books")
+        stopped = run(f"hosts stop {folder}/site/alpha", "ssh alpha")
+    return {"hosts start": started, "vm show books": shown, "hosts stop": stopped}
