@@ -57,6 +57,11 @@ def parse_args() -> argparse.Namespace:
     parser.add_argument(
         "--chap-file", type=Path, help="CHAP credentials file (default: no authentication)"
     )
+    parser.add_argument(
+        "--owner-only",
+        action="store_true",
+        help="accept only initiators that this user or root runs on this machine",
+    )
     parser.add_argument("--ready-fd", type=int, help="file descriptor to write the ready line to")
     args = parser.parse_args()
     try:

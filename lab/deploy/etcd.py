@@ -2,6 +2,7 @@
 
 import shutil
 import socket
+import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -71,6 +72,30 @@ def argv(
 ) -> tuple[str, ...]:
     """Return the command line that starts or restarts `member`."""
     return (find_executable(), *options(member, all_members, data_dir, token))
+
+
+def owner_only_argv(
+    member: Member,
+    all_members: Sequence[Member],
+    data_dir: Path,
+    token: str,
+    trusted: Sequence[str] = (),
+) -> tuple[str, ...]:
+    """Like `argv`, but behind a proxy that admits the owner, root and the addresses `trusted`.
+
+    The member advertises the same addresses, so its data directory needs no change.
+    """
+    command, forwards = list(argv(member, all_members, data_dir, token)), []
+    for kind, address in (("peer", member.peer), ("client", member.client)):
+        name = f"{member.name}-{kind}:0"  # etcd demands the form HOST:PORT
+        command[command.index(f"--listen-{kind}-urls") + 1] = f"unix://{name}"
+        forwards += ["--forward", f"{address}={name}"]
+    return (
+        *(sys.executable, "-m", "lab.deploy.etcd_proxy", "--folder", str(data_dir.parent)),
+        *forwards,
+        *(word for address in trusted for word in ("--trust", address)),
+        *("--", *command),
+    )
 
 
 def options(

@@ -200,6 +200,7 @@ class Launch:
             )
 
     async def run(self) -> LabRecord:
+        self.folder.chmod(0o700)  # a copied or unpacked folder may have lost its mode
         if not self.record.topology_path.exists():
             with self.record.topology_path.open("w", encoding="utf-8") as file:
                 file.write(dump_topology(self.topology))
@@ -275,11 +276,15 @@ class Launch:
             members = etcd.recorded_members(self.record.stores[0].argv, self.layout.loop)
         else:
             members = etcd.allocate_members(len(ETCD_MEMBERS), self.layout.loop)
+        # On netns, coordinators connect from their own namespaces.
+        trusted = [
+            at for name, at in self.layout.api_addresses.items() if name in self.layout.namespaces
+        ]
         stores = []
         for member in members:
             data_dir = self.folder / "etcd" / member.name
             data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-            argv = etcd.argv(member, members, data_dir, self.topology.name)
+            argv = etcd.owner_only_argv(member, members, data_dir, self.topology.name, trusted)
             started = self._spawn(member.name, argv, reports_ready=False)
             stores.append(
                 StoreRecord(
@@ -302,10 +307,12 @@ class Launch:
         state_dir = self.folder / SAN
         state_dir.mkdir(mode=0o700, exist_ok=True)
         wanted = san_launching.requested_portals(self.layout)
+        # A SAN in its own network namespace is out of other users' reach.
+        access = () if SAN in self.layout.namespaces else ("--owner-only",)
 
         def argv(portals: Sequence[str]) -> tuple[str, ...]:
             values = san_launching.san_options(self.topology, state_dir, portals, chap)
-            return (*self.programs.san, *values)
+            return (*self.programs.san, *values, *access)
 
         started = self._spawn(SAN, argv(wanted))
         record = SanRecord(

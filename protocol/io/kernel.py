@@ -39,6 +39,12 @@ def pidfd_getfd(pidfd: int, fd: int) -> int:
     return _check_result(_libc.syscall(_GET_FD, pidfd, fd, 0))
 
 
+def disconnect(fd: int) -> None:
+    """Reset a TCP connection and discard its unread data, for every process that has the socket."""
+    unspecified = bytes(16)  # a struct sockaddr of the family AF_UNSPEC
+    _check_result(_libc.connect(fd, unspecified, len(unspecified)))
+
+
 def die_with_parent() -> None:
     """Have the kernel kill this process when the thread that forked it exits."""
     _check_result(_libc.prctl(_SET_PARENT_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0))

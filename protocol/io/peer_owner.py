@@ -10,6 +10,7 @@ often with uid 0. Its owner is unknown, not root.
 
 import contextlib
 import ctypes
+import functools
 import ipaddress
 import os
 import socket
@@ -142,6 +143,21 @@ class PeerOwners:
             table.close()
 
 
+def local_peer_uid(peer: Endpoint, local: Endpoint) -> int | None:
+    """Like `PeerOwners.uid`, for this network namespace alone. It leaves no descriptor open."""
+    try:
+        table = DiagTable() if _has_loopback_diag() else ProcTable(os.getpid())
+        with contextlib.closing(table):
+            return PeerOwners([table]).uid(peer, local)
+    except OSError:
+        return None
+
+
+@functools.cache
+def _has_loopback_diag() -> bool:
+    return _has_sock_diag("127.0.0.1")
+
+
 def _is_open_connection(state: int, inode: int) -> bool:
     return state != TCP_LISTEN and inode != 0
 
@@ -198,7 +214,7 @@ def _diag_table_of(pid: int) -> DiagTable | None:
 
 def _unmapped_uid() -> int | None:
     """Return the uid that stands for every user outside this user namespace, if there are any."""
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(FileNotFoundError):  # a kernel without user namespaces
         counts = Path("/proc/self/uid_map").read_text(encoding="ascii").split()[2::3]
         if sum(map(int, counts)) < ALL_UIDS:
             return int(Path("/proc/sys/kernel/overflowuid").read_text(encoding="ascii"))

@@ -10,13 +10,15 @@ import signal
 import socket
 import stat
 import sys
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
+import structlog
 import uvloop
 import xxhash
 
 from protocol.errors import Refused
+from protocol.io.owner_gate import OwnerGate, ProtocolFactory
 from protocol.iscsi.chap import SECRET_BYTES_MIN, Credentials
 from protocol.iscsi.names import normalize_name
 from san.config import PORTAL_GROUP, ChapConfig, TargetConfig
@@ -77,8 +79,9 @@ async def _serve(args: argparse.Namespace) -> None:
     portals = tuple(_address(*sock.getsockname()[:2]) for sock in listening)
     target = Target(TargetCore(config, Units(units), portals), media)
     loop = asyncio.get_running_loop()
+    gate = OwnerGate(warn=structlog.get_logger().warning) if args.owner_only else None
     servers = [
-        await loop.create_server(_factory(target, portal), sock=sock, backlog=64)
+        await loop.create_server(_factory(target, portal, gate), sock=sock, backlog=64)
         for portal, sock in zip(portals, listening, strict=True)
     ]
     admin = AdminServer(target)
@@ -96,8 +99,9 @@ async def _serve(args: argparse.Namespace) -> None:
     evidence.close()
 
 
-def _factory(target: Target, portal: str) -> Callable[[], InitiatorConnection]:
-    return lambda: InitiatorConnection(target, portal)
+def _factory(target: Target, portal: str, gate: OwnerGate | None) -> ProtocolFactory:
+    factory = partial(InitiatorConnection, target, portal)
+    return factory if gate is None else gate.guard(factory)
 
 
 def _bind(host: str, port: int) -> socket.socket:

@@ -7,6 +7,7 @@ import pty
 import select
 import socket
 import stat
+import struct
 import subprocess
 import termios
 import time
@@ -26,6 +27,7 @@ from tests.console.driver import ConsoleLab, chromium, open_console
 from tests.live.cli import ROOT, WITHIN_S
 from tests.live.wires import needs_rights
 from tests.support.needs import needs_linux_guest, needs_program
+from tests.support.other_user import ask, needs_other_user, other_users_socket
 
 pytestmark = [needs_linux_guest, needs_program("ssh", "openssh-client"), pytest.mark.slow]
 
@@ -157,6 +159,23 @@ def test_vm_show_lists_forwarded_ports_on_loopback(loopback):
     with loopback.connect("http") as http, http.makefile("rb") as answer:
         http.sendall(b"GET / HTTP/1.0\r\n\r\n")
         assert answer.read().endswith(b"\r\n\r\nweb01\n")
+
+
+@needs_other_user
+def test_other_user_exchanges_no_data_with_forwarded_ports(loopback):
+    addresses = {name: at.split(":") for name, at in loopback.vm["ports"].items()}
+    addresses = {name: (host, int(port)) for name, (host, port) in addresses.items()}
+    with loopback.connect("redis") as redis:
+        assert increment(redis, "private") == 1
+        for address in addresses.values():
+            assert ask(other_users_socket(), address, b"INCR private\r\n\r\n") == b""
+        for linger in (0, 1):  # a client that does not wait: it closes, or resets
+            with other_users_socket() as hasty, contextlib.suppress(ConnectionError):
+                hasty.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", linger, 0))
+                hasty.connect(addresses["redis"])
+                hasty.sendall(b"INCR private\r\n")
+        assert ask(socket.socket(), addresses["redis"], b"INCR private\r\n") == b":2\r\n"
+        assert increment(redis, "private") == 3
 
 
 @pytest.mark.parametrize("command", ["ssh", "console"])

@@ -74,7 +74,7 @@ class _Switch:
             while frame := self.gateway.frames.recv(_FRAME_BYTES_MAX):
                 if len(frame) > _TCP_HEADERS_BYTES:
                     self._last_requests[frame[_TCP_SOURCE_PORT]] = frame
-                if self._port is not None:
+                if self._port is not None and self.gateway.screen([frame]):
                     _send(self._port, frame)
 
     def _from_guest(self, port: socket.socket) -> None:

@@ -21,6 +21,7 @@ from lab.relay.io.switch import Switch
 from lab.relay.io.vm_ports import VmPorts
 from lab.relay.network import NetworkModel
 from lab.relay.plan import Listener, VmNetwork
+from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 
 if TYPE_CHECKING:
@@ -48,13 +49,13 @@ class Relay:
         self._frames = FrameForwarder(topology, self.switch) if in_switch else None
         self._udp_proxies: list[UdpProxy] = []
         self._acceptors: list[TcpAcceptor] = []
-        listeners = listeners or []
+        listeners, gate = listeners or [], OwnerGate()
         for network in dict.fromkeys(listener.network for listener in listeners):
             on_network = [listener for listener in listeners if listener.network == network]
             hosts = {listener.behind: (listener.host, listener.address) for listener in on_network}
             self._udp_proxies.append(UdpProxy(on_network, self.switch))
             self._acceptors += [
-                TcpAcceptor(listener, hosts, self.switch)
+                TcpAcceptor(listener, hosts, self.switch, gate)
                 for listener in on_network
                 if listener.is_stream
             ]

@@ -20,6 +20,7 @@ from lab.relay.io.splicing import Splice, wait_readable, wait_writable
 from lab.relay.io.switch import Switch
 from lab.relay.network import SEGMENT_HEADERS_BYTES
 from lab.relay.plan import RATE_BYTES_PER_S_MAX, Listener
+from protocol.io.owner_gate import OwnerGate
 
 CHUNK_S = 0.001
 """The transmission time of one chunk, and thus the wait of a higher-priority packet behind it."""
@@ -243,10 +244,15 @@ class TcpAcceptor:
     """Accepts TCP connections for one listener."""
 
     def __init__(
-        self, listener: Listener, addresses: dict[str, tuple[str, str]], switch: Switch
+        self,
+        listener: Listener,
+        addresses: dict[str, tuple[str, str]],
+        switch: Switch,
+        gate: OwnerGate,
     ) -> None:
         """`addresses` maps each backend address to the host's name and its relay-owned address."""
         self._listener, self._addresses, self._switch = listener, addresses, switch
+        self._gate = gate
         self._sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -266,7 +272,8 @@ class TcpAcceptor:
         while True:
             client, peer = await asyncio.get_running_loop().sock_accept(self._sock)
             known = self._addresses.get(peer[0])
-            if known is None:  # not a host on this network
+            # The backend will see the relay as its peer, so it cannot check the user itself.
+            if known is None or not self._gate.admits(peer, client.getsockname()):
                 client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
                 client.close()
                 continue

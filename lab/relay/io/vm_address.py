@@ -13,6 +13,7 @@ from lab.relay.io.streams import RESET
 from lab.relay.ports import Port
 from protocol.errors import BadFrame
 from protocol.io.clock import boottime
+from protocol.io.owner_gate import OwnerGate
 from protocol.messages import Datagram, TunnelData, TunnelOpen
 from protocol.proxy_stream import WINDOW_BYTES
 from protocol.vm_switch import client_port
@@ -97,10 +98,10 @@ class RejectConnection(asyncio.Protocol):
 class VmAddress:
     """A VM's address: its clients and the tunnel to its adapter, if one is attached."""
 
-    def __init__(self, address: str) -> None:
+    def __init__(self, address: str, gate: OwnerGate) -> None:
         self.port = Port()
         self.links: dict[int, ClientLink] = {}
-        self._address = address
+        self._address, self._gate = address, gate
         self._tunnel: AdapterTunnel | None = None
         self._detached_timer: asyncio.TimerHandle | None = None
         self._servers: list[asyncio.Task[asyncio.Server]] = []
@@ -140,7 +141,8 @@ class VmAddress:
             opened.enter_context(datagrams).bind((self._address, client_port(ECHO_PORT)))
             opened.pop_all()
         for port, sock in listeners.items():
-            serving = loop.create_server(partial(self._link, port), sock=sock, backlog=BACKLOG)
+            factory = self._gate.guard(partial(self._link, port))
+            serving = loop.create_server(factory, sock=sock, backlog=BACKLOG)
             self._servers.append(loop.create_task(serving))
         self._datagrams = datagrams
         loop.add_reader(datagrams, self._on_client_datagram, datagrams)

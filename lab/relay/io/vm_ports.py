@@ -11,6 +11,7 @@ from protocol.codec import encode_frame
 from protocol.errors import BadFrame, ProtocolError
 from protocol.framing import FrameReader
 from protocol.io.clock import boottime
+from protocol.io.owner_gate import OwnerGate
 from protocol.messages import Datagram, Message, TunnelData, TunnelOpen, TunnelRenew
 
 BUFFERED_BYTES_MAX = 1 << 20
@@ -83,6 +84,7 @@ class VmPorts:
     def __init__(self, network: VmNetwork) -> None:
         self._subnet = IPv4Network(network.subnet)
         self._at = network.behind, network.port
+        self._gate = OwnerGate()
         self._vms: dict[str, VmAddress] = {}
         self._server: asyncio.Server | None = None
         self.tunnels: set[AdapterTunnel] = set()
@@ -91,14 +93,14 @@ class VmPorts:
         """Start listening. Raises OSError if the address cannot be bound."""
         loop = asyncio.get_running_loop()
         self._server = await loop.create_server(
-            lambda: AdapterTunnel(self), *self._at, backlog=BACKLOG
+            self._gate.guard(lambda: AdapterTunnel(self)), *self._at, backlog=BACKLOG
         )
 
     def get_address(self, address: str) -> VmAddress:
         """Return the state of a VM address. Raises BadFrame if it is outside the subnet."""
         with contextlib.suppress(ValueError):
             if IPv4Address(address) in self._subnet:
-                return self._vms.setdefault(address, VmAddress(address))
+                return self._vms.setdefault(address, VmAddress(address, self._gate))
         raise BadFrame(f"{address[:40]!r} is not a VM address in {self._subnet}")
 
     async def close(self) -> None:

@@ -1,25 +1,31 @@
 """The uplink on the loopback fabric: QEMU's user-mode network stack, without a machine.
 
-It listens on the VM's address in 127/8 and forwards connections to the guest. It runs restricted,
-so the guest cannot open a connection through it.
+It listens on the VM's address in 127/8 and forwards the connections of the lab's owner to the
+guest. It runs restricted, so the guest cannot open a connection through it.
 """
 
 import contextlib
 import errno
+import logging
 import os
 import socket
+import stat
 import subprocess
 import tempfile
+from collections.abc import Iterator
 from ipaddress import IPv4Network
-from pathlib import Path
 
 from agent.vm.qemu.io.probe import find_qemu
-from protocol.io.kernel import die_with_parent, pidfd_getfd, pidfd_open
+from lab.vmswitch.forwarding import is_syn
+from protocol.io.kernel import die_with_parent, disconnect, pidfd_getfd, pidfd_open
+from protocol.io.owner_gate import OwnerGate
 from protocol.vm_switch import SERVICES, client_port, guest_address
 
 GUEST_SUBNET = IPv4Network("10.127.0.0/16")
 BACKLOG = 512
 _BUFFER_BYTES = 4 << 20
+
+log = logging.getLogger(__name__)
 
 
 def gateway_arguments(address: str, frames_fd: int) -> list[str]:
@@ -46,6 +52,8 @@ class Gateway:
         if program is None:
             raise OSError(errno.ENOENT, "QEMU is not installed")
         self._has_backlog = False
+        self._gate = OwnerGate()
+        self._checked: set[int] = set()
         with contextlib.ExitStack() as cleanup:
             self._errors = cleanup.enter_context(tempfile.TemporaryFile())
             self.frames, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -80,19 +88,84 @@ class Gateway:
         if self._has_backlog:
             return
         count = 0
-        with contextlib.suppress(OSError), contextlib.ExitStack() as cleanup:
-            pidfd = pidfd_open(self._process.pid)
-            cleanup.callback(os.close, pidfd)
-            for entry in Path(f"/proc/{self._process.pid}/fd").iterdir():
-                if entry.is_socket():
-                    with socket.socket(fileno=pidfd_getfd(pidfd, int(entry.name))) as sock:
-                        if sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
-                            sock.listen(BACKLOG)
-                            count += 1
+        with contextlib.suppress(OSError):
+            for inode, fd in self._sockets().items():
+                with self._borrow(inode, fd) as sock:
+                    if sock is not None and _is_listener(sock):
+                        sock.listen(BACKLOG)
+                        count += 1
         self._has_backlog = count >= len(SERVICES)
+
+    def screen(self, frames: list[bytes]) -> list[bytes]:
+        """Return those of the gateway's frames that may go to the guest.
+
+        libslirp accepts a client, sends the guest a SYN, and reads from the client only once the
+        guest has answered. So other users' connections are reset before a SYN passes. The guest
+        sees such a connection open and close without data.
+        """
+        if any(map(is_syn, frames)):
+            try:
+                self._reset_other_users()
+            except OSError as error:
+                log.error("dropped a connection, as its user cannot be checked: %s", error)
+                return [frame for frame in frames if not is_syn(frame)]
+        return frames
+
+    def _reset_other_users(self) -> None:
+        """Check every new socket: a SYN does not say which client address it stands for."""
+        sockets = self._sockets()
+        for inode in sockets.keys() - self._checked:
+            with self._borrow(inode, sockets[inode]) as sock:
+                if sock is not None and _is_client(sock) and not self._admits(sock):
+                    disconnect(sock.fileno())
+        self._checked = set(sockets)
+
+    def _admits(self, sock: socket.socket) -> bool:
+        try:
+            return self._gate.admits(sock.getpeername(), sock.getsockname())
+        except OSError:  # the client has reset it, but its data could still be read
+            return False
+
+    def _sockets(self) -> dict[int, int]:
+        """Return the descriptors of the process's sockets, by inode."""
+        found = {}
+        with os.scandir(f"/proc/{self._process.pid}/fd") as entries:
+            for entry in entries:
+                with contextlib.suppress(FileNotFoundError):  # just closed
+                    if stat.S_ISSOCK((status := entry.stat()).st_mode):
+                        found[status.st_ino] = int(entry.name)
+        return found
+
+    @contextlib.contextmanager
+    def _borrow(self, inode: int, fd: int) -> Iterator[socket.socket | None]:
+        """Yield a copy of one of the process's sockets, or None if it has closed that since."""
+        with contextlib.ExitStack() as cleanup:
+            pidfd, sock = pidfd_open(self._process.pid), None
+            cleanup.callback(os.close, pidfd)
+            try:
+                copy = pidfd_getfd(pidfd, fd)
+            except OSError as error:
+                if error.errno != errno.EBADF:
+                    raise
+            else:
+                cleanup.callback(os.close, copy)
+                if os.fstat(copy).st_ino == inode:
+                    sock = socket.socket(fileno=copy)
+                    cleanup.callback(sock.detach)
+            yield sock
 
     def close(self) -> None:
         self._process.kill()
         self._process.wait()
         self._errors.close()
         self.frames.close()
+
+
+def _is_listener(sock: socket.socket) -> bool:
+    return bool(sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN))
+
+
+def _is_client(sock: socket.socket) -> bool:
+    return (sock.family, sock.type) == (socket.AF_INET, socket.SOCK_STREAM) and not _is_listener(
+        sock
+    )

@@ -101,7 +101,8 @@ class AdapterPort(GuestPort):
             except OSError as error:
                 log.error("cannot start the gateway of %r: %s", self._name, error)
             else:
-                self._gateway = gateway, Uplink(gateway.frames, self.deliver)
+                uplink = Uplink(gateway.frames, lambda frames: self.deliver(gateway.screen(frames)))
+                self._gateway = gateway, uplink
 
     def close_gateway(self) -> None:
         if self._gateway is not None:

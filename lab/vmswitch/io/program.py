@@ -8,6 +8,7 @@ import socket
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import partial
+from ipaddress import IPv4Network
 from pathlib import Path
 
 import uvloop
@@ -21,6 +22,7 @@ from lab.vmswitch.io.links import read_messages, serve_worker
 from lab.vmswitch.io.network import Segment
 from lab.vmswitch.ssh_key import ensure_key, public_path
 from protocol.errors import BadFrame, ProtocolError
+from protocol.io.owner_gate import OwnerGate
 from protocol.io.unix_path import short_path
 from protocol.vm_switch import Attach, Watch
 
@@ -46,12 +48,25 @@ class VmSwitch:
             sock = run_in_namespace(network.namespace, listen)
             ports.append(sock.getsockname()[1])
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # links inherit it
-            self._servers.append(
-                await asyncio.start_server(partial(self._serve, segment), sock=sock)
-            )
+            # On netns, workers connect from the nodes' namespaces.
+            gate = OwnerGate([IPv4Network(network.subnet)] if network.namespace else [])
+            serve = partial(self._serve_frames, gate, segment)
+            self._servers.append(await asyncio.start_server(serve, sock=sock))
         sock = _bind_unix(consoles)
         self._servers.append(await asyncio.start_server(partial(self._serve, None), sock=sock))
         return ports
+
+    async def _serve_frames(
+        self,
+        gate: OwnerGate,
+        segment: Segment,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+    ) -> None:
+        if gate.admits_transport(writer.transport):
+            await self._serve(segment, reader, writer)
+        else:
+            writer.transport.abort()
 
     async def _serve(
         self, segment: Segment | None, reader: asyncio.StreamReader, writer: asyncio.StreamWriter

@@ -14,6 +14,7 @@ from lab.relay.io.splicing import wait_readable
 from lab.relay.plan import Listener, backend_address
 from lab.topology.networks import TrafficClass
 from lab.topology.topology import parse_topology
+from tests.support.other_user import ask, needs_other_user, other_users_socket
 
 A, B = "127.9.77.1", "127.9.77.2"
 WITHIN_S = 20.0
@@ -286,3 +287,14 @@ async def test_requests_that_mean_nothing_are_answered_with_what_is_off(tmp_path
         ):
             with pytest.raises(ValueError, match=says):
                 await send_request(made.control, request)
+
+
+@needs_other_user
+async def test_other_user_at_a_hosts_address_is_not_forwarded(tmp_path: Path) -> None:
+    async with ground(tmp_path) as made:
+        with socket.create_server((backend_address(B), made.tcp)) as backend:
+            backend.setblocking(False)
+            request = (other_users_socket(), (B, made.tcp), b"hello", backend_address(A))
+            assert await asyncio.to_thread(ask, *request) == b""
+            with pytest.raises(BlockingIOError):
+                backend.accept()

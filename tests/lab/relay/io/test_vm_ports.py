@@ -1,6 +1,7 @@
 """Real clients of a real guest, whose adapter is plugged into a relay."""
 
 import asyncio
+import socket
 import threading
 import zlib
 from collections.abc import AsyncIterator
@@ -16,8 +17,12 @@ from lab.clients.datagrams import open_udp_clients
 from lab.clients.dialects import WEB
 from lab.relay.io.vm_ports import VmPorts
 from lab.relay.plan import VmNetwork
+from protocol.codec import encode_frame
+from protocol.io.clock import boottime
+from protocol.messages import TunnelOpen
 from protocol.names import PAGE_BYTES, Epoch, Workload
 from protocol.vm_switch import client_port
+from tests.support.other_user import ask, needs_other_user, other_users_socket
 
 SWITCH, PORT, SUBNET, VM = "127.9.78.250", 3345, "127.9.178.0/24", "127.9.178.254"
 LEASE_S = 60.0
@@ -124,3 +129,19 @@ async def test_who_was_heard_by_a_guest_that_is_lost_is_reset(guest: Guest) -> N
         with pytest.raises(ConnectionResetError):
             await reader.read()
     writer.close()
+
+
+@needs_other_user
+async def test_other_user_reaches_neither_the_vm_nor_the_adapter_port(guest: Guest) -> None:
+    _, writer = await connected()
+    writer.close()
+    attach = TunnelOpen(
+        address="127.9.178.253", epoch=Epoch(1), until_s=boottime() + 600, clients=()
+    )
+    for address, request in (
+        ((VM, client_port(ECHO_PORT)), b"hello\n"),
+        ((VM, client_port(HTTP_PORT)), b"GET / HTTP/1.0\r\n\r\n"),
+        ((SWITCH, PORT), encode_frame(attach)),
+    ):
+        assert await asyncio.to_thread(ask, other_users_socket(), address, request) == b""
+        assert await asyncio.to_thread(ask, socket.socket(), address, request) != b""

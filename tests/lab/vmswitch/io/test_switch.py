@@ -17,7 +17,9 @@ from lab.clients.serial_console import SerialConsole
 from lab.vmswitch.config import GuestNetwork, socket_path
 from lab.vmswitch.forwarding import IPV4
 from lab.vmswitch.io.program import VmSwitch
-from protocol.vm_switch import mac_address
+from protocol.io.clock import boottime
+from protocol.vm_switch import Attach, encode, mac_address
+from tests.support.other_user import ask, needs_other_user, other_users_socket
 
 SUBNET, WEB, CLIENT, THIRD = "10.0.1.0/24", "10.0.1.254", "10.0.1.253", "10.0.1.252"
 
@@ -171,3 +173,11 @@ async def test_terminal_gets_scrollback_and_follows_the_guest(rig):
             await following
     assert (typed, output) == (b"unread typed in the pause", b"booted moved")
     assert nodes == ["node1", "", "node2"]
+
+
+@needs_other_user
+async def test_other_user_cannot_attach_an_adapter(rig):
+    address = ("127.0.0.1", rig.tunnel.port)
+    attach = encode(Attach(WEB, "vm", "node1", 1, boottime() + 600, True))
+    assert await asyncio.to_thread(ask, other_users_socket(), address, attach) == b""
+    assert await asyncio.to_thread(ask, socket.socket(), address, attach) == attach
