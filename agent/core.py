@@ -212,6 +212,11 @@ class AgentCore:
                     *save.on_guest_paused(self.vms, event),
                     *self.attempts.feed_vm(vm, event, now),
                 ]
+            case events.PauseFailed(vm):
+                return [
+                    *save.on_pause_failed(self.vms, event),
+                    *self.attempts.on_pause_failed(event, now),
+                ]
             case FileCopyProgress() | FilesCopied():
                 return [*self.transfers.on_event(event)]
             case StateWritten() | StateNotWritten():

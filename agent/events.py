@@ -145,6 +145,17 @@ class GuestIoDrained:
 
 
 @dataclass(frozen=True, slots=True)
+class PauseFailed:
+    """The held guest's state is not in its memory, so it can be neither migrated nor saved.
+
+    It comes instead of `GuestPaused` or `GuestIoDrained`. The guest is intact and can resume.
+    """
+
+    vm: VmName
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class VmDiskStalled:
     """A request to the VM's disk failed and will be retried until it succeeds."""
 
@@ -284,6 +295,14 @@ class PeerLost:
     reason: str
 
 
+@dataclass(frozen=True, slots=True)
+class SourceFailed:
+    """Some of the source's own work for the attempt failed, e.g. for lack of memory or threads."""
+
+    attempt: AttemptId
+    reason: str
+
+
 # ---- Migration, target
 
 
@@ -356,6 +375,7 @@ VmEvent = (
     | VmFailed
     | GuestPaused
     | GuestIoDrained
+    | PauseFailed
     | GuestResumed
     | VmDestroyed
     | GuestObserved
@@ -367,7 +387,13 @@ VmEvent = (
     | TransferEvent
 )
 SourceEvent = (
-    Connected | RoundProgressed | RoundSent | LastPagesSent | PeerMessageReceived | PeerLost
+    Connected
+    | RoundProgressed
+    | RoundSent
+    | LastPagesSent
+    | PeerMessageReceived
+    | PeerLost
+    | SourceFailed
 )
 TargetEvent = (
     ReserveDone

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from agent.memory.io.dirty_tracker import KERNEL, MAP, probe_kernel
 from agent.memory.io.mapping import probe_huge_pages
 from agent.vm.qemu.io.probe import probe_linux
+from agent.vm.qemu.io.trial import try_qemu
 from cli.errors import CliError
 from cli.pwsh.io.install import REMEDY, find_pwsh
 from lab.containers import engine
@@ -75,6 +76,10 @@ def powershell_problem() -> str | None:
 def check_linux_guests(has_tracking: bool) -> Check:
     problem, _, remedy = (probe_linux(KERNEL if has_tracking else MAP) or "").partition(": ")
     cost = "vm create --guest linux is refused, and Linux VMs cannot move to this machine"
+    if not problem and (failure := try_qemu()):
+        problem = f"a trial start and save failed: {failure}"
+        cost = "Linux VMs may not start, or cannot be migrated or saved"
+        remedy = "install another release of QEMU, or set HVLAB_QEMU to one"
     return Check("Linux guests", problem or None, cost, remedy or "run hvlab on an x86-64 machine")
 
 

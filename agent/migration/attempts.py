@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 
 from agent.actions import Action, DestroyVm, SendToCoordinator, SetHolds
 from agent.config import Limits
+from agent.events import PauseFailed
 from agent.migration import source, source_states, target, target_states
 from agent.migration.context import LeaderConnected, NodeContext, VmLost, build_ended, build_gave_up
 from agent.migration.postcopy.events import LoseVm, PeerLeft, Superseded
@@ -281,6 +282,15 @@ class Attempts:
         if self._vms.is_leaving(vm):
             return []  # already being destroyed; VmDestroyed follows
         return [*self._vms.on_failed(vm, reason), *self.feed_vm(vm, VmLost(reason), now)]
+
+    def on_pause_failed(self, event: PauseFailed, now: float) -> Outcome:
+        """Notify the attempts that move the VM away. An incoming guest is never paused."""
+        attempts = [
+            attempt
+            for attempt, side in self.sides.items()
+            if isinstance(side, SourceSide) and side.order.vm == event.vm
+        ]
+        return [action for attempt in attempts for action in self.feed(attempt, event, now)]
 
     def on_view(self, view: View, now: float) -> Outcome:
         """Notify the attempts whose peer is not in the new view."""

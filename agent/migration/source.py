@@ -29,10 +29,12 @@ from agent.events import (
     GuestResumed,
     LastPagesSent,
     MemoryDigested,
+    PauseFailed,
     PeerLost,
     PeerMessageReceived,
     RoundProgressed,
     RoundSent,
+    SourceFailed,
     VmDestroyed,
 )
 from agent.migration.context import (
@@ -226,6 +228,8 @@ def _step_before_commit_request(
             return _abort(
                 state, f"Unexpected message {message_name} from the target.", order, context
             )
+        case PauseFailed(_, reason) | SourceFailed(_, reason):
+            return _abort(state, reason, order, context)
         case VmLost(reason):
             return _abort(state, reason, order, context, lost=True)
         case DeadlinePassed():

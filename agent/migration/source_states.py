@@ -12,10 +12,12 @@ from agent.events import (
     GuestResumed,
     LastPagesSent,
     MemoryDigested,
+    PauseFailed,
     PeerLost,
     PeerMessageReceived,
     RoundProgressed,
     RoundSent,
+    SourceFailed,
     VmDestroyed,
 )
 from agent.migration.context import (
@@ -282,11 +284,13 @@ Event = (
     | MemoryDigested
     | PeerMessageReceived
     | PeerLost
+    | SourceFailed
     | ConnectionBroken
     | Reconnected
     | GuestPaused
     | GuestResumed
     | GuestIoDrained
+    | PauseFailed
     | VmDestroyed
     | Decided
     | LeaderConnected
@@ -462,7 +466,14 @@ TRANSITIONS: tuple[Transition, ...] = (
     *(
         Transition(was, on, "AbortedLocally")
         for was in _BEFORE_COMMIT_REQUEST
-        for on in ("PeerLost", "Abandoned", "unexpected message", "VmLost")
+        for on in (
+            "PeerLost",
+            "Abandoned",
+            "unexpected message",
+            "VmLost",
+            "PauseFailed",
+            "SourceFailed",
+        )
     ),
     *(Transition(was, "ConnectionBroken", "AbortedLocally") for was in _STREAMING),
     *(Transition(was, "DeadlinePassed", "AbortedLocally") for was in _SWITCHING),

@@ -4,7 +4,7 @@ If anything fails before the file is complete, the guest resumes unchanged.
 """
 
 from agent.actions import Log, SetHolds
-from agent.events import GuestIoDrained, GuestPaused
+from agent.events import GuestIoDrained, GuestPaused, PauseFailed
 from agent.storage.reports import not_saved
 from agent.vm.holds import with_hold, without_hold
 from agent.vm.registry import Outcome, Phase, VmRecord, VmRegistry
@@ -51,13 +51,24 @@ def on_guest_paused(vms: VmRegistry, event: GuestPaused | GuestIoDrained) -> Out
     return [WriteState(record.vm, record.epoch)]
 
 
+def on_pause_failed(vms: VmRegistry, event: PauseFailed) -> Outcome:
+    record = vms.vms.get(event.vm)
+    if record is None or record.saving is not SavePhase.PAUSING or record.phase is not Phase.HERE:
+        return []
+    return _resume_unsaved(record, event.reason)
+
+
 def on_event(vms: VmRegistry, event: SaveEvent) -> Outcome:
     record = vms.vms.get(event.vm)
     if record is None or record.saving is not SavePhase.WRITING or record.phase is not Phase.HERE:
         return []  # the VM was stopped for another reason in the meantime
     if isinstance(event, StateWritten):
         return vms.on_saved(record)
+    return _resume_unsaved(record, event.reason)
+
+
+def _resume_unsaved(record: VmRecord, reason: str) -> Outcome:
     record.saving, record.holds = None, without_hold(record.holds, Hold.OPERATOR)
-    log = Log("error", f"Saving failed; the guest resumes: {event.reason}", record.vm)
+    log = Log("error", f"Saving failed; the guest resumes: {reason}", record.vm)
     resume = SetHolds(record.vm, record.epoch, record.holds)
-    return [log, resume, not_saved(record.vm, record.epoch, event.reason)]
+    return [log, resume, not_saved(record.vm, record.epoch, reason)]

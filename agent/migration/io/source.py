@@ -4,9 +4,11 @@ import asyncio
 import contextlib
 import ssl
 import threading
-from collections.abc import Awaitable, Callable
+import traceback
+from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import Any
 
 from agent.actions import Connect, DigestMemory, MapMemory, SendLastPages, SendRound
 from agent.events import (
@@ -17,6 +19,7 @@ from agent.events import (
     QueryAnswered,
     RoundProgressed,
     RoundSent,
+    SourceFailed,
 )
 from agent.io.clock import boottime
 from agent.io.log import Logger
@@ -140,6 +143,26 @@ class Source:
         if control is not None:
             control.send(message)
 
+    def _start_job(self, attempt: AttemptId, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Run `work` so that an error ends the attempt, not the agent and all its guests.
+
+        A violated invariant still ends the agent.
+        """
+
+        async def run() -> None:
+            try:
+                await work
+            except AssertionError:
+                raise
+            except Exception as error:
+                self._log.error("source-failed", attempt=attempt, trace=traceback.format_exc())
+                cause = traceback.format_exception_only(error)[0].strip().rstrip(".")
+                self._feed(SourceFailed(attempt, f"The source failed ({cause}): see its log."))
+
+        job = self._spawn(run())
+        job.add_done_callback(lambda _: work.close())  # it may be cancelled before it starts
+        return job
+
     # ---- Connecting (S4)
 
     def connect(self, order: Connect) -> None:
@@ -147,7 +170,7 @@ class Source:
         outgoing = self._attempts[order.attempt] = OutgoingMigration(
             order.vm, order.options, order=order
         )
-        outgoing.job = self._spawn(self._connect(order, outgoing))
+        outgoing.job = self._start_job(order.attempt, self._connect(order, outgoing))
 
     async def _connect(self, order: Connect, outgoing: OutgoingMigration) -> None:
         try:
@@ -190,7 +213,7 @@ class Source:
             outgoing.control = ControlStream(
                 order.attempt, link, partial(self._forward, outgoing, outgoing.generation)
             )
-            self._spawn(outgoing.control.run())
+            self._start_job(order.attempt, outgoing.control.run())
             outgoing.sender = PageSender(
                 streams.socks[1:],
                 vm.memory,
@@ -221,8 +244,8 @@ class Source:
         """Replace the broken streams. Completes with `Reconnected` or `PeerLost`."""
         outgoing = self._attempts[order.attempt]
         broken_generation, outgoing.generation = outgoing.generation, outgoing.generation + 1
-        outgoing.job = self._spawn(
-            self._reconnect(order, outgoing, broken_generation, outgoing.job)
+        outgoing.job = self._start_job(
+            order.attempt, self._reconnect(order, outgoing, broken_generation, outgoing.job)
         )
 
     async def _reconnect(
@@ -263,7 +286,9 @@ class Source:
     def send_round(self, order: SendRound) -> None:
         """Start a round. Completes with `RoundSent`, `ConnectionBroken` or `PeerLost`."""
         outgoing = self._attempts[order.attempt]
-        outgoing.job = self._spawn(self._send_round(order, outgoing, outgoing.generation))
+        outgoing.job = self._start_job(
+            order.attempt, self._send_round(order, outgoing, outgoing.generation)
+        )
 
     async def _send_round(
         self, order: SendRound, outgoing: OutgoingMigration, generation: int
@@ -294,8 +319,8 @@ class Source:
         outgoing = self._attempts[order.attempt]
         request = RoundRequest(order.round, True, outgoing.rate_limit(order.rate_bytes_per_s))
         job = self._start_round(outgoing, request)
-        outgoing.job = self._spawn(
-            self._finish_last_pages(order, outgoing, outgoing.generation, job)
+        outgoing.job = self._start_job(
+            order.attempt, self._finish_last_pages(order, outgoing, outgoing.generation, job)
         )
 
     async def _finish_last_pages(
@@ -328,12 +353,12 @@ class Source:
             self._addresses,
             vm,
             self._feed,
-            self._spawn,
+            partial(self._start_job, order.attempt),
             outgoing.tls,
             self._auth,
         )
-        outgoing.job = self._spawn(
-            self._build_bitmap(outgoing, outgoing.postcopy, outgoing.dirty, vm.spec)
+        outgoing.job = self._start_job(
+            order.attempt, self._build_bitmap(outgoing, outgoing.postcopy, outgoing.dirty, vm.spec)
         )
 
     async def _build_bitmap(
@@ -364,7 +389,9 @@ class Source:
             return
         scan = outgoing.thread.run(outgoing.tracker.scan)
         vm.use(scan)
-        outgoing.job = self._spawn(self._build_second_bitmap(attempt, outgoing, scan, vm.spec))
+        outgoing.job = self._start_job(
+            attempt, self._build_second_bitmap(attempt, outgoing, scan, vm.spec)
+        )
 
     async def _build_second_bitmap(
         self,
@@ -397,7 +424,7 @@ class Source:
         """
         outgoing = self._attempts[order.attempt]
         if outgoing.postcopy is not None:
-            outgoing.job = self._spawn(outgoing.postcopy.digest(order.verify))
+            outgoing.job = self._start_job(order.attempt, outgoing.postcopy.digest(order.verify))
 
     def serve(self, attempt: AttemptId) -> None:
         """Report the post-copy connection's state.
@@ -411,7 +438,7 @@ class Source:
 
     def map_memory(self, order: MapMemory, may_continue: Callable[[], bool]) -> None:
         """Compute the map for as long as `may_continue`. Completes with `QueryAnswered`."""
-        self._spawn(self._map_memory(order, may_continue))
+        self._start_job(order.attempt, self._map_memory(order, may_continue))
 
     async def _map_memory(self, order: MapMemory, may_continue: Callable[[], bool]) -> None:
         def is_allowed() -> bool:
@@ -433,7 +460,7 @@ class Source:
         )
         try:
             outgoing.round_job = self._create_round_job(outgoing, request)
-        except (ClusterError, OSError) as error:
+        except Exception as error:
             outgoing.round_job = asyncio.get_running_loop().create_future()
             outgoing.round_job.set_exception(error)
         return outgoing.round_job
@@ -498,7 +525,7 @@ class Source:
     def close(self, attempt: AttemptId) -> asyncio.Task[None] | None:
         """Flush pending messages, close the streams and drop the attempt."""
         outgoing = self._attempts.pop(attempt, None)
-        return None if outgoing is None else self._spawn(self._close(outgoing))
+        return None if outgoing is None else self._start_job(attempt, self._close(outgoing))
 
     async def _close(self, outgoing: OutgoingMigration) -> None:
         outgoing.stop.set()

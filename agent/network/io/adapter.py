@@ -224,7 +224,7 @@ class Adapter:
         """Take the interface down and checkpoint the connections. The sockets stay open, frozen."""
         for listener in self._listeners.values():
             self._accept(listener)
-        checkpoints = {slot: self._checkpoint(slot) for slot in self._socks}
+        checkpoints = self._checkpoint_all(list(self._socks))
         assert self._netlink is not None, "the interface was not created"
         self._netlink.set_up(_INDEX, False)
         for slot, (segments, _) in list(checkpoints.items()):
@@ -233,13 +233,24 @@ class Adapter:
                 self._drop(slot)
                 del checkpoints[slot]
             elif now != segments:  # a segment arrived before the window was closed
-                checkpoints[slot] = self._checkpoint(slot)
+                del checkpoints[slot]
+                checkpoints |= self._checkpoint_all([slot])
         self._frozen = [connection for _, connection in checkpoints.values()]
         data, dropped = serialize_connections(self._frozen, self._lost, room_bytes)
         for slot in dropped:
             self._drop(slot)
         self._frozen = [connection for connection in self._frozen if connection.slot in self._socks]
         store(data)
+
+    def _checkpoint_all(self, slots: list[int]) -> dict[int, tuple[int | None, Connection]]:
+        """Checkpoint the connections, and drop those that the kernel refuses, e.g. reset ones."""
+        checkpoints = {}
+        for slot in slots:
+            try:
+                checkpoints[slot] = self._checkpoint(slot)
+            except OSError:
+                self._drop(slot)
+        return checkpoints
 
     def _checkpoint(self, slot: int) -> tuple[int | None, Connection]:
         """Freeze a connection and close its window. Return its segment count and its state."""

@@ -20,6 +20,7 @@ control block, one per VM, native byte order
        136  pending    worker   1: the guest is paused, but its devices have not settled yet
        144  loaded     worker   1: the device state is loaded
       1024  reason     worker   exit reason: a length word, then UTF-8
+      2048  failure    worker   why the held guest's state is not in its memory; same format
 lease page, one per agent
   byte   0  end        agent    lease expiry in seconds, as a double
 ```
@@ -39,8 +40,8 @@ _BLOCK_BYTES = 4096
 _COMMAND, _GRANTED_EPOCH, _THROTTLE, _LOAD = range(4)
 _REPLY, _STEPS, _WRITTEN, _BEAT, _CHANGED, _EPOCH, _ADDRESS, _FILLED = range(8, 16)
 _TRACKED_PID, _STATE_PENDING, _LOADED = range(16, 19)
-_REASON_BYTE = 1024
-_REASON_BYTES_MAX = 1000
+_REASON_BYTE, _PAUSE_FAILURE_BYTE = 1024, 2048
+_TEXT_BYTES_MAX = 1000
 _THROTTLE_UNITS = 1_000_000
 
 
@@ -165,8 +166,15 @@ class ControlBlock(_SharedPage):
 
     @property
     def reason(self) -> str:
-        length = min(self._words[_REASON_BYTE // 8], _REASON_BYTES_MAX)
-        start = _REASON_BYTE + 8
+        return self._read_text(_REASON_BYTE)
+
+    @property
+    def pause_failure(self) -> str:
+        """Valid once the pause is acknowledged and no state is pending. Empty if it succeeded."""
+        return self._read_text(_PAUSE_FAILURE_BYTE)
+
+    def _read_text(self, offset: int) -> str:
+        start, length = offset + 8, min(self._words[offset // 8], _TEXT_BYTES_MAX)
         return bytes(self._bytes[start : start + length]).decode(errors="replace")
 
     # The worker's side.
@@ -209,10 +217,15 @@ class ControlBlock(_SharedPage):
         self._words[_ADDRESS] = address
 
     def set_reason(self, reason: str) -> None:
-        text = reason.encode(errors="backslashreplace")[:_REASON_BYTES_MAX]
-        start = _REASON_BYTE + 8
-        self._bytes[start : start + len(text)] = text
-        self._words[_REASON_BYTE // 8] = len(text)
+        self._write_text(_REASON_BYTE, reason)
+
+    def set_pause_failure(self, reason: str) -> None:
+        self._write_text(_PAUSE_FAILURE_BYTE, reason)
+
+    def _write_text(self, offset: int, text: str) -> None:
+        start, data = offset + 8, text.encode(errors="backslashreplace")[:_TEXT_BYTES_MAX]
+        self._bytes[start : start + len(data)] = data
+        self._words[offset // 8] = len(data)
 
 
 class LeasePage(_SharedPage):

@@ -14,6 +14,7 @@ from agent.events import (
     GuestPaused,
     GuestResumed,
     MirrorFailed,
+    PauseFailed,
     VmCreated,
     VmDestroyed,
     VmFailed,
@@ -316,7 +317,7 @@ class VmManager:
         """Replace the VM's holds.
 
         Emits `GuestPaused` when the first hold, a migration hold or an operator hold is added, and
-        `GuestResumed` when the last hold is released.
+        `GuestResumed` when the last hold is released. A pause may end in `PauseFailed` instead.
         """
         vm = self._vms.get(name)
         if vm is None or vm.worker is None or vm.is_ending:
@@ -353,14 +354,7 @@ class VmManager:
     ) -> None:
         try:
             if vm.holds:
-                await worker.wait_paused()
-                pending = worker.pending_requests
-                self._feed(GuestPaused(name, worker.steps, boottime() - ordered_s, pending))
-                await worker.wait_quiesced()
-                if vm.disk is not None and Hold.ATTEMPT in vm.holds:
-                    vm.disk.set_blocked(True)
-                if pending:
-                    self._feed(GuestIoDrained(name))
+                await self._report_pause(name, vm, worker, ordered_s)
             else:
                 if vm.spec.guest is None:
                     await worker.wait_resumed()
@@ -371,6 +365,22 @@ class VmManager:
                 self._feed(GuestResumed(name, ago_s))
         except WorkerDied:
             return  # reported as VmFailed
+
+    async def _report_pause(
+        self, name: VmName, vm: VmInstance, worker: VmWorker, ordered_s: float
+    ) -> None:
+        await worker.wait_paused()
+        pending = worker.pending_requests
+        if pending or not worker.pause_failure:
+            self._feed(GuestPaused(name, worker.steps, boottime() - ordered_s, pending))
+        await worker.wait_quiesced()
+        if failure := worker.pause_failure:
+            self._feed(PauseFailed(name, failure))
+            return
+        if vm.disk is not None and Hold.ATTEMPT in vm.holds:
+            vm.disk.set_blocked(True)
+        if pending:
+            self._feed(GuestIoDrained(name))
 
     async def _wait_resumed_or_fail(self, vm: VmInstance, worker: VmWorker) -> None:
         """Wait for the guest to resume, and kill a worker or QEMU that hangs instead.

@@ -126,6 +126,11 @@ class VmWorker:
         return in_flight or int(self._control.is_state_pending)
 
     @property
+    def pause_failure(self) -> str:
+        """Why a quiesced guest's state is not in its memory. Empty if it is."""
+        return self._control.pause_failure
+
+    @property
     def steps(self) -> int:
         return self._control.steps
 

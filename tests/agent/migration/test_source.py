@@ -22,10 +22,12 @@ from agent.events import (
     GuestResumed,
     LastPagesSent,
     MemoryDigested,
+    PauseFailed,
     PeerLost,
     PeerMessageReceived,
     RoundProgressed,
     RoundSent,
+    SourceFailed,
     VmDestroyed,
     VmDiskLost,
     VmDiskRecovered,
@@ -207,6 +209,8 @@ EVENTS: list[Event] = [
     LeaderConnected(),
     DeadlinePassed(),
     VmLost("its worker ended"),
+    PauseFailed(VM, "QEMU refused."),
+    SourceFailed(A, "No memory."),
     DiscardBitmapReady(A, PARTS),
     PostcopyConnected(A),
     PostcopyDisconnected(A, "it broke."),
@@ -405,6 +409,20 @@ def test_until_the_consent_a_lost_target_costs_nothing(state: State) -> None:
     assert isinstance(after, AbortedLocally)
     assert actions == (SetHolds(VM, E, Hold.NONE), CloseAttempt(A), SendToCoordinator(after.report))
     assert after.report.reason == "Lost the target: reset"
+
+
+@pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)
+@pytest.mark.parametrize("event", [PauseFailed(VM, "It refused."), SourceFailed(A, "It refused.")])
+def test_failure_on_the_source_before_the_commit_request_resumes_the_guest(state, event) -> None:
+    after, actions = step(state, event, ORDER, here(holds=Hold.ATTEMPT), 2.0)
+
+    assert after.report.reason == "It refused."
+    assert actions == (
+        SetHolds(VM, E, Hold.NONE),
+        SendToPeer(A, Abandoned(A, "It refused.")),
+        CloseAttempt(A),
+        SendToCoordinator(after.report),
+    )
 
 
 @pytest.mark.parametrize("state", BEFORE_CONSENT, ids=lambda state: type(state).__name__)

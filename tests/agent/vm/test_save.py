@@ -6,7 +6,14 @@ import pytest
 
 from agent.actions import CreateVm, DestroyVm, SetHolds
 from agent.core import AgentCore
-from agent.events import GuestIoDrained, GuestPaused, VmCreated, VmDestroyed, VmDiskStalled
+from agent.events import (
+    GuestIoDrained,
+    GuestPaused,
+    PauseFailed,
+    VmCreated,
+    VmDestroyed,
+    VmDiskStalled,
+)
 from agent.vm.save_events import RemoveState, StateNotWritten, StateWritten, WriteState
 from protocol.messages import (
     DropState,
@@ -76,6 +83,17 @@ def test_a_vm_that_cannot_be_written_runs_on() -> None:
     assert SetHolds(VM, E1, Hold.NONE) in out
     assert said(out) == [VmNotSaved(CLUSTER, TERM, core.incarnation, VM, E1, "no room")]
     assert told(core, save(core)) == [SetHolds(VM, E1, Hold.OPERATOR)], "it can be tried again"
+
+
+def test_failed_pause_resumes_the_guest_and_writes_nothing() -> None:
+    core = running(living())
+    told(core, save(core))
+
+    out = [*core.handle(PauseFailed(VM, "QEMU refused."), 0.0)]
+
+    assert SetHolds(VM, E1, Hold.NONE) in out
+    assert WriteState(VM, E1) not in out
+    assert said(out) == [VmNotSaved(*head(core), E1, "QEMU refused.")]
 
 
 def test_a_vm_that_is_turned_off_while_it_is_written_is_not_saved() -> None:

@@ -136,6 +136,14 @@ class PostcopySource:
         await asyncio.gather(*jobs, return_exceptions=True)
 
     async def _run(self) -> None:
+        try:
+            await self._serve_connections()
+        except Exception as error:
+            self._sock, self._last_error = None, str(error)
+            self._emit_state()
+            raise
+
+    async def _serve_connections(self) -> None:
         attempt = self._order.attempt
         while not self._stop.is_set():
             try:

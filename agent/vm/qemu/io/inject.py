@@ -1,7 +1,8 @@
 """Starts a program and obtains a userfaultfd for its address space.
 
 Only a process itself can create one, and QEMU has no command for it. So the child is traced until
-the end of its `execve`, made to execute that one system call, and released. x86-64 only.
+the end of its `execve`, made to execute that one system call, and released. A wrapper script is
+traced until it executes QEMU. x86-64 only.
 """
 
 import ctypes
@@ -9,8 +10,10 @@ import errno
 import os
 import signal
 import subprocess
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from protocol.io.kernel import pidfd_open
 
@@ -20,12 +23,18 @@ _SYS_USERFAULTFD, _SYS_PIDFD_GETFD = 323, 438
 _SYSCALL_INSTRUCTION = 0x050F
 _USER_MODE_ONLY = 1
 _PR_SET_PDEATHSIG, _PR_SET_THP_DISABLE = 1, 41
+_CONTINUE = 7
+_WRAPPER_MAX_S, _WRAPPER_POLL_S = 30.0, 0.001
 _WORD_MASK = 2**64 - 1
 
 _Registers = ctypes.c_ulong * 27
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.ptrace.argtypes = (ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p)
 _libc.ptrace.restype = ctypes.c_long
+
+
+class WrapperError(OSError):
+    """A wrapper script did not replace itself with QEMU."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +68,8 @@ def spawn_tracked(argv: Sequence[str], fds: Sequence[int], output_fd: int) -> Tr
         raise OSError(errno.EPERM, "ptrace is not permitted") from error
     try:
         _wait_for_trap(process.pid)
+        if _is_script(argv[0]):
+            _run_wrapper(process.pid, argv[0])
         theirs, sees_kernel_faults = _create_userfaultfd(process.pid)
         uffd = _copy_descriptor(process.pid, theirs)
         _ptrace(_DETACH, process.pid)
@@ -78,6 +89,41 @@ def _prepare_child(parent_pid: int) -> None:
     # Ctrl-C signals the whole process group; leave it to the agent to stop its guests.
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
     _ptrace(_TRACEME, 0)
+
+
+def _is_script(program: str) -> bool:
+    try:
+        with Path(program).open("rb") as file:
+            return file.read(2) == b"#!"
+    except OSError:
+        return False
+
+
+def _run_wrapper(pid: int, script: str) -> None:
+    """Let the child run until it has executed QEMU, or a dynamic loader that will load it.
+
+    A userfaultfd does not survive `execve`, so it must be created after the last one.
+    """
+    deadline_s = time.monotonic() + _WRAPPER_MAX_S
+    _ptrace(_CONTINUE, pid)
+    while time.monotonic() < deadline_s:
+        changed, status = os.waitpid(pid, os.WNOHANG)
+        if not changed:
+            time.sleep(_WRAPPER_POLL_S)
+            continue
+        if not os.WIFSTOPPED(status):
+            break
+        number = os.WSTOPSIG(status)
+        if number == signal.SIGTRAP:
+            name = Path(f"/proc/{pid}/exe").readlink().name
+            if "qemu" in name or name.startswith("ld-"):
+                return
+        is_dropped = number in (signal.SIGTRAP, signal.SIGSTOP)  # as in `_wait_for_trap`
+        _ptrace(_CONTINUE, pid, 0, 0 if is_dropped else number)
+    raise WrapperError(
+        f"the script {script} does not replace itself with QEMU: end it with "
+        'exec /path/to/qemu-system-x86_64 "$@"'
+    )
 
 
 def _create_userfaultfd(pid: int) -> tuple[int, bool]:

@@ -20,6 +20,12 @@ class Request:
     command: str
     is_answered: bool = False
     error: str = ""
+    result: Any = None
+
+    @property
+    def refusal(self) -> str:
+        """The error as a sentence, or an empty text."""
+        return self.error and f"QEMU refused the command {self.command}: {self.error.rstrip('.')}."
 
 
 class Monitor:
@@ -64,6 +70,6 @@ class Monitor:
                 events.append((message["event"], message.get("data", {})))
             elif "QMP" not in message:
                 request = self._unanswered.popleft()
-                request.is_answered = True
+                request.is_answered, request.result = True, message.get("return")
                 request.error = message["error"]["desc"] if "error" in message else ""
         return events

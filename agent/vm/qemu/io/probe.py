@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 from agent.memory.io.dirty_tracker import KERNEL
-from agent.vm.qemu.io.inject import spawn_tracked
+from agent.vm.qemu.io.inject import WrapperError, spawn_tracked
 from protocol.names import QEMU_MACHINE
 
 PROGRAM = "qemu-system-x86_64"
@@ -37,12 +37,14 @@ def probe_linux(tracker: str, architecture: str = platform.machine()) -> str | N
             "the kernel does not track writes to memory: use Linux 6.7 or later, permit "
             "userfaultfd, and do not select the map tracker"
         )
-    return _probe_tracing(program) or _probe_machine(program)
+    return _probe_machine(program) or _probe_tracing(program)
 
 
 def _probe_tracing(program: str) -> str | None:
     try:
         child = spawn_tracked([program, "-version"], (), subprocess.DEVNULL)
+    except WrapperError as error:
+        return str(error)
     except OSError as error:
         if error.filename is not None:
             return f"{program} cannot be started ({error.strerror}): reinstall QEMU"

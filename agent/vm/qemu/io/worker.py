@@ -3,6 +3,9 @@
 To the agent it looks like the worker of a synthetic guest. When it acknowledges a pause for a
 migration or a save, the whole guest is in the VM's memory, including its device state. A step is a
 millisecond of running.
+
+If QEMU refuses to stop the guest or to hand over its state, the worker reports that with the
+acknowledgement and keeps the guest, so that the migration or the save can be aborted.
 """
 
 import collections
@@ -36,7 +39,6 @@ from agent.vm.qemu.io.monitor import MonitorClosed, Request
 from agent.vm.qemu.io.process import QemuProcess
 from agent.vm.throttle import CpuThrottle
 from protocol.errors import ClusterError, Refused
-from protocol.io.kernel import memfd_create
 from protocol.io.realtime import THIS_THREAD, unboost
 from protocol.names import PAGE_BYTES, POWERED_OFF, Hold
 
@@ -53,11 +55,21 @@ _QUIESCE_MAX_S, _QUIESCE_POLL_S = 0.02, 0.0002
 _SLOW_STOP_S = 0.05
 """After this long, a pause is acknowledged although QEMU still waits for its disk."""
 
+_RECEIVE_BYTES = 64 << 10
+_SAVE_MAX_S = 20.0
+_CONTINUE_MAX_S = 8.0
+"""How long a refused `cont` is repeated: less than the agent waits, to keep QEMU's reason."""
+
+_TRANSFER_ENDS = ("completed", "failed", "cancelled")
 _PING_INTERVAL_S = 1.0
 _RESETS_MAX, _RESETS_WINDOW_MS = 8, 5000
 """So many resets in so much running time are a boot loop. One reboot can take two."""
 
 _HOLDS_THAT_SAVE = Hold.ATTEMPT | Hold.OPERATOR
+
+
+class QemuRefused(Refused):
+    """QEMU did not do what it was asked, but still has the guest."""
 
 
 class QemuWorker:
@@ -91,6 +103,9 @@ class QemuWorker:
         """The `stop` command, until the devices have been told of its completion."""
 
         self._stop_sent_s = 0.0
+        self._stop_refusal = ""
+        """Why QEMU did not stop the guest. The whole process is then frozen instead."""
+
         self._transfer_status = ""
         self._state_socket: socket.socket | None = None
         """The socket from which QEMU will read the device state. None once the load has begun."""
@@ -157,13 +172,16 @@ class QemuWorker:
 
     def _resume(self) -> None:
         assert self._has_state, "the guest was released before its device state was loaded"
-        self._is_halted = self._is_saved = False
+        self._is_halted, self._is_saved, self._stop_refusal = False, False, ""
+        self._qemu.set_frozen(False)
+        deadline_s = boottime() + _CONTINUE_MAX_S
         while True:
             request = self._monitor.send("cont")
             self._wait_for(request)
-            if "not finalized" not in request.error:  # QEMU is still cleaning up after a save
+            if not request.error or boottime() >= deadline_s:
                 break
-            time.sleep(_QUIESCE_POLL_S)
+            is_cleaning_up = "not finalized" in request.error  # after a save
+            time.sleep(_QUIESCE_POLL_S if is_cleaning_up else _POLL_S)
         self._complete(request)
         for device in self._devices:
             device.resume()
@@ -219,19 +237,21 @@ class QemuWorker:
         QEMU halts the processor at once, but answers `stop` only when its disk requests have
         completed. If that takes long, the pause is acknowledged with the state still pending.
         """
-        acked_sequence = None
+        acked_sequence = settled_sequence = None
         while True:
             command = self._control.command
-            self._qemu.set_frozen(not (self._is_halted or self._context.has_lease()))
             self._finish_stop()
+            is_stopping = self._stop is not None and self._context.has_lease()
+            self._qemu.set_frozen(not (self._is_halted or is_stopping))
             if self._stop is None:
                 if self._may_run(command):
                     self._set_state_pending(False)
                     return
                 if self._control.is_load_requested and not self._has_state:
                     self._load_state()
-                if command.holds & _HOLDS_THAT_SAVE and not self._is_saved:
-                    self._save_state()
+                if command.sequence != settled_sequence:
+                    self._control.set_pause_failure(self._settle(command.holds))
+                    settled_sequence = command.sequence
             self._set_state_pending(self._stop is not None)
             if self._is_halted or self._qemu.is_frozen:
                 now_ns = boottime_ns()
@@ -245,11 +265,22 @@ class QemuWorker:
 
     def _finish_stop(self) -> None:
         if self._stop is not None and self._stop.is_answered:
-            self._complete(self._stop)
-            self._stop, self._is_halted = None, True
-            self._qemu.set_frozen(False)
+            self._stop_refusal = self._stop.refusal
+            self._stop, self._is_halted = None, not self._stop_refusal
             for device in self._devices:
                 device.on_stopped()
+
+    def _settle(self, holds: Hold) -> str:
+        """Save the device state if the holds need it. Return why that failed, or an empty text."""
+        if self._is_saved or not holds & _HOLDS_THAT_SAVE:
+            return ""
+        if self._stop_refusal:
+            return self._stop_refusal
+        try:
+            self._save_state()
+        except QemuRefused as refusal:
+            return str(refusal)
+        return ""
 
     def _set_state_pending(self, is_pending: bool) -> None:
         if is_pending != self._control.is_state_pending:
@@ -260,16 +291,12 @@ class QemuWorker:
     # ---- The device state
 
     def _save_state(self) -> None:
-        """Have QEMU serialise its devices, and put the result into the VM's last pages."""
-        fd = memfd_create("device-state")
+        """Put QEMU's device state into the VM's last pages. Raises `QemuRefused`."""
+        stream = self._receive_state()
         try:
-            self._begin_transfer("migrate", fd)
-            self._poll_until(lambda: self._transfer_status in ("completed", "failed"))
-            if self._transfer_status == "failed":
-                raise Refused("QEMU could not save the device state.")
-            content = encode_state(DeviceState(self._steps, os.pread(fd, STREAM_BYTES_MAX + 1, 0)))
-        finally:
-            os.close(fd)
+            content = encode_state(DeviceState(self._steps, stream))
+        except Refused as error:
+            raise QemuRefused(str(error)) from None
         assert self._shared.marks is not None, "a Linux guest has a dirty map"
         first = self._config.spec.ram_pages
         start = first * PAGE_BYTES
@@ -279,11 +306,36 @@ class QemuWorker:
         marks[:] = 1  # a round may have cleared them meanwhile
         self._is_saved = True
 
+    def _receive_state(self) -> bytes:
+        """Have QEMU serialise its devices to a socket: newer releases refuse a file."""
+        try:
+            ours, theirs = _state_socket_pair()
+        except OSError as error:
+            raise QemuRefused(f"Cannot receive QEMU's device state: {error.strerror}.") from None
+        stream, deadline_s = bytearray(), boottime() + _SAVE_MAX_S
+        with ours:
+            with theirs:
+                self._begin_transfer("migrate", theirs.fileno())
+            while True:
+                has_ended = self._transfer_status in _TRANSFER_ENDS  # then all has been sent
+                is_open = _receive_available(ours, stream)
+                is_wanted = self._control.command.holds & _HOLDS_THAT_SAVE
+                if has_ended or not is_wanted or boottime() >= deadline_s:
+                    break
+                self._poll(_POLL_S, (ours, select.POLLIN) if is_open else None)
+        if not has_ended:
+            self._wait_for(self._monitor.send("migrate_cancel"))
+            self._poll_until(lambda: self._transfer_status in _TRANSFER_ENDS)
+            raise QemuRefused(f"QEMU did not save the device state within {_SAVE_MAX_S:g} s.")
+        if self._transfer_status != "completed":
+            self._wait_for(query := self._monitor.send("query-migrate"))
+            cause = (query.result or {}).get("error-desc", self._transfer_status)
+            raise QemuRefused(f"QEMU could not save the device state: {cause}.")
+        return bytes(stream)
+
     def _prepare_load(self) -> None:
         """Start QEMU's incoming migration early, so that its setup is not part of the blackout."""
-        self._state_socket, theirs = socket.socketpair()
-        self._state_socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, STREAM_BYTES_MAX)
-        self._state_socket.setblocking(False)
+        self._state_socket, theirs = _state_socket_pair()
         with theirs:
             self._begin_transfer("migrate-incoming", theirs.fileno())
 
@@ -298,8 +350,10 @@ class QemuWorker:
                 with contextlib.suppress(BlockingIOError):
                     rest = rest[sock.send(rest) :]
                 if rest:
-                    self._poll(_POLL_S, writable_fd=sock.fileno())
-        self._poll_until(lambda: self._transfer_status == "completed")
+                    self._poll(_POLL_S, (sock, select.POLLOUT))
+        self._poll_until(lambda: self._transfer_status in _TRANSFER_ENDS)
+        if self._transfer_status != "completed":
+            raise Refused(f"The device state did not load. {self._qemu.describe_exit()}")
         self._ran_ns, self._has_state = state.steps * 1_000_000, True
         self._control.set_loaded()
         os.eventfd_write(self._shared.reply_fd, 1)
@@ -315,11 +369,11 @@ class QemuWorker:
     # ---- The poll loop
 
     def _complete(self, *requests: Request) -> None:
-        """Wait for the answers. Raises `Refused` if one is an error."""
+        """Wait for the answers. Raises `QemuRefused` if one is an error."""
         for request in requests:
             self._wait_for(request)
             if request.error:
-                raise Refused(f"QEMU refused the command {request.command}: {request.error}")
+                raise QemuRefused(request.refusal)
 
     def _wait_for(self, request: Request) -> None:
         self._poll_until(lambda: request.is_answered)
@@ -328,10 +382,11 @@ class QemuWorker:
         while not is_done():
             self._poll(_POLL_S)
 
-    def _poll(self, timeout_s: float, writable_fd: int | None = None) -> None:
+    def _poll(self, timeout_s: float, also: tuple[socket.socket, int] | None = None) -> None:
         """Wait for anything to happen, then serve the devices and the monitor.
 
-        Raises AgentGone or MonitorClosed if that process has exited.
+        `also` is another socket and its poll events. Raises AgentGone or MonitorClosed if
+        that process has exited.
         """
         if self._has_replied:  # a boost for a command lasts only until it is answered
             self._has_replied = False
@@ -339,8 +394,8 @@ class QemuWorker:
         shared, poll = self._shared, select.poll()
         for fd in (shared.command_fd, shared.agent_fd, self._monitor.fd):
             poll.register(fd, select.POLLIN)
-        if writable_fd is not None:
-            poll.register(writable_fd, select.POLLOUT)
+        if also is not None:
+            poll.register(*also)
         for device in self._devices:
             for fd, events in device.watched().items():
                 poll.register(fd, events)
@@ -387,3 +442,22 @@ class QemuWorker:
         self._control.set_reason(reason)
         self._reply(self._control.command, WorkerState.ENDED, boottime_ns())
         return status
+
+
+def _state_socket_pair() -> tuple[socket.socket, socket.socket]:
+    """Return our end, which does not block, and QEMU's. Large buffers save waits in the pause."""
+    ours, theirs = socket.socketpair()
+    for sock in (ours, theirs):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, STREAM_BYTES_MAX)
+    ours.setblocking(False)
+    return ours, theirs
+
+
+def _receive_available(sock: socket.socket, stream: bytearray) -> bool:
+    """Append what has arrived to `stream`, and return whether more may come."""
+    try:
+        while data := sock.recv(_RECEIVE_BYTES):
+            stream += data
+    except BlockingIOError:
+        return True
+    return False

@@ -1,7 +1,8 @@
 """A host with the guest of a service: `python -m tests.agent.network.io.service_host MEMORY_FD
 ADDRESS`.
 
-It makes the adapter and says so, then obeys lines: `in` lets the guest run, `out` makes it stand.
+It makes the adapter and says so, then obeys lines: `in` lets the guest run, `out` makes it stand,
+and `idle` keeps it connected without running, like a throttle.
 """
 
 import os
@@ -31,6 +32,8 @@ def main(memory_fd: int, address: str) -> None:
                 adapter.renew(LEASE_S)
                 if not guest.step(100):
                     select.select([0, adapter.fd], [], [], 0.1)
+        elif order == b"idle\n":
+            print("idle", flush=True)
         else:
             adapter.disconnect(pages.store, pages.room_bytes)
             print("out", flush=True)

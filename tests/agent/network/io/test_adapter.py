@@ -5,6 +5,7 @@ import os
 import secrets
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -259,3 +260,22 @@ def answers(layout: Layout) -> bool:
         except OSError:
             return False
         return True
+
+
+def test_connection_reset_just_before_the_pause_is_dropped_alone(wire, memory) -> None:
+    with host(wire, "n1", memory) as first:
+        first.order("in")
+        leaves, stays = client(wire), client(wire)
+        for talk in (leaves, stays):
+            talk.say(b"hello\n")
+            talk.check()
+        first.order("idle")
+        leaves.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        leaves.sock.close()
+
+        with stays.sock, client(wire).sock:  # once this has connected, the reset has arrived
+            first.order("out")
+            first.order("in")
+
+            stays.say(b"again\n")
+            stays.check()

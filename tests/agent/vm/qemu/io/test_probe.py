@@ -3,8 +3,11 @@
 import subprocess
 import sys
 
+import pytest
+
 from agent.memory.io.dirty_tracker import KERNEL, MAP
 from agent.vm.qemu.io.probe import probe_linux
+from tests.support import refusing_qemu
 from tests.support.needs import needs_linux_guest
 
 WITHOUT_PTRACE = """
@@ -18,6 +21,19 @@ assert libc.prctl(38, 1, 0, 0, 0) == 0
 assert libc.prctl(22, 2, struct.pack("HP", len(rules), ctypes.addressof(code))) == 0
 print(probe_linux("kernel"))
 """
+DOCTOR = "from lab.doctor import check_linux_guests; print(check_linux_guests(True).problem)"
+
+
+def doctor_problem():
+    """The trial forks, so it needs a process without threads."""
+    return subprocess.check_output([sys.executable, "-c", DOCTOR], text=True).strip()
+
+
+def use_script(monkeypatch, folder, text):
+    program = folder / "wrapper"
+    program.write_text(text)
+    program.chmod(0o755)
+    monkeypatch.setenv("HVLAB_QEMU", str(program))
 
 
 def test_other_architecture():
@@ -45,10 +61,7 @@ def test_kernel_without_tracking(monkeypatch):
 
 @needs_linux_guest
 def test_old_qemu(monkeypatch, tmp_path):
-    program = tmp_path / "qemu"
-    program.write_text("#!/bin/sh\necho pc-i440fx-6.2\n")
-    program.chmod(0o755)
-    monkeypatch.setenv("HVLAB_QEMU", str(program))
+    use_script(monkeypatch, tmp_path, "#!/bin/sh\necho pc-i440fx-6.2\n")
 
     assert "QEMU 7.2 or later" in probe_linux(KERNEL)
 
@@ -63,3 +76,28 @@ def test_forbidden_ptrace():
 @needs_linux_guest
 def test_nothing_is_missing():
     assert probe_linux(KERNEL) is None
+
+
+@needs_linux_guest
+def test_wrapper_that_executes_qemu_passes_the_trial(monkeypatch, tmp_path):
+    script = '#!/usr/bin/env bash\nname=$(echo qemu)\nexec env $name-system-x86_64 "$@"\n'
+    use_script(monkeypatch, tmp_path, script)
+
+    assert doctor_problem() == "None"
+
+
+@needs_linux_guest
+def test_wrapper_that_keeps_qemu_as_its_child_is_told_to_use_exec(monkeypatch, tmp_path):
+    use_script(monkeypatch, tmp_path, '#!/bin/sh\nqemu-system-x86_64 "$@"\nexit\n')
+
+    assert "end it with exec" in probe_linux(KERNEL)
+
+
+@needs_linux_guest
+@pytest.mark.parametrize("command", ["migrate", "migrate-incoming"])
+def test_doctor_reports_a_qemu_that_refuses_to_save_or_load(monkeypatch, tmp_path, command):
+    program, fault = refusing_qemu.install(tmp_path)
+    fault.write_text(command)
+    monkeypatch.setenv("HVLAB_QEMU", str(program))
+
+    assert f"QEMU refused the command {command}:" in doctor_problem()
