@@ -6,7 +6,7 @@ import subprocess
 import sys
 import time
 
-from tests.compatibility.live.batch import TIMEOUT_S, environment
+from tests.compatibility.live.batch import NOT_YET, TIMEOUT_S, environment
 from tests.compatibility.live.tours import HOSTS, SMALL, run_all, up
 from tests.live.machines import running_machines
 
@@ -109,8 +109,15 @@ def one_host(folder):
 
         def run(line, where=""):
             script = f"cd {folder}; if [ -e site ]; then . site/admin/env; fi"
-            output = machines.run(f"{script}\n{where} hvlab {line} --json 2>log || ! cat log")
-            return json.loads(output.splitlines()[-1])
+            deadline = time.monotonic() + TIMEOUT_S
+            while True:
+                output = machines.run(f"{script}\n{where} hvlab {line} --json 2>log", check=False)
+                assert output, (line, (folder / "log").read_text())
+                answer = json.loads(output.splitlines()[-1])
+                if "error" not in answer:
+                    return answer
+                assert answer["error"]["code"] in NOT_YET, (line, answer)
+                assert time.monotonic() < deadline, (line, answer)
 
         yield run
 
