@@ -30,10 +30,11 @@ def rate_bytes_per_s(attempt: Mapping[str, Any]) -> float | None:
     seconds = sum(one["seconds"] for one in rounds)
     if seconds > 0:
         return float(sum(one["pages"] for one in rounds) * PAGE_BYTES / seconds)
-    live = attempt.get("live") or {}
-    if sent_bytes(attempt) and live.get("seconds"):
-        return float(sent_bytes(attempt) / live["seconds"])
-    return None
+    began_s = (attempt.get("steps") or {}).get(Step.FIRST_ROUND.value)
+    if began_s is None or not sent_bytes(attempt):
+        return None
+    seconds = attempt["live"]["seconds"] - began_s  # without the time to reserve and connect
+    return float(sent_bytes(attempt) / seconds) if seconds > 0 else None
 
 
 def fraction(attempt: Mapping[str, Any]) -> float | None:

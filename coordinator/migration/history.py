@@ -9,6 +9,7 @@ from itertools import islice
 from statistics import median
 
 from coordinator.migration import options
+from coordinator.migration.predictions import measured_setup_s
 from coordinator.migration.records import rate_bytes_per_s
 from coordinator.networks.networks import migration_networks
 from coordinator.store.rows import AttemptRow
@@ -218,13 +219,9 @@ def _switchover_s(row: AttemptRow) -> float:
 
 
 def _setup_factor(row: AttemptRow) -> float:
-    """Return the time outside rounds and blackout, as a multiple of `typical_setup_s`."""
-    assert row.ended_at is not None, "history contains only closed attempts"
+    """Return the measured setup time as a multiple of `typical_setup_s`."""
     pages = row.rounds[0].pages + row.rounds[0].left_pages
-    inside = sum(record.seconds for record in row.rounds[:-1])
-    inside += sum(seconds for _, seconds in row.parts)
-    outside = row.ended_at - row.asked_at - row.waited_s - inside
-    return max(0.01, outside / typical_setup_s(pages * PAGE_BYTES))
+    return max(0.01, measured_setup_s(row) / typical_setup_s(pages * PAGE_BYTES))
 
 
 def estimate_spread(values: Sequence[float], default: Spread, noise: float = 0.1) -> Spread:

@@ -1,11 +1,12 @@
 """Predictions as API data, and their comparison with the measured result."""
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from coordinator.store.prediction_row import FIGURES, Prediction
 from coordinator.store.rows import AttemptRow
 from protocol.messages import Figure, Forecast, RoundRecord, Savings, Spread, Window
 from protocol.names import PAGE_BYTES, Outcome
+from protocol.units import format_duration
 
 TOLERANCE = 0.1
 """A relative error up to this needs no explanation."""
@@ -21,6 +22,13 @@ Headers alone take a few thousandths, so a ratio against less is meaningless.
 
 SAVINGS = ("kept_share", "packed_share", "delta_share")
 Data = dict[str, Any]
+
+
+class Cause(NamedTuple):
+    """A difference from the prediction, as a clause, and whether it costs time or saves it."""
+
+    text: str
+    is_slower: bool
 
 
 def predicted_data(row: AttemptRow) -> Data | None:
@@ -79,7 +87,9 @@ def explained_data(row: AttemptRow) -> Data | None:
         "dirtying_ratio": dirtying,
         "travelled_ratio": sent,
         "cpu_share": cpu,
-        "sentence": explain_error(errors, goodput, dirtying, sent, cpu),
+        "sentence": explain_error(
+            errors, [*_fixed_causes(row, prediction), *_rate_causes(goodput, dirtying, sent, cpu)]
+        ),
     }
 
 
@@ -96,6 +106,14 @@ def measured_figures(row: AttemptRow) -> dict[str, float]:
         "total_s": max(0.0, total),
         "blackout_s": max(0.0, (row.blackout_s or 0.0) - verifying),
     }
+
+
+def measured_setup_s(row: AttemptRow) -> float:
+    """Return the time outside rounds and blackout: to reserve memory, connect and clean up."""
+    assert row.ended_at is not None, "only an attempt that has ended can be measured"
+    inside = sum(record.seconds for record in row.rounds[:-1])
+    inside += sum(seconds for _, seconds in row.parts)
+    return max(0.0, row.ended_at - row.asked_at - row.waited_s - inside)
 
 
 def _relative_error(actual: float, likely: float) -> float:
@@ -151,28 +169,52 @@ def _cpu_share(row: AttemptRow) -> float:
     return sum(record.cpu_s for record in row.rounds) / seconds if seconds > 0 else 0.0
 
 
-def explain_error(
-    errors: dict[str, float], goodput: float, dirtying: float, sent: float, cpu: float
-) -> str:
-    """Explain the prediction error in one sentence."""
-    if max(abs(errors[name]) for name in ("total_s", "wire_bytes")) <= TOLERANCE:
-        return "As predicted."
+def _fixed_causes(row: AttemptRow, prediction: Prediction) -> list[Cause]:
+    """Return the parts outside the copy rounds whose error matters to the total time."""
+    forecast = prediction.forecast
+    parts = (
+        (
+            "reserving memory, connecting and cleaning up",
+            measured_setup_s(row),
+            prediction.way.setup_s,
+        ),
+        ("the blackout", measured_figures(row)["blackout_s"], forecast.blackout_s),
+    )
+    return [
+        Cause(
+            f"{name} took {format_duration(took_s)} instead of {format_duration(expected.likely)}",
+            took_s > expected.likely,
+        )
+        for name, took_s, expected in parts
+        if abs(took_s - expected.likely) > TOLERANCE * forecast.total_s.likely
+    ]
+
+
+def _rate_causes(goodput: float, dirtying: float, sent: float, cpu: float) -> list[Cause]:
     causes = []
     if abs(goodput - 1) > TOLERANCE:
-        causes.append(f"throughput was {goodput:.0%} of the estimate")
+        causes.append(Cause(f"throughput was {goodput:.0%} of the estimate", goodput < 1))
     if abs(dirtying - 1) > TOLERANCE:
-        causes.append(
-            f"the guest dirtied {dirtying:.0%} of the predicted memory in the first round"
-        )
+        text = f"the guest dirtied {dirtying:.0%} of the predicted memory in the first round"
+        causes.append(Cause(text, dirtying > 1))
     if abs(sent - 1) > TOLERANCE:
-        causes.append(f"the first round sent {sent:.0%} of the predicted bytes")
+        causes.append(Cause(f"the first round sent {sent:.0%} of the predicted bytes", sent > 1))
     if cpu > CPU_BOUND_SHARE:
-        causes.append(f"the streams were CPU-bound ({cpu:.0%} busy)")
-    if not causes:
-        causes.append(
-            "throughput and dirty rate were as predicted, so the difference is in the overhead"
-        )
-    return f"Total time {errors['total_s']:+.0%} against the prediction: {', and '.join(causes)}."
+        causes.append(Cause(f"the streams were CPU-bound ({cpu:.0%} busy)", True))
+    return causes
+
+
+def explain_error(errors: dict[str, float], causes: list[Cause]) -> str:
+    """Explain the prediction error in one sentence. What worked against it follows "although"."""
+    if max(abs(errors[name]) for name in ("total_s", "wire_bytes")) <= TOLERANCE:
+        return "As predicted."
+    is_slower = errors["total_s"] > 0
+    reasons = "; ".join(cause.text for cause in causes if cause.is_slower == is_slower)
+    against = " and ".join(cause.text for cause in causes if cause.is_slower != is_slower)
+    return (
+        f"Total time {errors['total_s']:+.0%} against the prediction: "
+        f"{reasons or 'no single cause stands out'}{against and f', although {against}'}."
+    )
 
 
 # ---- Responses to estimate requests

@@ -71,14 +71,20 @@ def test_before_a_page_is_known_to_be_sent_nobody_says_how_far_it_is() -> None:
 def test_the_rate_is_that_of_the_rounds_once_there_are_any() -> None:
     rounds = [{"pages": 1000, "seconds": 0.25}]
 
-    assert rate_bytes_per_s(attempt(live=live("S5", 500))) == 500 * 4096 / 0.5
     assert rate_bytes_per_s(attempt(live=live("S6", 1000), rounds=rounds)) == 1000 * 4096 / 0.25
     assert rate_bytes_per_s(attempt()) is None
 
 
+def test_rate_in_the_first_round_excludes_the_time_to_reserve_memory() -> None:
+    row = attempt(live=live("S5", 500), steps={"S3": 0.0, "S5": 0.375})
+
+    assert rate_bytes_per_s(row) == 500 * 4096 / 0.125
+    assert rate_bytes_per_s({**row, "steps": {"S5": 0.5}}) is None
+
+
 def test_a_sentence_names_step_round_bytes_and_rate() -> None:
     assert (
-        status_line(attempt(live=live("S6", 512, 3)))
+        status_line(attempt(live=live("S6", 512, 3), steps={"S5": 0.0}))
         == "copying dirty pages, round 4, 2 MiB, 4.19 MB/s"
     )
     assert status_line(attempt(live=live("S3"))) == "reserving memory on the target"

@@ -77,7 +77,8 @@ def test_a_slower_wire_and_a_busier_guest_explain_a_longer_migration() -> None:
     assert found["outside"] == ["total_s"]
     assert (found["goodput_ratio"], found["dirtying_ratio"]) == (0.5, 3.0)
     assert found["sentence"] == (
-        "Total time +67% against the prediction: throughput was 50% of the estimate, and"
+        "Total time +67% against the prediction: reserving memory, connecting and cleaning up took"
+        " 1.1 s instead of 300 ms; throughput was 50% of the estimate;"
         " the guest dirtied 300% of the predicted memory in the first round."
     )
 
@@ -102,11 +103,27 @@ def test_a_round_of_pages_that_the_target_had_says_nothing_of_the_wire() -> None
     assert found["goodput_ratio"] == 1.0
 
 
-def test_what_neither_wire_nor_guest_explain_lies_around_them() -> None:
-    found = explained_data(row(ended_at=101.0))
+def test_slow_reservation_is_the_cause_although_the_copy_was_fast() -> None:
+    fast = (RoundRecord(0, 17_000, 0, 70_000_000, 0.35, 1000), *row().rounds[1:])
 
-    assert found is not None
-    assert found["sentence"].endswith("so the difference is in the overhead.")
+    found = explained_data(row(rounds=fast, ended_at=100.43))
+
+    assert found["sentence"] == (
+        "Total time +62% against the prediction: reserving memory, connecting and cleaning up took"
+        " 2.0 s instead of 300 ms, although throughput was 200% of the estimate."
+    )
+
+
+def test_long_blackout_is_named_as_a_cause() -> None:
+    found = explained_data(row(parts=(("pause", 1.0),), ended_at=100.04))
+
+    assert "prediction: the blackout took 1.0 s instead of" in found["sentence"]
+
+
+def test_error_without_a_large_cause_says_so() -> None:
+    found = explained_data(row(ended_at=99.08))
+
+    assert found["sentence"].endswith("-28% against the prediction: no single cause stands out.")
 
 
 def test_waiting_and_verifying_are_not_held_against_the_forecast() -> None:
