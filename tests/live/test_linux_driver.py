@@ -239,12 +239,10 @@ async def test_kernel_that_does_not_boot_shows_its_console(lab, session, tmp_pat
 
     await lab.api.post("/vms", {**body, "name": "panics", "kernel": str(kernel)})
     await lab.api.post("/vms", {**body, "name": "text", "kernel": str(tmp_path / "text")})
-    await lab.api.post("/vms", {**body, "name": "gone", "kernel": str(tmp_path / "gone")})
 
     for name, expected in (
         ("panics", "Kernel panic - not syncing: VFS: Unable to mount root fs"),
         ("text", str(tmp_path / "text")),
-        ("gone", "No such file or directory"),
     ):
         assert expected in (await lab.wait_vm(name, state="Failed"))["reason"]
         if name == "panics":

@@ -1,8 +1,11 @@
-"""A Linux guest keeps running when QEMU refuses its part in a migration or a save."""
+"""A Linux guest keeps running when QEMU refuses its part in a migration or a save.
+
+A start that no node could carry out is refused at once.
+"""
 
 import pytest
 
-from cli.errors import EXIT_OK
+from cli.errors import EXIT_OK, RequestRefused
 from lab.process.procfs import is_running
 from tests.live.cli import Cli
 from tests.live.qemu_lab import VM, WITHIN_S, LinuxLab, qemu_of, wait_until
@@ -125,3 +128,19 @@ async def test_guest_migrates_once_qemu_no_longer_refuses(lab, worker, fault):
     await assert_still_runs(lab, await lab.worker_on(moved["target"]))
     assert fault.read_text() == ""
     assert moved["source"] == worker.node
+
+
+@pytest.mark.parametrize("field", ["kernel", "initrd"])
+async def test_missing_boot_file_is_refused_before_any_node_tries_it(lab, tmp_path, field):
+    body = {"name": field, "guest": "linux", "memory": "128MiB", field: str(tmp_path / "typo")}
+
+    with pytest.raises(RequestRefused) as at_creation:
+        await lab.api.post("/vms", body)
+    await lab.api.post("/vms", {**body, "start": False})  # the file may still be built
+    with pytest.raises(RequestRefused) as at_start:
+        await lab.api.post(f"/vms/{field}/start")
+
+    for refused in (at_creation.value, at_start.value):
+        assert refused.code == "bad-guest"
+        assert f"{field} '{tmp_path}/typo' (No such file" in str(refused)
+    assert (await lab.vm(field))["wish"] == "off"

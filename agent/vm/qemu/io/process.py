@@ -6,7 +6,6 @@ import os
 import re
 import signal
 import socket
-import stat
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -20,6 +19,7 @@ from agent.vm.qemu.io.inject import spawn_tracked
 from agent.vm.qemu.io.monitor import Monitor
 from agent.vm.qemu.io.probe import PROGRAM, find_qemu
 from protocol.errors import Refused
+from protocol.io.boot_files import open_boot_file
 from protocol.io.kernel import memfd_create
 from protocol.names import VmSpec
 
@@ -135,12 +135,6 @@ class QemuProcess:
 
 
 def _open_boot_file(kind: str, path: Path, opened: contextlib.ExitStack) -> int:
-    remedy = "it must be a readable file at that path on every node"
-    try:
-        fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
-    except OSError as error:
-        raise Refused(f"Cannot open {kind} {str(path)!r} ({error.strerror}): {remedy}.") from error
+    fd = open_boot_file(kind, path)
     opened.callback(os.close, fd)
-    if not stat.S_ISREG(os.fstat(fd).st_mode):
-        raise Refused(f"The {kind} {str(path)!r} is not a regular file: {remedy}.")
     return fd

@@ -1,6 +1,7 @@
 """Routes and handlers for VMs, their virtual disks and their storage moves."""
 
 import asyncio
+import os
 import secrets
 from dataclasses import replace
 from http import HTTPStatus
@@ -44,6 +45,7 @@ from coordinator.requests import (
     StopVm,
 )
 from protocol.errors import Refused
+from protocol.io.boot_files import check_boot_files
 from protocol.io.disk_image import inspect_image
 from protocol.names import (
     NO_VOLUME,
@@ -92,8 +94,25 @@ class VmHandlers:
                 body = await asyncio.to_thread(_with_disk_for_image, body, body.disk_image)
             except Refused as refused:
                 return error(INVALID, "bad-disk-image", refused.message)
+        if body.start and (refusal := await self._check_boot_files(body.kernel, body.initrd)):
+            return refusal
         created = await self._core.ask(create_vm_request(body), HTTPStatus.CREATED)
         return self._with_vm(created, body.name)
+
+    async def _check_boot_files(self, kernel: str | None, initrd: str | None) -> Reply | None:
+        """Refuse a start that would fail on every node, if the nodes use this machine's files."""
+        paths, folders = (
+            [path for path in (kernel, initrd) if path],
+            self._core.snapshot.state.config.node_folders,
+        )
+        if not paths or not all(path.startswith("/") and path.isprintable() for path in paths):
+            return None  # the core refuses an invalid path
+        try:
+            if folders and await asyncio.to_thread(all, map(os.path.isdir, folders)):
+                await asyncio.to_thread(check_boot_files, kernel, initrd)
+        except Refused as refused:
+            return error(INVALID, "bad-guest", refused.message)
+        return None
 
     async def set_vm(self, call: Call) -> Reply:
         body: requests.VmSettingsBody = call.body
@@ -133,6 +152,10 @@ class VmHandlers:
 
     async def start(self, call: Call) -> Reply:
         vm = VmName(call.path_params["vm"])
+        row = self._core.snapshot.vm(vm)
+        files = (row["kernel"], row["initrd"]) if row and row["state"] != "Online" else (None, None)
+        if refusal := await self._check_boot_files(*files):
+            return refusal
         return self._with_vm(await self._core.ask(StartVm(vm), HTTPStatus.ACCEPTED), vm)
 
     async def stop(self, call: Call) -> Reply:
