@@ -266,9 +266,10 @@ def evict(
     )
 
     async def command(session: Session) -> int:
-        await session.api.delete(url_path)
-        session.show({"node": name, "evicted": True}, lambda: [f"{name} was evicted."])
-        return EXIT_OK
+        async with watch_memory(session, node=name) as watch:
+            await session.api.delete(url_path)
+            result = {"node": name, "evicted": True}
+            return await watch.show(result, lambda: [f"{name} was evicted."])
 
     get_runner(ctx).run(options, command)
 

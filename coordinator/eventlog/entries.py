@@ -556,6 +556,11 @@ def saved_state_discarded(vm: VmName, node: NodeName) -> LogEntry:
     return LogEntry(9037, "warning", text, node, vm, memory=MemoryFate.DISCARDED)
 
 
+def saved_state_evicted(vm: VmName, node: NodeName) -> LogEntry:
+    text = f"The saved state of {vm} has left the cluster with node {node}, so the VM is off."
+    return LogEntry(9037, "warning", text, node, vm, memory=MemoryFate.DISCARDED)
+
+
 def transfer_started(vm: VmName, node: NodeName, folder: str, is_import: bool) -> LogEntry:
     detail = "imported from" if is_import else "exported to"
     return LogEntry(9038, "info", f"{vm} is being {detail} {folder} by node {node}.", node, vm)

@@ -39,8 +39,13 @@ class Evict(RequestPlan):
         stopped = _stopped_vms(core_state, node)
         reassigned = _reassign_vms(core_state, node, stopped[:PART_ROWS])
         vm_puts = tuple((vm_key(vm.name), vm.data()) for vm in reassigned)
+        losses = tuple(
+            entries.saved_state_evicted(vm.name, node)
+            for vm in stopped[:PART_ROWS]
+            if _is_saved_on(vm, node)
+        )
         if len(stopped) > PART_ROWS:
-            return WriteSet(puts=vm_puts, is_partial=True)
+            return WriteSet(puts=vm_puts, log_entries=losses, is_partial=True)
         members = tuple(member for member in row.view.members if member.node != node)
         dropped = tuple(
             DroppedMember(member.node, member.incarnation, OPERATOR_EVICTED)
@@ -61,9 +66,8 @@ class Evict(RequestPlan):
         evicted = EvictedRow(node, core_state.wall, core_state.term)
         puts = [(VIEW, written.data()), (evicted_key(node), evicted.data())]
         puts += vm_puts
-        return WriteSet(
-            puts=tuple(puts), deletes=(node_key(node),), log_entries=(entries.node_evicted(node),)
-        )
+        log_entries = (entries.node_evicted(node), *losses)
+        return WriteSet(puts=tuple(puts), deletes=(node_key(node),), log_entries=log_entries)
 
     def answer(self, state: CoreState) -> dict[str, object]:
         return {"node": self.node}
@@ -90,22 +94,29 @@ def check_evictable(state: CoreState, node: NodeName) -> Declined | None:
 
 
 def _stopped_vms(state: CoreState, node: NodeName) -> list[VmRow]:
-    """Return the node's VMs that are not live. Saved ones are last: their memory is on the node."""
+    """Return the node's VMs that are off or saved. Those with their memory on it are last."""
     cache = state.cache
     owned = (cache.vms[name] for name in cache.ownership.owned_by(node).groups)
     return sorted(
-        (vm for vm in owned if not vm.live),
-        key=lambda vm: (vm.spec.saved is not None, cache.revision(vm_key(vm.name)), vm.name),
+        (vm for vm in owned if not vm.live or _is_saved_on(vm, node)),
+        key=lambda vm: (_is_saved_on(vm, node), cache.revision(vm_key(vm.name)), vm.name),
     )
 
 
+def _is_saved_on(vm: VmRow, node: NodeName) -> bool:
+    return vm.spec.saved is not None and vm.spec.saved.node == node
+
+
 def _reassign_vms(state: CoreState, node: NodeName, vms: list[VmRow]) -> list[VmRow]:
-    """Return `vms`, each reassigned to a node other than `node`."""
+    """Return `vms` without the saved states on `node`, and reassigned unless they fail over."""
     others = sorted(state.cache.nodes.keys() - {node})
-    return [
-        replace(vm, owner=best_node(state, vm.spec.memory_bytes, avoid={node}) or others[0])
-        for vm in vms
-    ]
+
+    def reassign(vm: VmRow) -> VmRow:
+        spec = replace(vm.spec, saved=None) if _is_saved_on(vm, node) else vm.spec
+        owner = best_node(state, vm.spec.memory_bytes, avoid={node}) or others[0]
+        return replace(vm, spec=spec, owner=vm.owner if vm.live else owner)
+
+    return list(map(reassign, vms))
 
 
 def check_evict_delay(state: CoreState, node: NodeName) -> Declined | None:

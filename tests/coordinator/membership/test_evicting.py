@@ -1,5 +1,13 @@
 from coordinator.membership.evicting import check_evict_delay
-from coordinator.requests import Accepted, Declined, EvictNode, JoinNode, SetProperty
+from coordinator.requests import (
+    Accepted,
+    Declined,
+    EvictNode,
+    JoinNode,
+    SaveVm,
+    SetProperty,
+    StartVm,
+)
 from coordinator.store.tombstones import EvictedRow
 from protocol.messages import Evicted
 from protocol.names import NodeName, Term
@@ -123,3 +131,18 @@ def test_vms_that_are_off_on_it_belong_to_another_node() -> None:
     evict(world, "c")
 
     assert world.row("vm/sql01")["owner"] in ("a", "b")
+
+
+def test_evicting_a_node_with_a_local_saved_state_leaves_the_vm_off_and_names_it():
+    world = with_vm(formed(), node="c")
+    assert isinstance(world.ask(SaveVm("sql01")), Accepted)
+    world.after(30)
+    assert world.row("vm/sql01")["spec"]["saved"] == [1, "c"]
+
+    assert isinstance(world.ask(EvictNode("c")), Accepted | None)
+    world.after(30)
+
+    assert world.row("vm/sql01")["spec"]["saved"] is None
+    (event,) = (row.value for row in world.store.range("event/") if row.value["id"] == 9037)
+    assert (event["vm"], event["node"], event["memory"]) == ("sql01", "c", "discarded")
+    assert isinstance(world.ask(StartVm("sql01")), Accepted)
