@@ -1,6 +1,7 @@
 """Shared-storage types: disks, volumes, persistent reservation keys and access modes."""
 
 import enum
+import re
 from dataclasses import dataclass
 from typing import NewType
 
@@ -204,3 +205,14 @@ class VolumeStatus:
     size_bytes: int = 0
     free_bytes: int = 0
     is_read_only: bool = False
+
+
+def volume_label(cluster: str, number: int, epoch: Epoch) -> str:
+    """Return a label for a new volume that is unique across clusters, disks and their epochs."""
+    return f"{cluster}.{number}.{epoch}"
+
+
+def is_later_label(label: str, other: str) -> bool:
+    """Return whether one cluster gave both labels to a disk, and `label` at a later epoch."""
+    one, two = (re.fullmatch(r"(.*)\.\d+\.(\d+)", text) for text in (label, other))
+    return one is not None and two is not None and one[1] == two[1] and int(one[2]) > int(two[2])

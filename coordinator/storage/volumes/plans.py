@@ -14,7 +14,7 @@ from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import CLUSTER
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.disks import DiskContent, DiskRole
+from protocol.disks import DiskContent, DiskRole, volume_label
 from protocol.names import VolumeName
 
 SIZE_MIN_BYTES = 16 * 1024 * 1024
@@ -77,9 +77,8 @@ def content_of(state: CoreState, row: DiskRow) -> DiskContent:
 
 
 def new_label(state: CoreState, row: DiskRow) -> str:
-    """Return a label for a new volume on the disk, unique across clusters, disks and epochs."""
     cluster = state.cache.cluster
-    return f"{'' if cluster is None else cluster.id}.{row.number}.{row.epoch}"
+    return volume_label("" if cluster is None else cluster.id, row.number, row.epoch)
 
 
 def check_can_hold_volume(state: CoreState, row: DiskRow, force: bool) -> Declined | None:

@@ -74,10 +74,13 @@ def restore(state_dir: Path, source: Path, *, force: bool = False) -> StoreInfo:
         try:
             _write(temp_path, source.read_bytes())
             _sync(temp_path)
+            kept = f"{path}.replaced"
+            while Path(kept).exists():  # an earlier restore has kept a store there
+                kept += ".replaced"
             for name in (*FILE_SUFFIXES, "-shm"):
                 old = Path(f"{path}{name}")
                 if old.exists() and old.stat().st_size:
-                    old.replace(f"{path}.replaced{name}")
+                    old.replace(f"{kept}{name}")
                 else:
                     old.unlink(missing_ok=True)
             temp_path.rename(path)

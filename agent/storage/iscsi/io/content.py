@@ -6,9 +6,9 @@ from agent.storage.block_device import BlockDevice
 from agent.storage.csv.io.mount import capacity_blocks, read_blocks, write_transaction
 from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.csvfs.mkfs import format_volume
-from agent.storage.errors import DiskError, NotMountable
+from agent.storage.errors import DiskError, ForeignContent, NotMountable
 from agent.storage.iscsi.content import Content, check_geometry, classify_content
-from protocol.disks import DiskContent
+from protocol.disks import DiskContent, is_later_label
 from protocol.names import Epoch
 
 
@@ -33,6 +33,11 @@ async def format_disk(device: BlockDevice, label: str, epoch: Epoch, force: bool
     content = await probe_content(device)
     if content.is_ours and content.label == label:
         return
+    if content.is_ours and is_later_label(content.label, label):
+        raise ForeignContent(
+            "the disk was formatted again after this format was ordered, so the database is older "
+            "than the volume: add the disk as a volume again, without force, to keep its files"
+        )
     blocks = capacity_blocks(device)
     if geometry_error := check_geometry(device.block_bytes, blocks):
         raise NotMountable(geometry_error)

@@ -112,6 +112,8 @@ async def test_a_newer_or_another_clusters_store_is_replaced_only_by_force(tmp_p
     assert found is not None
     assert found.term == 1
     assert (tmp_path / "one" / f"{STORE}.replaced").read_bytes() == before
+    restore(tmp_path / "one", tmp_path / "one.kept", force=True)  # a second restore keeps it too
+    assert (tmp_path / "one" / f"{STORE}.replaced").read_bytes() == before
 
 
 async def test_a_damaged_store_is_what_a_backup_is_for(tmp_path: Path) -> None:

@@ -10,7 +10,7 @@ from agent.storage.csvfs.layout import HEAD_BLOCKS
 from agent.storage.errors import ForeignContent, MediumError, NotMountable
 from agent.storage.iscsi.io.content import format_disk, probe_content
 from agent.witness.lun_layout import encode_slot, slot_offset
-from protocol.disks import DiskContent
+from protocol.disks import DiskContent, volume_label
 from protocol.names import Epoch
 
 DISK_BYTES = 16 << 20
@@ -124,3 +124,14 @@ async def test_what_cannot_be_read_is_unknown_and_says_why() -> None:
     disk.is_broken = True
     found = await probe_content(disk)
     assert (found.kind, found.reason) == (DiskContent.UNKNOWN, "it cannot be read")
+
+
+async def test_forced_format_from_a_restored_database_spares_a_later_volume():
+    disk = Memory(512)
+    await format_disk(disk, volume_label("cluster", 1, 10), Epoch(10), force=False)
+
+    with pytest.raises(ForeignContent, match="formatted again"):
+        await format_disk(disk, volume_label("cluster", 2, 9), Epoch(11), force=True)
+    await format_disk(disk, volume_label("another", 1, 9), Epoch(11), force=True)
+
+    assert (await probe_content(disk)).label == "another.1.9"
