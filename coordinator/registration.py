@@ -2,8 +2,8 @@
 
 from coordinator.actions import Send
 from coordinator.connectivity.agents import Agent
-from coordinator.eventlog import entries
 from coordinator.events import LinkId
+from coordinator.groups.lifecycle import RecordStarted
 from coordinator.groups.reconciler import VmReconciler
 from coordinator.leadership import hello_checks
 from coordinator.membership import views
@@ -11,7 +11,7 @@ from coordinator.migration.orchestrator import Orchestrator
 from coordinator.on_commit import CommitHooks
 from coordinator.storage.disks.reconciler import DiskReconciler
 from coordinator.store.changes import ChangeCursor
-from coordinator.txn.context import CoreContext, LogEvents
+from coordinator.txn.context import CoreContext
 from protocol.messages import (
     ACCEPTS_DELTA,
     AttemptAbandoned,
@@ -141,8 +141,7 @@ class Registration:
                     self._context.membership_dirty |= views.can_commit(self._context.state)
             case VmStarted():
                 if self._reconciler.on_started(agent, message):
-                    log_entry = entries.group_online(message.vm, agent.node, message.epoch)
-                    self._context.writer.put(LogEvents((log_entry,)))
+                    self._context.writer.put(RecordStarted(message.vm, agent.node, message.epoch))
             case VmStopped():
                 self._reconciler.on_stopped(agent, message)
             case VmRestored():

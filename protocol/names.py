@@ -234,6 +234,17 @@ class Workload:
     block_bytes: int = 0
 
 
+class DiskFile(enum.Enum):
+    """What the coordinator knows of a virtual disk's file."""
+
+    NEW = "new"
+    """It is created, blank, when a VM first starts with it."""
+
+    CREATED = "created"
+    MISSING = "missing"
+    """It was created, but the volume does not have it. The VM cannot start."""
+
+
 @dataclass(frozen=True, slots=True)
 class VmDisk:
     """A virtual disk of `size_bytes` (as the guest sees it), stored at `path` on `volume`.
@@ -246,6 +257,7 @@ class VmDisk:
     path: str
     size_bytes: int
     serial: int = field(default=0, metadata={"optional": True})
+    file: DiskFile = field(default=DiskFile.NEW, compare=False, metadata={"sent": False})
 
     @property
     def entry(self) -> list[str | int]:

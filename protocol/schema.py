@@ -9,6 +9,8 @@ are prefixed with their tag (see `wire_tag`). A field added in protocol version 
 
 A last field declared with `metadata={"optional": True}` needs no new version. It is omitted while
 it has its default, so an older peer rejects only the messages that it could not carry out.
+
+A field declared with `metadata={"sent": False}` is never sent. The receiver has its default.
 """
 
 import dataclasses
@@ -263,7 +265,7 @@ class Schema:
         names = [
             field.name
             for field in dataclasses.fields(kind)
-            if field.metadata.get("since", 0) <= self.version
+            if field.metadata.get("since", 0) <= self.version and field.metadata.get("sent", True)
         ]
         for field in dataclasses.fields(kind):
             has_default = field.default is not dataclasses.MISSING

@@ -15,6 +15,7 @@ from protocol.disks import (
     VolumeMode,
     VolumeStatus,
 )
+from protocol.messages import ListedFolder, ListedVhd
 from protocol.names import ClusterId, Epoch, Incarnation, Member, NetworkName, VmName, VolumeName
 
 # ---- events
@@ -46,6 +47,8 @@ class DisksSeen:
     root: str = ""
     folder_error: RootFolderProblem = RootFolderProblem.NONE
     folder_error_text: str = ""
+    lists_volumes: bool = False
+    """Whether the I/O layer executes `ListContents`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +122,16 @@ class VolumeCheckFinished:
 
 
 @dataclass(frozen=True, slots=True)
+class ContentsListed:
+    """Result of `ListContents`."""
+
+    disk: DiskId
+    listing: int
+    folders: tuple[ListedFolder, ...]
+    vhds: tuple[ListedVhd, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class FolderRemoved:
     """Result of `RemoveFolder`. If `reason` is set, part of the folder remains."""
 
@@ -145,6 +158,7 @@ DiskEvent = (
     | DiskRelinquished
     | FormatFinished
     | VolumeCheckFinished
+    | ContentsListed
     | FolderRemoved
     | VolumeStatusChanged
 )
@@ -227,6 +241,14 @@ class RunVolumeCheck:
 
 
 @dataclass(frozen=True, slots=True)
+class ListContents:
+    """List the volume's files. Results in `ContentsListed`, unless the mount ends."""
+
+    disk: DiskId
+    listing: int
+
+
+@dataclass(frozen=True, slots=True)
 class RemoveFolder:
     """Remove a deleted VM's folder. Results in `FolderRemoved`.
 
@@ -279,6 +301,7 @@ DiskAction = (
     | RelinquishDisk
     | FormatVolume
     | RunVolumeCheck
+    | ListContents
     | RemoveFolder
     | AttachVolume
     | DetachVolume

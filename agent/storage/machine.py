@@ -16,6 +16,7 @@ from agent.storage.events import (
     AcquireDisk,
     AdmitDisk,
     AttachVolume,
+    ContentsListed,
     DetachVolume,
     DiskAcquired,
     DiskConflicted,
@@ -28,6 +29,7 @@ from agent.storage.events import (
     FormatVolume,
     IncarnationsFenced,
     KeyGivenUp,
+    ListContents,
     RelinquishDisk,
     RemoveFolder,
     RunVolumeCheck,
@@ -55,6 +57,7 @@ from protocol.messages import (
     FenceDisk,
     FormatDisk,
     GrantDisk,
+    ListVolume,
     OwnDisk,
     ReleaseDisk,
     RemoveFiles,
@@ -168,6 +171,8 @@ class Storage:
                 if error := self._ownership_error(disk, epoch):
                     return [reports.checked(disk, epoch, check, 0, (), error)]
                 return [RunVolumeCheck(disk, epoch, check)]
+            case ListVolume(disk=disk, epoch=epoch, listing=listing):
+                return [] if self._ownership_error(disk, epoch) else [ListContents(disk, listing)]
             case RemoveFiles(disk=disk, epoch=epoch, vm=vm, vm_epoch=vm_epoch):
                 if error := self._ownership_error(disk, epoch):
                     return [reports.files_removed(disk, epoch, vm, vm_epoch, error)]
@@ -334,6 +339,8 @@ class Storage:
                 return [reports.formatted(disk, epoch, label, reason)]
             case VolumeCheckFinished(disk, epoch, check, files, findings, reason):
                 return [reports.checked(disk, epoch, check, files, findings, reason)]
+            case ContentsListed():
+                return [*reports.listed(event)]
             case FolderRemoved(disk, epoch, vm, vm_epoch, reason):
                 return [reports.files_removed(disk, epoch, vm, vm_epoch, reason)]
             case VolumeStatusChanged(status):

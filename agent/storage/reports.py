@@ -7,10 +7,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from agent.storage.events import DisksSeen
+from agent.storage.events import ContentsListed, DisksSeen
 from protocol import messages
 from protocol.disks import DiskId, DiskStatus, FenceTarget, RegistrationKey, VolumeStatus
 from protocol.messages import MoveReport, SaveReport, StorageReport, TransferReport
+from protocol.messages.volume_listings import LISTED_MAX
 from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
 
 Report = StorageReport | MoveReport | SaveReport | TransferReport
@@ -31,7 +32,7 @@ def disk_report(
     disks: tuple[DiskStatus, ...], volumes: tuple[VolumeStatus, ...], folder: DisksSeen
 ) -> PendingReport:
     fields = (disks, volumes, folder.root, folder.folder_error, folder.folder_error_text)
-    return PendingReport(messages.DiskReport, fields)
+    return PendingReport(messages.DiskReport, (*fields, folder.lists_volumes))
 
 
 def fenced(disk: DiskId, incarnations: tuple[FenceTarget, ...], reason: str) -> PendingReport:
@@ -66,6 +67,18 @@ def checked(
     reason: str,
 ) -> PendingReport:
     return PendingReport(messages.VolumeChecked, (disk, epoch, check, files, findings, reason))
+
+
+def listed(event: ContentsListed) -> list[PendingReport]:
+    """Split a listing into parts that fit into a frame each."""
+    starts = range(0, max(1, len(event.folders), len(event.vhds)), LISTED_MAX)
+    parts = [
+        (event.folders[at : at + LISTED_MAX], event.vhds[at : at + LISTED_MAX]) for at in starts
+    ]
+    return [
+        PendingReport(messages.VolumeListed, (event.disk, event.listing, number, len(parts), *part))
+        for number, part in enumerate(parts)
+    ]
 
 
 def files_removed(

@@ -6,12 +6,8 @@ import json
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
 from protocol.names import Epoch, VmDisk, VmName, VmSpec
+from protocol.vm_files import configuration_path
 from protocol.workload import format_workload
-
-
-def configuration_path(vm: VmName) -> str:
-    """Return the path of the configuration file on the VM's volume."""
-    return f"/{vm}/{vm}.json"
 
 
 def format_configuration(vm: VmName, spec: VmSpec, epoch: Epoch | None = None) -> str:

@@ -1,4 +1,4 @@
-"""The file layout and metadata of a VM's saved state."""
+"""The metadata of a VM's saved state."""
 
 import json
 from typing import Any
@@ -6,21 +6,6 @@ from typing import Any
 from protocol.errors import Refused
 from protocol.formats import SAVED_STATE_FORMAT, check_format
 from protocol.names import Epoch, VmName, VmSpec
-
-
-def state_folder(vm: VmName) -> str:
-    """Return the saved state's folder, inside the VM's folder."""
-    return f"/{vm}/saved"
-
-
-def memory_path(vm: VmName) -> str:
-    """Return the path of the VHD with the pages in order. Page 0 holds the guest's registers."""
-    return f"{state_folder(vm)}/memory.vhd"
-
-
-def metadata_path(vm: VmName) -> str:
-    """Return the path of the metadata. It is written last and marks the state as complete."""
-    return f"{state_folder(vm)}/state.json"
 
 
 def format_metadata(spec: VmSpec, epoch: Epoch, digest: bytes) -> str:

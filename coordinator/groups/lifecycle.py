@@ -20,15 +20,15 @@ from coordinator.networks.vm_addresses import with_address
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import delete_cleanup, files, namesakes, requirements, vhds
-from coordinator.storage.vm.moves import moved_spec
+from coordinator.storage.vm.moves import moved_spec, with_created_disks
 from coordinator.storage.volumes.placement import assign_volume
 from coordinator.store.disk_rows import disk_key
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, VmRow, node_key, vm_key
 from coordinator.store.tombstones import deleted_key
 from coordinator.txn.state import CoreState
-from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.names import NodeName, VmDisk, VmName, VmSpec
+from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
+from protocol.names import DiskFile, Epoch, NodeName, VmDisk, VmName, VmSpec
 
 
 def no_cluster() -> Declined:
@@ -69,13 +69,13 @@ def _attachments(state: CoreState, body: CreateVm) -> dict[str, VmDisk] | Declin
     """Return the detached disks that the new VM takes, by the keys of their rows."""
     disks = {}
     for path in body.attach:
-        found = vhds.find_detached(state, path)
+        found = vhds.find_attachable(state, path)
         if isinstance(found, Declined):
             return found
         row, vhd = found
         if not queries.is_csv(row):
             return queries.unknown_volume(state, row.volume)
-        disks[vhd.key] = vhds.as_attached(state, row, vhd.path, vhd.size_bytes)
+        disks[vhd.key] = vhds.as_attached(state, row, vhd)
     return disks
 
 
@@ -226,7 +226,9 @@ class TurnOn(RequestPlan):
         if vm.on and not vm.failed:
             message = f"VM {vm.name} is already on."
             return Declined(409, "vm-on", message)
-        if refusal := preconditions.check_no_transfer(vm):
+        if refusal := preconditions.check_no_transfer(vm) or requirements.check_no_missing_disks(
+            vm
+        ):
             return refusal
         wanted = replace(vm, on=True, failed="", waiting="")
         group = clear_persistent_state(reset_failures(core_state.cache.group(vm.name)))
@@ -266,6 +268,25 @@ class TurnOn(RequestPlan):
         )
         read_set = (VIEW, *requirements.keys_for(core_state, vm.spec))
         return WriteSet(read_set=read_set, puts=puts, log_entries=(log_entry,))
+
+
+@dataclass(frozen=True, slots=True)
+class RecordStarted(InternalPlan):
+    """Record that the VM is online. From now on its virtual disks must exist."""
+
+    vm: VmName
+    node: NodeName
+    epoch: Epoch
+
+    def prepare(self, core_state: CoreState) -> WriteSet:
+        online = WriteSet(log_entries=(entries.group_online(self.vm, self.node, self.epoch),))
+        vm = core_state.cache.vms.get(self.vm)
+        if vm is None or not vm.live or vm.epoch != self.epoch:
+            return online
+        if all(disk.file is DiskFile.CREATED for disk in vm.spec.disks):
+            return online
+        row = replace(vm, spec=with_created_disks(vm.spec))
+        return replace(online, puts=((vm_key(vm.name), row.data()),))
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,10 +31,13 @@ class TransferReconciler:
             return
         head = self._context.cluster, state.term, agent.incarnation, vm.name, vm.epoch
         command = TransferFiles(*head, transfer.number, vm.spec, transfer.folder, transfer.inwards)
+        state.copiers.on_ordered(agent.incarnation, transfer.number, vm.folder, state.now)
         if self._pace.should_send((agent.link, vm.name), command, state.now):
             self._context.send(agent, command)
 
     def on_report(self, agent: Agent, report: TransferReport) -> None:
+        if not isinstance(report, TransferProgress):
+            self._context.state.copiers.on_ended(agent.incarnation, report.transfer)
         if on_copy_report(self._context, agent, report):
             return
         vm = self._context.state.cache.vms.get(report.vm)

@@ -13,13 +13,15 @@ from coordinator.groups.lifecycle import Create
 from coordinator.groups.processors import with_host_processor
 from coordinator.requests import CreateVm, Declined
 from coordinator.storage.vm import delete_cleanup, requirements
+from coordinator.storage.vm.moves import with_created_disks
 from coordinator.store.group_rows import group_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.store.transfer_rows import Transfer
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.names import Epoch, NodeName, Outcome, SavedState, VmName
+from protocol.names import NO_VOLUME, Epoch, NodeName, Outcome, SavedState, VmName
 from protocol.processors import PROCESSORS
+from protocol.vm_files import FILE_IN_THE_WAY
 
 
 def _answer(state: CoreState, vm: VmName) -> dict[str, Any]:
@@ -42,7 +44,7 @@ class Export(RequestPlan):
         if not vm.is_off:
             message = f"VM {vm.name} is not off: save it or stop it, then export it."
             return Declined(409, "vm-on", message)
-        if refusal := preconditions.check_vm_idle(vm):
+        if refusal := preconditions.check_vm_idle(vm) or requirements.check_no_missing_disks(vm):
             return refusal
         agent = requirements.choose_copier(core_state, vm)
         if isinstance(agent, Declined):
@@ -140,10 +142,13 @@ class EndTransfer(RequestPlan):
             vm.name, transfer.node, transfer.folder, transfer.inwards, self.reason
         )
         if transfer.inwards and self.reason:
+            if FILE_IN_THE_WAY in self.reason:  # the import has written nothing
+                vm = replace(vm, spec=replace(vm.spec, home=NO_VOLUME, disks=()))
             puts = tuple(delete_cleanup.removal_puts(core_state, vm))
             group = (group_key(vm.name),) if vm.name in core_state.cache.groups else ()
             return WriteSet(puts=puts, deletes=(vm_key(vm.name), *group), log_entries=(log_entry,))
-        puts = ((vm_key(vm.name), replace(vm, transfer=ended).data()),)
+        spec = with_created_disks(vm.spec) if transfer.inwards else vm.spec
+        puts = ((vm_key(vm.name), replace(vm, spec=spec, transfer=ended).data()),)
         return WriteSet(puts=puts, log_entries=(log_entry,))
 
     def _no_transfer(self) -> Declined:

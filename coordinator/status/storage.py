@@ -239,6 +239,7 @@ def vhds_of(state: CoreState, vms: Sequence[VmRow], detached: bool) -> list[tupl
         (row.number, vhds.vhd_data(state, row, vhd))
         for row in filter(queries.has_files, state.cache.disks.values())
         for vhd in usage.vhds_among(row, vms, by_disk[row.id] if detached else ())
+        if vhd.size_bytes  # else it is a configuration
     ]
 
 

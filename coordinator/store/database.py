@@ -16,6 +16,7 @@ from coordinator.store.disk_rows import disk_key, disk_tombstone_key
 from coordinator.store.group_rows import GroupRow
 from coordinator.store.import_row import IMPORT
 from coordinator.store.interface import check_key, pack
+from coordinator.store.move_rows import orphaned_files_key
 from coordinator.store.network_rows import MIGRATION_NETWORKS, network_key
 from coordinator.store.queue_rows import queued_key
 from coordinator.store.rows import CLUSTER, COUNTER, VIEW, VmRow, attempt_key, node_key
@@ -82,6 +83,10 @@ def export_cluster_rows(cache: StoreCache) -> Rows:
         for tombstone in cache.gone_disks.values()
     }
     rows |= {vhd.key: vhd.data() for vhd in cache.detached_vhds.values()}
+    rows |= {
+        orphaned_files_key(orphans.disk, orphans.subject): orphans.data()
+        for orphans in cache.orphaned_files.values()
+    }
     rows |= {queued_key(queued.id): queued.data() for queued in cache.queued.values()}
     closed = sorted(cache.attempts.keys() - cache.unclosed.keys(), reverse=True)[:CLOSED_MAX]
     rows |= {attempt_key(number): cache.record(number) for number in closed}

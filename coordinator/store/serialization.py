@@ -1,7 +1,7 @@
 """Conversion between protocol values and the plain data stored in rows."""
 
 from collections.abc import Mapping
-from dataclasses import fields
+from dataclasses import fields, replace
 from functools import cache
 from typing import Any
 
@@ -13,6 +13,7 @@ from protocol.migration_options import (
     MigrationOptions,
 )
 from protocol.names import (
+    DiskFile,
     Endpoint,
     Fill,
     LinuxGuest,
@@ -149,6 +150,7 @@ def _read_member(data: Data) -> Member:
 
 
 def spec_data(spec: VmSpec) -> dict[str, Any]:
+    files = [disk.file.value for disk in spec.disks]
     return {
         "memory_bytes": spec.memory_bytes,
         "fill": spec.fill.value,
@@ -168,12 +170,23 @@ def spec_data(spec: VmSpec) -> dict[str, Any]:
         "saved": spec.saved and [spec.saved.epoch, spec.saved.node],
         **({"folder": spec.folder} if spec.folder else {}),
         **({"guest": shallow_dict(spec.guest)} if spec.guest else {}),
+        **({} if files == _usual_files(spec.disks, spec.processor) else {"files": files}),
     }
+
+
+def _usual_files(disks: tuple[VmDisk, ...], processor: object) -> list[str]:
+    """Return the states of the disks' files if the row has none: a start creates the first ones."""
+    is_started = processor is not None
+    return [
+        (DiskFile.CREATED if is_started and not d.serial else DiskFile.NEW).value for d in disks
+    ]
 
 
 def read_spec(data: Data) -> VmSpec:
     workload = Workload(**data["workload"])
     disks = tuple(VmDisk(*entry) for entry in data.get("disks", ()))
+    files = data.get("files") or _usual_files(disks, data.get("processor"))
+    disks = tuple(replace(d, file=DiskFile(file)) for d, file in zip(disks, files, strict=True))
     fill, home = Fill(data["fill"]), VolumeName(data.get("home", ""))
     on_network = str(data.get("switch", "")), str(data.get("address", ""))
     return VmSpec(

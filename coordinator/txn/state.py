@@ -6,6 +6,7 @@ from typing import Any, TypeVar
 
 from coordinator.config import CoordinatorConfig
 from coordinator.connectivity.agents import Agent, Agents
+from coordinator.connectivity.copiers import Copiers
 from coordinator.connectivity.regroup import Regroup
 from coordinator.connectivity.rejoin_backoff import RejoinBackoff
 from coordinator.multicluster.neighbours import Neighbours
@@ -65,6 +66,10 @@ class CoreState:
 
     disk_unavailable_at: dict[str, float] = field(default_factory=dict)
     """When each disk was last seen awaiting a fence or an owner."""
+
+    copiers: Copiers = field(default_factory=Copiers)
+    reconciled_volumes: set[str] = field(default_factory=set)
+    """The disks whose files this leader has compared with the database."""
 
     neighbours: Neighbours = field(default_factory=Neighbours)
     """Resources held by this coordinator's other clusters."""

@@ -331,7 +331,7 @@ def _build_txn(write_set: WriteSet, state: CoreState, stamp: list[int]) -> Txn:
         *counter.backlog,
         *(log_entry.data(state.wall, state.term) for log_entry in write_set.log_entries),
     )
-    if not (write_set.puts or write_set.deletes or events):
+    if not (write_set.puts or write_set.deletes or events or write_set.epoch_floor):
         return Txn(int(state.term))
     room = max(0, ROWS_MAX - len(write_set.puts) - len(write_set.deletes) - 1)  # 1: the counter
     logged, backlog = events[:room], events[room:]

@@ -72,8 +72,8 @@ def restore(
         raise LabError(str(exc)) from exc
     if force and home().lab(name).sans:
         progress_printer(as_json)(
-            "A backup has no disk contents: a VM whose files are not on this lab's volumes starts "
-            "with empty disks."
+            "A backup has no disk contents. The next start compares it with the volumes, and "
+            "hvlab events shows the differences. A VM whose disks are missing does not start."
         )
     report("Restored {cluster} from {file}.", found, file, as_json)
 

@@ -133,6 +133,7 @@ from protocol.messages.tunnel import (
     TunnelResumed,
 )
 from protocol.messages.validations import Echo, EchoAnswer, Measure, Measured
+from protocol.messages.volume_listings import ListedFolder, ListedVhd, ListVolume, VolumeListed
 from protocol.messages.volumes import (
     Attach,
     Attached,
@@ -173,6 +174,7 @@ StorageOrder = (
     | ReleaseDisk
     | FormatDisk
     | CheckVolume
+    | ListVolume
     | RemoveFiles
     | VolumeLocation
     | VolumeRemoved
@@ -185,6 +187,7 @@ StorageReport = (
     | DiskLost
     | DiskFormatted
     | VolumeChecked
+    | VolumeListed
     | FilesRemoved
     | RequestRefused
 )
@@ -334,6 +337,9 @@ __all__ = [
     "HelloRejected",
     "InstallationChanged",
     "ListFolder",
+    "ListVolume",
+    "ListedFolder",
+    "ListedVhd",
     "Measure",
     "Measured",
     "MemoryMap",
@@ -411,6 +417,7 @@ __all__ = [
     "VmStopped",
     "VolumeAnswer",
     "VolumeChecked",
+    "VolumeListed",
     "VolumeLocation",
     "VolumeMessage",
     "VolumeRemoved",

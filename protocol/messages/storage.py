@@ -185,6 +185,8 @@ class DiskReport:
 
     root_problem: RootFolderProblem = RootFolderProblem.NONE
     root_problem_text: str = ""
+    lists_volumes: bool = field(default=False, metadata={"optional": True})
+    """Whether the node understands `ListVolume`."""
 
 
 @dataclass(frozen=True, slots=True)

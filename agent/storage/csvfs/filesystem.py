@@ -100,6 +100,9 @@ class Filesystem:
     def stat(self, path: str) -> Entry:
         return _entry(self._find(path))
 
+    def extents(self, path: str) -> tuple[Extent, ...]:
+        return self._find_file(path).extents
+
     def exists(self, path: str) -> bool:
         try:
             self._find(path)

@@ -11,6 +11,7 @@ from agent.storage import events
 from agent.storage.csv import client_events, owner_events
 from agent.storage.csv.client_events import ClientEvent, Placement
 from agent.storage.csv.io.client import ClientDriver
+from agent.storage.csv.io.listing import list_volume
 from agent.storage.csv.io.owner_link import LocalLink, OwnerLink, RemoteLink
 from agent.storage.csv.io.ownership import OwnerDriver, remove_keys
 from agent.storage.csv.io.volume_folder import VolumeFolders
@@ -75,6 +76,7 @@ class StorageDriver:
         self._volumes: dict[DiskId, AttachedVolume] = {}
         self._members: frozenset[Incarnation] = frozenset()
         self._tasks: set[asyncio.Task[None]] = set()
+        self._listings: set[events.ListContents] = set()
         self._last_scan: events.DisksSeen | None = None
 
     def start(self) -> None:
@@ -125,6 +127,9 @@ class StorageDriver:
                 self._spawn(self._format(action))
             case events.RunVolumeCheck():
                 self._spawn(self._check_volume(action))
+            case events.ListContents() if action not in self._listings:
+                self._listings.add(action)
+                self._spawn(self._list_contents(action))
             case events.RemoveFolder():
                 self._spawn(self._remove_folder(action))
             case events.AttachVolume():
@@ -161,6 +166,7 @@ class StorageDriver:
             folders.root,
             folders.error,
             folders.error_text,
+            lists_volumes=True,
         )
         if seen != self._last_scan:
             self._last_scan = seen
@@ -337,6 +343,17 @@ class StorageDriver:
         report = check_mounted(service.mount.filesystem)
         findings = tuple(finding.message for finding in report.findings[:FINDINGS_MAX])
         self._feed(make_result(report.files, findings))
+
+    async def _list_contents(self, action: events.ListContents) -> None:
+        owner_driver = self._owned_disks.get(action.disk)
+        try:
+            if owner_driver is not None and owner_driver.service is not None:
+                contents = await list_volume(owner_driver.service.mount)
+                self._feed(events.ContentsListed(action.disk, action.listing, *contents))
+        except DiskError:
+            pass  # the end of the mount is reported, and the next owner is asked
+        finally:
+            self._listings.discard(action)
 
     async def _remove_folder(self, action: events.RemoveFolder) -> None:
         owner_driver, reason = self._owned_disks.get(action.disk), ""

@@ -13,16 +13,16 @@ from agent.events import Event
 from agent.storage.vdisk.io.interface import VhdFolder, VirtualDisk
 from agent.vm.configuration import (
     check_export_format,
-    configuration_path,
     export_disk_path,
     format_export_configuration,
 )
 from agent.vm.export_events import CopyFiles, FileCopyProgress, FilesCopied, StopCopying
 from agent.vm.io.files import VmStorage
 from agent.vm.io.local_folder import LocalFolder
-from agent.vm.saved_state import memory_path, metadata_path, parse_metadata, state_folder
+from agent.vm.saved_state import parse_metadata
 from protocol.errors import ClusterError, Refused
 from protocol.names import NO_VOLUME, Epoch, VmName, VmSpec, VolumeName
+from protocol.vm_files import configuration_path, memory_path, metadata_path, state_folder
 
 CHUNK_BYTES = 4 << 20
 PROGRESS_INTERVAL_S = 0.25
@@ -112,8 +112,7 @@ class CopyJob:
         self, old: Sequence[VirtualDisk], new: Sequence[VirtualDisk], target: VmSpec
     ) -> None:
         for disk, destination in zip(old, new, strict=True):
-            # An interrupted move may have left data in the destination.
-            await self._copy(disk, destination, skip_zeros=False)
+            await self._copy(disk, destination)
         if self.order.spec.saved is not None:
             await self._copy_state(self._location(self.order.spec), self._location(target))
 
@@ -122,17 +121,21 @@ class CopyJob:
     async def run_export(self) -> None:
         """Export into a new folder, which is removed again on failure."""
         order, export_folder = self.order, LocalFolder(Path(self.order.folder))
-        path = f"/{order.vm}"
-        if await asyncio.to_thread((export_folder.root / order.vm).exists):
-            raise Refused(f"{export_folder.root / order.vm} already exists: choose another folder.")
-        opened = await self._storage.open(order.vm, order.epoch, order.spec, boot=True)
+        path = export_folder.root / order.vm
         try:
-            await self._storage.run_for(order.spec, self._export_files(export_folder, opened.disks))
+            await asyncio.to_thread(path.mkdir, 0o700, parents=True)
+        except FileExistsError:
+            raise Refused(f"{path} already exists: choose another folder.") from None
+        try:
+            opened = await self._storage.open(order.vm, order.epoch, order.spec, boot=True)
+            try:
+                work = self._export_files(export_folder, opened.disks)
+                await self._storage.run_for(order.spec, work)
+            finally:
+                await self._storage.close(opened)
         except BaseException:
-            await export_folder.remove_folder(NO_VOLUME, path)
+            await export_folder.remove_folder(NO_VOLUME, order.vm)
             raise
-        finally:
-            await self._storage.close(opened)
 
     async def _export_files(self, export_folder: LocalFolder, disks: Sequence[VirtualDisk]) -> None:
         vm, spec = self.order.vm, self.order.spec
@@ -217,10 +220,8 @@ class CopyJob:
         finally:
             await destination.close()
 
-    async def _copy(
-        self, disk: VirtualDisk, destination: VirtualDisk, skip_zeros: bool = True
-    ) -> None:
-        """Copy a disk. `skip_zeros` is for a new file, which reads as zeros already."""
+    async def _copy(self, disk: VirtualDisk, destination: VirtualDisk) -> None:
+        """Copy a disk into a new file, which reads as zeros already."""
         if disk.size_bytes != destination.size_bytes:
             raise Refused(
                 f"Disk size mismatch: found {disk.size_bytes} bytes, expected "
@@ -232,7 +233,7 @@ class CopyJob:
                 raise Refused("The copy was cancelled.")
             part = content[: min(CHUNK_BYTES, disk.size_bytes - start)]
             await disk.read_into(start, part)
-            if not skip_zeros or np.frombuffer(part, np.uint8).any():
+            if np.frombuffer(part, np.uint8).any():
                 await destination.write(start, [part])
             self._on_copied(len(part))
         await destination.flush()

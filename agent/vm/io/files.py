@@ -17,18 +17,13 @@ from pathlib import Path
 from typing import Any
 
 from agent.storage.vdisk.io.interface import DiskThread, VhdFolder, VirtualDisk
-from agent.vm.configuration import (
-    configuration_path,
-    disks_to_create,
-    format_configuration,
-    is_provisioned,
-)
+from agent.vm.configuration import disks_to_create, format_configuration, is_provisioned
 from agent.vm.io.disk_image import copy_image
 from agent.vm.io.local_folder import LocalFolder
 from agent.vm.io.saved_memory import PausedVm, read_memory, write_memory
-from agent.vm.saved_state import state_folder
 from protocol.errors import Refused
 from protocol.names import Epoch, VmDisk, VmName, VmSpec
+from protocol.vm_files import FILE_IN_THE_WAY, configuration_path, state_folder
 from protocol.workload import check_workload_disks
 
 
@@ -116,7 +111,10 @@ class VmStorage:
             await _write_configuration(volumes, vm, spec)
 
     async def create_and_open(self, vm: VmName, epoch: Epoch, spec: VmSpec) -> OpenDisks:
-        """Create and open the VM's disks at the location in `spec`. Raises like `open`."""
+        """Create and open the VM's disks at the location in `spec`. Raises like `open`.
+
+        If one of the files exists already, nothing is written.
+        """
         if self.thread is None or self._volumes is None:
             raise Refused(f"{vm} cannot be moved: this node has no shared storage.")
         return await self.thread.run(self._create_and_open(self._volumes, vm, epoch, spec))
@@ -124,7 +122,10 @@ class VmStorage:
     async def _create_and_open(
         self, volumes: VhdFolder, vm: VmName, epoch: Epoch, spec: VmSpec
     ) -> OpenDisks:
-        await _read_configuration(volumes, vm, spec)
+        paths = [(disk.volume, disk.path) for disk in spec.disks]
+        for volume, path in (*paths, (spec.home, configuration_path(spec.folder_of(vm)))):
+            if volume and await volumes.exists(volume, path):
+                raise Refused(f"{volume}/{path.lstrip('/')} {FILE_IN_THE_WAY}.")
         await _create_disks(volumes, spec.disks)
         return await self._open(volumes, vm, epoch, spec, boot=False)
 
@@ -132,12 +133,6 @@ class VmStorage:
         """Write the VM's configuration to the location in `spec`, once its disks are complete."""
         assert self._volumes is not None, "requires shared storage"
         await self.run(_write_configuration(self._volumes, vm, spec))
-
-    async def remove(self, vm: VmName, spec: VmSpec) -> None:
-        """Remove the files of a deleted VM."""
-        if self.thread is not None and self._volumes is not None:
-            for volume in spec.volumes:
-                await self.thread.run(self._volumes.remove_folder(volume, f"/{spec.folder_of(vm)}"))
 
     async def close(self, opened: OpenDisks) -> None:
         if opened.disks:

@@ -85,6 +85,9 @@ class LocalFolder:
         finally:
             os.close(fd)
 
+    async def exists(self, volume: VolumeName, path: str) -> bool:
+        return self._resolve(path).exists()
+
     async def read_text(self, volume: VolumeName, path: str) -> str | None:
         full_path = self._resolve(path)
         return full_path.read_text() if full_path.exists() else None

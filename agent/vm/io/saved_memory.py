@@ -6,15 +6,10 @@ from dataclasses import dataclass
 
 from agent.memory.io.guest_memory import VmMemory
 from agent.storage.vdisk.io.interface import VhdFolder
-from agent.vm.saved_state import (
-    expected_digest,
-    format_metadata,
-    memory_path,
-    metadata_path,
-    state_folder,
-)
+from agent.vm.saved_state import expected_digest, format_metadata
 from protocol.errors import Refused
 from protocol.names import PAGE_BYTES, Epoch, VmName, VmSpec
+from protocol.vm_files import memory_path, metadata_path, state_folder
 
 CHUNK_BYTES = 4 << 20
 

@@ -22,7 +22,9 @@ from coordinator.storage.disks.owners import (
     RevokeOwner,
 )
 from coordinator.storage.disks.plans import MoveDisk, ResumeRemoval
-from coordinator.storage.vm import group_disks
+from coordinator.storage.reconciliation.listings import VolumeListings
+from coordinator.storage.reconciliation.plan import ReconcileVolumes
+from coordinator.storage.vm import group_disks, requirements
 from coordinator.storage.vm.delete_cleanup import DeleteCleanup
 from coordinator.storage.vm.move_reconciler import StorageMoveReconciler
 from coordinator.storage.volumes.checks import RequestVolumeCheck, VolumeChecks
@@ -50,8 +52,10 @@ from protocol.messages import (
     RequestRefused,
     StorageReport,
     VolumeChecked,
+    VolumeListed,
 )
 from protocol.names import NO_VOLUME, Epoch, NodeName, VmName, VolumeName
+from protocol.vm_files import FILE_IN_THE_WAY
 
 OWNER_BACKOFF_S = 15.0
 """How long a node that failed to bring a disk online is excluded from owning it."""
@@ -86,6 +90,7 @@ class DiskReconciler:
         self._node_sync = NodeStorageSync(self._context)
         self._delete_cleanup = DeleteCleanup(self._context)
         self._moves = StorageMoveReconciler(self._context)
+        self._listings = VolumeListings(self._context)
         self._resend = ResendLimiter()
         self._backoff_until: dict[DiskId, dict[NodeName, float]] = {}
         self._first_seen_at: dict[DiskId, float] = {}
@@ -126,6 +131,7 @@ class DiskReconciler:
             self._context.writer.put(quorum_disk.ReconcileWitnessRole(disk))
         if not (state.cache.disks or _any_node_uses_storage(state)):
             return
+        self._listings.advance()
         for row in queries.sorted_disks(state):
             self._reconcile_disk(row)
         networks = networks_for_csv(state)
@@ -139,11 +145,25 @@ class DiskReconciler:
         if self._context.state.cache.disks and any(map(self._affects_disks, keys)):
             self.reconcile()
         self._moves.on_commit(plan)
+        if isinstance(plan, ReconcileVolumes):
+            self._on_reconciled(plan)
+        if any(FILE_IN_THE_WAY in log_entry.text for log_entry in write_set.log_entries):
+            self._listings.relist()
         if isinstance(plan, RequestVolumeCheck):
             self._checks.begin(plan.request, plan.volume)
         if isinstance(plan, fencing.RecordFence | RecordOwned | OverrideFence):
             row = queries.by_name(self._context.state, plan.disk)
             self._reconcile_waiting_vms(NO_VOLUME if row is None else row.volume)
+
+    def _on_reconciled(self, plan: ReconcileVolumes) -> None:
+        """Fail the VMs that were waiting for a dedicated disk which lacks their files."""
+        state = self._context.state
+        for row in filter(group_disks.is_dedicated, state.cache.disks.values()):
+            vm = group_disks.vm_of(state, row)
+            if vm is not None and (reason := requirements.missing_disks_reason(vm.spec)):
+                self._vm_reconciler.fail(vm.name, MACHINE, reason)
+        self._listings.on_reconciled(plan)
+        self.reconcile()
 
     def _affects_disks(self, key: str) -> bool:
         if not key.startswith("vm/"):
@@ -290,7 +310,7 @@ class DiskReconciler:
                     writer.put(fencing.RecordFence(disk, targets), urgent=True)
             case DiskOwned(disk=disk, epoch=epoch, reason=reason):
                 self._back_off_if_failed(agent, disk, epoch, reason)
-                writer.put(RecordOwned(disk, agent.incarnation, epoch, reason), urgent=True)
+                self._listings.on_owned(RecordOwned(disk, agent.incarnation, epoch, reason))
             case DiskFormatted(disk=disk, epoch=epoch, label=label, reason=reason):
                 self._back_off_if_failed(agent, disk, epoch, reason)
                 writer.put(RecordFormatted(disk, agent.incarnation, epoch, label, reason))
@@ -300,6 +320,8 @@ class DiskReconciler:
                 self._on_lost(agent, disk, key[-1] if key else GENERATION_LAST, reason)
             case VolumeChecked():
                 self._checks.on_checked(report)
+            case VolumeListed():
+                self._listings.on_listed(report)
             case FilesRemoved():
                 self._delete_cleanup.on_files_removed(agent, report)
                 self._moves.on_files_removed(agent, report)

@@ -14,6 +14,7 @@ from coordinator.events import LinkId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
+from coordinator.storage.disks.reconciled import awaits_reconciliation
 from coordinator.storage.disks.states import is_owned_at
 from coordinator.storage.vm import move_cleanup, namesakes, usage
 from coordinator.store.disk_rows import DiskRow, DiskState
@@ -143,10 +144,14 @@ class DeleteCleanup:
         state = self._context.state
         if row.state is not DiskState.ONLINE or not queries.has_files(row) or row.maintenance:
             return
+        if awaits_reconciliation(state, row):
+            return
         header = self._context.cluster, state.term, owner.incarnation
         for deleted in deleted_vms_on(state, row.id)[:CONCURRENT_REMOVALS_MAX]:
             if namesakes.sharing_folder(state, deleted.name, row.id):
                 self._context.writer.put(KeepSharedFolder(row.id, deleted.name))
+                continue
+            if state.copiers.may_write(deleted.name, state.now):
                 continue
             keep = usage.files_to_keep(state, row, deleted.name)
             request = RemoveFiles(*header, row.id, row.epoch, deleted.name, deleted.epoch, keep)

@@ -12,6 +12,7 @@ from coordinator.events import LinkId
 from coordinator.requests import Declined
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.node_sync import ResendLimiter
+from coordinator.storage.disks.reconciled import awaits_reconciliation
 from coordinator.storage.disks.states import is_owned_at
 from coordinator.storage.vm import namesakes, usage
 from coordinator.store.disk_rows import DiskState
@@ -41,7 +42,7 @@ def _put(row: OrphanedFilesRow) -> tuple[str, dict[str, Any]]:
 def orphan_puts(state: CoreState, folder: VmName, epoch: Epoch, spec: VmSpec) -> Puts:
     """Return the writes that mark a VM's files at the location in `spec` as orphaned."""
     rows = [queries.volume_row(state, volume) for volume in spec.volumes]
-    folders = [_put(OrphanedFilesRow(row.id, folder, epoch)) for row in rows if row is not None]
+    folders = [folder_put(row.id, folder, epoch) for row in rows if row is not None]
     return [*folders, *outside_file_puts(state, folder, epoch, spec)]
 
 
@@ -62,6 +63,11 @@ def file_put(
     return _put(OrphanedFilesRow(disk, VmName(folder), Epoch(epoch), path=path))
 
 
+def folder_put(disk: DiskId, folder: VmName, epoch: Epoch) -> tuple[str, dict[str, Any]]:
+    """Return the write that has a folder removed, except for the virtual disks that it holds."""
+    return _put(OrphanedFilesRow(disk, folder, epoch))
+
+
 def _is_orphaned(state: CoreState, disk: DiskId, subject: str) -> bool:
     return any(row.disk == disk for row in state.cache.orphan_index.by_subject[name_key(subject)])
 
@@ -70,6 +76,15 @@ def is_being_removed(state: CoreState, disk: DiskId, path: str) -> bool:
     """Return whether a request to remove the file or its folder may be in flight."""
     top = VmName(path.partition("/")[0])
     return any(_is_orphaned(state, disk, name) for name in (path, top)) or any(
+        disk in earlier.files for earlier in namesakes.tombstones(state, top)
+    )
+
+
+def awaits_removal(state: CoreState, disk: DiskId, path: str) -> bool:
+    """Return whether the file or its folder is still to be removed."""
+    top, by_subject = VmName(path.partition("/")[0]), state.cache.orphan_index.by_subject
+    marked = (row for name in (path, top) for row in by_subject[name_key(name)])
+    return any(row.disk == disk and row.gone_at is None for row in marked) or any(
         disk in earlier.files for earlier in namesakes.tombstones(state, top)
     )
 
@@ -200,6 +215,8 @@ class OrphanCleanup:
             return
         owner = state.agents.by_incarnation(row.owner, row.owner_incarnation)
         if row.state is not DiskState.ONLINE or owner is None:
+            return
+        if awaits_reconciliation(state, row) or state.copiers.may_write(orphans.vm, state.now):
             return
         header = self._context.cluster, state.term, owner.incarnation
         keep = () if orphans.path else usage.files_to_keep(state, row, orphans.vm)

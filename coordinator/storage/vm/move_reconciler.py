@@ -100,6 +100,7 @@ class StorageMoveReconciler:
         message: MoveStorage | StorageDecided | TransferFiles
         if move.copier:
             message = TransferFiles(*header[:5], move.transfer, vm.spec, "", False, move.spec)
+            state.copiers.on_ordered(agent.incarnation, move.transfer, vm.folder, state.now)
         elif move.is_open:
             message = MoveStorage(*header, move.spec)
         else:

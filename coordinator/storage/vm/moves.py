@@ -22,6 +22,7 @@ from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet
 from protocol.names import (
     Decision,
+    DiskFile,
     Epoch,
     Incarnation,
     NodeName,
@@ -31,6 +32,7 @@ from protocol.names import (
     VolumeName,
 )
 from protocol.naming import name_key
+from protocol.vm_files import FILE_IN_THE_WAY
 
 Puts = list[tuple[str, dict[str, Any]]]
 
@@ -40,6 +42,11 @@ def moved_spec(spec: VmSpec, volume: VolumeName) -> VmSpec:
     disks = tuple(replace(disk, volume=volume) for disk in spec.disks)
     saved = spec.saved and replace(spec.saved, node=NodeName(""))
     return replace(spec, disks=disks, home=volume, saved=saved)
+
+
+def with_created_disks(spec: VmSpec) -> VmSpec:
+    """Return `spec` after a node has opened or written all its virtual disks."""
+    return replace(spec, disks=tuple(replace(disk, file=DiskFile.CREATED) for disk in spec.disks))
 
 
 def vms_moving_to(state: CoreState, volume: VolumeName) -> tuple[VmName, ...]:
@@ -61,6 +68,7 @@ class OpenMove(RequestPlan):
             return preconditions.unknown_vm(core_state, self.vm)
         if vm.is_off:
             refusal = preconditions.check_vm_idle(vm) or preconditions.check_no_storage_move(vm)
+            refusal = refusal or requirements.check_no_missing_disks(vm)
         else:
             refusal = requirements.check_source(core_state, vm)
         if refusal is not None:
@@ -151,7 +159,7 @@ class CommitMove(InternalPlan):
         )
         if move.copier:
             decided = replace(decided, ended_at=core_state.wall)
-        switched = replace(vm, spec=move.spec, move=decided)
+        switched = replace(vm, spec=with_created_disks(move.spec), move=decided)
         log_entry = entries.storage_moved(vm.name, vm.owner, vm.spec.volumes, move.volume)
         return WriteSet(
             read_set=(VIEW, disk_key(row.id)),
@@ -259,4 +267,4 @@ def _abort(
     make_entry = entries.storage_move_cancelled if cancelled else entries.storage_move_failed
     log_entry = make_entry(vm.name, vm.owner, move.volume, reason)
     puts = move_cleanup.orphan_puts(state, vm.folder, move.epoch, move.spec)
-    return replace(vm, move=decided), puts, [log_entry]
+    return replace(vm, move=decided), [] if FILE_IN_THE_WAY in reason else puts, [log_entry]

@@ -18,6 +18,7 @@ from coordinator.txn.state import CoreState
 from protocol.disks import DiskId
 from protocol.names import Epoch, VmName, VmSpec
 from protocol.naming import VM_NAME_CHARS_MAX, name_key
+from protocol.vm_files import configuration_path
 
 
 def sharing_folder(
@@ -50,7 +51,9 @@ def choose_folder(state: CoreState, vm: VmName) -> VmName:
 
 def _is_folder_taken(state: CoreState, folder: VmName) -> bool:
     # A virtual disk at the top of a volume has no folder, and its name cannot be that of one.
-    return name_key(folder) in state.cache.vm_index.by_folder or usage.is_path_used(state, folder)
+    return name_key(folder) in state.cache.vm_index.by_folder or any(
+        usage.is_path_used(state, path) for path in (folder, configuration_path(folder)[1:])
+    )
 
 
 def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | None:
@@ -64,6 +67,12 @@ def check_folder_free(state: CoreState, vm: VmName, spec: VmSpec) -> Declined | 
             message = (
                 f"The folder {folder} on {volume} belongs to VM {other}, because file names ignore "
                 "case: choose another volume."
+            )
+            return Declined(409, "file-exists", message)
+        if found := usage.find_vhd(state, row, configuration_path(folder)[1:]):
+            message = (
+                f"The folder {folder} on {volume} is that of another VM, or an older copy of this "
+                f"one: choose another volume, or remove it with `vhd delete {volume}/{found.path}`."
             )
             return Declined(409, "file-exists", message)
         for earlier in tombstones(state, folder):

@@ -4,16 +4,18 @@ import math
 from dataclasses import replace
 
 from coordinator.connectivity.agents import Agent
+from coordinator.eventlog.reconciliation import MISSING_DISK_REMEDY
 from coordinator.networks import switches
 from coordinator.preconditions import check_no_storage_move, check_vm_idle, source_unreachable
 from coordinator.requests import Declined
 from coordinator.storage.disks import fencing, queries
+from coordinator.storage.disks.reconciled import awaits_reconciliation
 from coordinator.storage.vm import group_disks
-from coordinator.store.disk_rows import DiskRow, disk_key
+from coordinator.store.disk_rows import DiskRow, DiskState, disk_key
 from coordinator.store.rows import VmRow
 from coordinator.txn.state import CoreState
 from protocol.disks import VolumeAccess
-from protocol.names import NodeName, Personality, VmSpec
+from protocol.names import DiskFile, NodeName, Personality, VmSpec
 
 USABLE = (VolumeAccess.DIRECT, VolumeAccess.REDIRECTED)
 
@@ -100,8 +102,27 @@ def keys_for(state: CoreState, spec: VmSpec) -> tuple[str, ...]:
     return tuple(disk_key(row.id) for row in rows_for(state, spec) if row is not None)
 
 
+def missing_disks_reason(spec: VmSpec) -> str:
+    """Return a clause that names the VM's virtual disks whose files are gone, if it has any."""
+    paths = [f"{d.volume}/{d.path}" for d in spec.disks if d.file is DiskFile.MISSING]
+    if not paths:
+        return ""
+    subject = "disk {} is" if len(paths) == 1 else "disks {} are"
+    return f"its virtual {subject.format(', '.join(paths))} missing"
+
+
+def check_no_missing_disks(vm: VmRow) -> Declined | None:
+    """Decline to start, export or move a VM whose disks are gone. They are never made anew."""
+    if not (reason := missing_disks_reason(vm.spec)):
+        return None
+    message = f"VM {vm.name} cannot be used, because {reason}. {MISSING_DISK_REMEDY}"
+    return Declined(409, "disk-missing", message)
+
+
 def start_blocker(state: CoreState, spec: VmSpec) -> str:
     """Return why storage prevents the VM from starting on any node, or an empty string."""
+    if reason := missing_disks_reason(spec):
+        return reason
     for volume, row in zip(spec.volumes, rows_for(state, spec), strict=True):
         if row is None:
             return f"there is no shared volume {volume}, where it has files"
@@ -139,6 +160,8 @@ def _has_disk_access(state: CoreState, node: NodeName, row: DiskRow | None) -> b
     agent = state.agents.by_node(node)
     access = None if row is None else queries.volume_status_of(agent, row.id)
     if row is None or agent is None or access is None or access.epoch != row.epoch:
+        return False
+    if row.state is not DiskState.ONLINE and awaits_reconciliation(state, row):
         return False
     if access.access is VolumeAccess.DIRECT and not queries.has_direct_access(agent, row):
         return False

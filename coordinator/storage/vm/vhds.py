@@ -12,14 +12,14 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.requests import AddVmDisk, Declined
 from coordinator.storage.disks import queries
-from coordinator.storage.vm import files, group_disks, move_cleanup, usage
+from coordinator.storage.vm import files, group_disks, move_cleanup, namesakes, usage
 from coordinator.storage.volumes.settings import volumes_root
 from coordinator.store.disk_rows import DiskRow, disk_key
 from coordinator.store.rows import VmRow, vm_key
 from coordinator.store.vhd_rows import DetachedVhdRow
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import RequestPlan, WriteSet
-from protocol.names import VmDisk, VmName
+from protocol.names import DiskFile, VmDisk, VmName
 from protocol.naming import name_key, resolve, same_name
 from protocol.suggestions import unknown_name_message
 from protocol.units import exact_size
@@ -63,7 +63,7 @@ def find_detached(state: CoreState, text: str) -> tuple[DiskRow, DetachedVhdRow]
     row, path = parsed
     vhd = usage.find_vhd(state, row, path)
     if vhd is None:
-        known = [f"{row.volume}/{one.path}" for one in usage.vhds_on(state, row)]
+        known = [f"{row.volume}/{one.path}" for one in usage.vhds_on(state, row) if one.size_bytes]
         message = unknown_name_message(
             "virtual disk", f"{row.volume}/{path}", known, "name one that `vhd list` shows"
         )
@@ -71,21 +71,31 @@ def find_detached(state: CoreState, text: str) -> tuple[DiskRow, DetachedVhdRow]
     if vhd.vm is not None:
         message = f"{row.volume}/{vhd.path} is attached to VM {vhd.vm}: remove it from there first."
         return Declined(409, "vhd-attached", message)
-    return row, DetachedVhdRow(row.id, vhd.path, vhd.size_bytes)
+    return row, state.cache.detached_vhds[f"{row.id}/{vhd.path}"]
 
 
-def as_attached(state: CoreState, row: DiskRow, path: str, size_bytes: int) -> VmDisk:
+def find_attachable(state: CoreState, text: str) -> tuple[DiskRow, DetachedVhdRow] | Declined:
+    """Like `find_detached`, but refuse a VM's configuration."""
+    found = find_detached(state, text)
+    if isinstance(found, Declined) or not found[1].is_configuration:
+        return found
+    message = f"{text} is a VM's configuration: name a virtual disk that `vhd list` shows."
+    return Declined(422, "bad-path", message)
+
+
+def as_attached(state: CoreState, row: DiskRow, vhd: DetachedVhdRow) -> VmDisk:
     """Return a disk for a VM's spec. Attaching logs an event, so the serial is never reused."""
-    return VmDisk(row.volume, path, size_bytes, serial=state.cache.counter.events + 1)
+    file = DiskFile.CREATED if vhd.is_created else DiskFile.NEW
+    return VmDisk(row.volume, vhd.path, vhd.size_bytes, state.cache.counter.events + 1, file)
 
 
 def detach_puts(state: CoreState, vm: VmRow, disk: VmDisk) -> list[tuple[str, dict[str, Any]]]:
-    """Return the write that keeps a disk's file, unless a namesake from 0.1.0 still has it."""
+    """Return the write that keeps a disk's file, unless it is missing or a namesake has it too."""
     row = queries.volume_row(state, disk.volume)
     if row is None or usage.find_vhd(state, row, disk.path, other_than=vm.name):
         return []
-    detached = DetachedVhdRow(row.id, disk.path, disk.size_bytes)
-    return [(detached.key, detached.data())]
+    detached = DetachedVhdRow(row.id, disk.path, disk.size_bytes, disk.file is DiskFile.CREATED)
+    return [] if disk.file is DiskFile.MISSING else [(detached.key, detached.data())]
 
 
 def check_space(state: CoreState, row: DiskRow, sizes: list[int], subject: str) -> Declined | None:
@@ -165,7 +175,7 @@ def vhd_data(state: CoreState, row: DiskRow, vhd: usage.Vhd) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class DeleteDetached(RequestPlan):
-    """Delete a virtual disk that no VM has."""
+    """Delete a virtual disk that no VM has, or the configuration and saved state of no VM."""
 
     request: RequestId
     path: str
@@ -176,11 +186,13 @@ class DeleteDetached(RequestPlan):
             return found
         row, vhd = found
         log_entry = entries.vhd_changed(usage.full_path(core_state, row, vhd.path), "deleted")
-        return WriteSet(
-            puts=(move_cleanup.file_put(row.id, vhd.path),),
-            deletes=(vhd.key,),
-            log_entries=(log_entry,),
-        )
+        put = move_cleanup.file_put(row.id, vhd.path)
+        if vhd.is_configuration:
+            folder = VmName(vhd.path.partition("/")[0])
+            put = move_cleanup.folder_put(
+                row.id, folder, namesakes.highest_epoch(core_state, folder)
+            )
+        return WriteSet(puts=(put,), deletes=(vhd.key,), log_entries=(log_entry,))
 
     def answer(self, state: CoreState) -> dict[str, Any]:
         return {"path": self.path}
@@ -207,7 +219,7 @@ class AttachDisk(RequestPlan):
             message = f"VM {vm.name} has {DISKS_MAX} virtual disks, which is the limit: remove one."
             return Declined(409, "too-many-disks", message)
         found = (
-            find_detached(core_state, self.body.path)
+            find_attachable(core_state, self.body.path)
             if self.body.path
             else self._new(core_state, vm)
         )
@@ -221,7 +233,7 @@ class AttachDisk(RequestPlan):
                 "because a dedicated disk holds all files of one VM."
             )
             return Declined(409, "dedicated-disk", message)
-        disks = (*vm.spec.disks, as_attached(core_state, row, vhd.path, vhd.size_bytes))
+        disks = (*vm.spec.disks, as_attached(core_state, row, vhd))
         changed = replace(vm, spec=replace(vm.spec, disks=disks))
         path = usage.full_path(core_state, row, vhd.path)
         return WriteSet(

@@ -6,7 +6,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, get_args, get_origin, get_type_hints
 
-from coordinator.eventlog import entries
+from coordinator.eventlog import entries, reconciliation
 from coordinator.eventlog.entries import LogEntry, MemoryFate
 from protocol.names import AttemptId, Member, NodeName, Term, VmName, VoteConfig
 from tests.coordinator.driver import formed, with_vm
@@ -45,7 +45,7 @@ def made(module: ModuleType) -> Iterator[LogEntry]:
 
 
 def every_note() -> list[LogEntry]:
-    return list(made(entries))
+    return [*made(entries), *made(reconciliation)]
 
 
 def test_every_line_is_one_sentence_with_a_known_level() -> None:

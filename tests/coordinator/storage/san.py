@@ -6,6 +6,8 @@ grant is what the node itself keeps to.
 
 from dataclasses import dataclass, field
 
+from agent.storage import reports
+from agent.storage.events import ContentsListed
 from protocol.disks import (
     GENERATION_LAST,
     NO_KEY,
@@ -29,6 +31,9 @@ from protocol.messages import (
     FilesRemoved,
     FormatDisk,
     GrantDisk,
+    ListedFolder,
+    ListedVhd,
+    ListVolume,
     OwnDisk,
     ReleaseDisk,
     RemoveFiles,
@@ -55,6 +60,8 @@ class Lun:
     label: str = ""
     epoch: Epoch = Epoch(0)
     keys: set[RegistrationKey] = field(default_factory=set)
+    folders: list[ListedFolder] = field(default_factory=list)
+    vhds: list[ListedVhd] = field(default_factory=list)
 
 
 @dataclass
@@ -88,6 +95,12 @@ class San:
 
     cannot_remove: str = ""
     """Why no owner removes files."""
+
+    lists_volumes: bool = False
+    """Whether the nodes offer to list volumes. A test that sets it fills in the LUNs' files."""
+
+    unlisted: set[DiskId] = field(default_factory=set)
+    """The disks whose owners do not answer a request for a listing."""
 
     free_bytes: int = GIB
     """Of every volume."""
@@ -145,6 +158,10 @@ class San:
                 if not reason:
                     self.removed.append((agent.incarnation, disk, vm, vm_epoch))
                 agent.say(FilesRemoved(*head, disk, epoch, vm, vm_epoch, reason))
+            case ListVolume(disk=disk, listing=listing) if disk not in self.unlisted:
+                lun = self.luns[disk]
+                for part in reports.listed(ContentsListed(disk, listing, lun.folders, lun.vhds)):
+                    agent.say(part.to_message(*head))
             case VolumeLocation(disk=disk):
                 self.volumes[agent.incarnation, disk] = message
                 self.report(agent)
@@ -194,7 +211,9 @@ class San:
             for (life, _), at in self.volumes.items()
             if life == agent.incarnation
         )
-        agent.say(DiskReport(*head, seen, volumes, "ClusterStorage"))
+        agent.say(
+            DiskReport(*head, seen, volumes, "ClusterStorage", lists_volumes=self.lists_volumes)
+        )
 
     def _status(self, agent: Scripted, lun: Lun) -> DiskStatus:
         use, path = self.use(agent, lun.id), (agent.name, lun.id) not in self.pathless

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from agent.storage.block_device import BlockDevice
-from agent.storage.csvfs.extents import BLOCK_BYTES, Run, map_range
+from agent.storage.csvfs.extents import BLOCK_BYTES, Run, blocks_for, map_range
 from agent.storage.csvfs.filesystem import FileInfo, Filesystem
 from agent.storage.csvfs.layout import HEAD_BLOCKS, read_superblock
 from agent.storage.csvfs.recovery import mount
@@ -204,6 +204,15 @@ class Mount:
         """Wait until the file's pending conversions are on disk."""
         while int(self.filesystem.file_info(grant).file) in self._converting:
             await self._wait_for_commit()
+
+    async def read_start(self, path: str, length: int) -> bytes:
+        """Read up to `length` bytes of a file without a grant, which would cost a transaction."""
+        self._check_mounted()
+        length = min(length, self.filesystem.stat(path).size_bytes)
+        target = memoryview(bytearray(blocks_for(length) * BLOCK_BYTES))
+        disk_runs = map_range(self.filesystem.extents(path), 0, len(target))
+        await self._io(read_runs(self.device, disk_runs, target))
+        return bytes(target[:length])
 
     # ---- redirected file I/O
 

@@ -19,6 +19,7 @@ from protocol import messages
 from protocol.errors import NotReady
 from protocol.messages.volumes import PAYLOAD_BYTES_MAX
 from protocol.names import Epoch, VmName, VolumeName
+from protocol.naming import same_name
 
 NO_VM = VmName("")
 NO_EPOCH = Epoch(0)
@@ -226,6 +227,13 @@ class Volumes:
             if reply.is_last or not reply.entries:
                 return tuple(found)
             after = reply.entries[-1].name
+
+    async def exists(self, volume: VolumeName, path: str) -> bool:
+        folder, _, name = absolute_path(path).rpartition("/")
+        try:
+            return any(same_name(entry.name, name) for entry in await self.entries(volume, folder))
+        except NoSuchFile:
+            return False
 
     async def remove_folder(self, volume: VolumeName, path: str) -> None:
         """Remove a folder recursively. A missing folder is not an error."""

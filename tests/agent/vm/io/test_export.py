@@ -14,8 +14,9 @@ from agent.storage.csv.vhd import FOOTER_BYTES, parse_footer
 from agent.vm.export_events import CopyFiles, FilesCopied
 from agent.vm.io.export import TransferRunner
 from agent.vm.io.files import VmStorage
-from agent.vm.saved_state import format_metadata, memory_path, metadata_path
+from agent.vm.saved_state import format_metadata
 from protocol.names import Epoch, Fill, SavedState, VmDisk, VmName, VmSpec, VolumeName, Workload
+from protocol.vm_files import memory_path, metadata_path
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
 
 VM, HOME = VmName("sql01"), VolumeName("Volume1")

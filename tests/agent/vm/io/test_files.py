@@ -8,6 +8,7 @@ import pytest
 from agent.vm.io.files import OpenDisks, VmStorage
 from protocol.errors import Refused
 from protocol.names import Epoch, Fill, VmDisk, VmName, VmSpec, VolumeName, Workload
+from protocol.vm_files import FILE_IN_THE_WAY
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
 
 VM = VmName("sql01")
@@ -79,14 +80,20 @@ async def test_another_vms_files_are_not_taken(tmp_path: Path) -> None:
         await storage.open(VM, Epoch(2), replace(ON_DISK, seed=8), boot=True)
 
 
-async def test_a_vm_that_is_deleted_leaves_nothing_on_the_volume(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_disk", [True, False])
+async def test_move_or_import_onto_an_existing_file_is_refused_and_writes_nothing(
+    tmp_path, is_disk
+):
     volume = ModelVolume()
     storage = VmStorage(tmp_path, volume, SameLoop())
     await storage.open(VM, Epoch(1), ON_DISK, boot=True)
-    await storage.remove(VM, ON_DISK)
+    (volume.texts if is_disk else volume.disks).clear()
+    before = dict(volume.disks), dict(volume.texts)
 
-    assert not volume.disks
-    assert not volume.texts
+    with pytest.raises(Refused, match=FILE_IN_THE_WAY):
+        await storage.create_and_open(VM, Epoch(2), ON_DISK)
+
+    assert (volume.disks, volume.texts) == before
 
 
 async def test_what_cannot_all_be_opened_is_all_closed(tmp_path: Path) -> None:

@@ -10,8 +10,8 @@ import pytest
 from agent.events import GuestPaused, GuestResumed, VmCreated, VmDestroyed, VmFailed
 from agent.vm.io.files import VmStorage
 from agent.vm.save_events import StateNotWritten, StateWritten
-from agent.vm.saved_state import memory_path, metadata_path
 from protocol.names import Epoch, Fill, Hold, SavedState, VmDisk, VolumeName, Workload
+from protocol.vm_files import memory_path, metadata_path
 from tests.agent.io.machine import VM, E, Machine, spec_of, with_guest
 from tests.agent.storage.vdisk.io.volume_model import ModelVolume, SameLoop
 

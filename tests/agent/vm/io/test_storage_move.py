@@ -12,6 +12,7 @@ from agent.events import MirrorFailed, MirrorProgressed, MirrorSynced, VmDiskRec
 from agent.guests.ledger import read_entries
 from protocol.errors import Refused
 from protocol.names import AttemptId, Epoch, Hold, VmDisk, VmName, VolumeName
+from protocol.vm_files import FILE_IN_THE_WAY
 from tests.agent.io.machine import VM, A, E, Machine
 from tests.agent.storage.vdisk.io.volume_model import ModelVhd, ModelVolume
 from tests.agent.vm.io.disk_machines import (
@@ -52,6 +53,9 @@ class TwoVolumes(ModelVolume):
         if volume == V2 and self.full:
             raise Refused(self.full)
         await super().make_vhd(volume, self.at(volume, path), size_bytes)
+
+    async def exists(self, volume: VolumeName, path: str) -> bool:
+        return await super().exists(volume, self.at(volume, path))
 
     async def read_text(self, volume: VolumeName, path: str) -> str | None:
         return await super().read_text(volume, self.at(volume, path))
@@ -140,7 +144,7 @@ async def test_the_folder_of_another_vm_is_not_touched(tmp_path: Path) -> None:
         here.vms.mirror(MOVE)
         failed = await here.heard(MirrorFailed)
 
-        assert "belongs to another VM" in failed.reason
+        assert FILE_IN_THE_WAY in failed.reason
         assert NEW not in volumes.disks
 
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.storage.csv.io.listing import list_volume
 from agent.storage.csv.io.service import VolumeService
 from agent.storage.errors import VolumeError
 from protocol import messages
@@ -121,3 +122,30 @@ async def test_nobody_but_the_owner_removes_files(ground: Ground) -> None:
 
     assert "does not own" in await removed(ground, b, 9)
     assert len(await a.volumes.entries(VOLUME, "/")) == 1
+
+
+async def test_listing_has_disks_with_epochs_and_folders_with_seed_and_saved_state(ground):
+    volumes = ground.nodes["b"].volumes
+    for path in (PATH, "/vm1/saved/memory.vhd", "/loose.vhd"):
+        await volumes.make_vhd(VOLUME, path, MIB)
+    await (await volumes.open_vhd(VOLUME, PATH, VM, Epoch(3))).close()
+    await (await volumes.open_vhd(VOLUME, "/vm1/saved/memory.vhd", VM, Epoch(4))).close()
+    await volumes.write_text(VOLUME, "/vm1/vm1.json", '{"seed": 7}')
+    await volumes.write_text(VOLUME, "/vm1/saved/state.json", '{"epoch": 4}')
+    await volumes.write_text(VOLUME, "/vm1/vm1.json.0123abcd.new", "x" * 1000)
+    await volumes.write_text(VOLUME, "/damaged/damaged.json", "[" * 5000)
+    await volumes.write_text(VOLUME, "/unfinished/unfinished.json", "")
+
+    folders, vhds = await list_volume(ground_service(ground.nodes["a"]).mount)
+
+    assert folders == (
+        messages.ListedFolder("damaged", None, 0),
+        messages.ListedFolder("vm1", 7, 4, has_saved_state=True, saved_epoch=4),
+    )
+    assert vhds == (
+        messages.ListedVhd("loose.vhd", MIB),
+        messages.ListedVhd("vm1/disk.vhd", MIB, ((VM, 3),)),
+    )
+    assert await volumes.exists(VOLUME, "VM1/Disk.vhd")
+    assert not await volumes.exists(VOLUME, "vm1/other.vhd")
+    assert not await volumes.exists(VOLUME, "vm2/disk.vhd")

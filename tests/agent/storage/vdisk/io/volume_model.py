@@ -48,6 +48,9 @@ class ModelVolume:
     async def make_vhd(self, volume: VolumeName, path: str, size_bytes: int) -> None:
         self.disks.setdefault(path, bytearray(size_bytes))
 
+    async def exists(self, volume: VolumeName, path: str) -> bool:
+        return path in self.disks or path in self.texts
+
     async def read_text(self, volume: VolumeName, path: str) -> str | None:
         return self.texts.get(path)
 

@@ -1,0 +1,74 @@
+"""Lists the VM folders and virtual disks of a mounted volume, on its owner."""
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from agent.storage.csv.io.mount import Mount
+from agent.storage.csv.io.volumes import TEXT_BYTES_MAX
+from agent.storage.csv.vhd import FOOTER_BYTES
+from agent.storage.csvfs.filesystem import Entry, Filesystem
+from agent.storage.errors import MediumError, VolumeError
+from protocol.messages import ListedFolder, ListedVhd
+from protocol.names import Epoch, VmName
+from protocol.naming import name_key, same_name
+from protocol.schema import INT_MAX, NUMBER_MAX
+from protocol.vm_files import configuration_path, metadata_path, state_folder
+
+
+async def list_volume(mount: Mount) -> tuple[tuple[ListedFolder, ...], tuple[ListedVhd, ...]]:
+    """Return the volume's contents. Raises `DiskError` if the mount ends."""
+    files = await mount.change(lambda filesystem: dict(_walk(filesystem, "")))
+    keys = set(map(name_key, files))
+    epochs: dict[str, int] = {}
+    folders, vhds = [], []
+    for entry in files.values():
+        for vm, epoch in entry.epochs.items():
+            epochs[name_key(vm)] = max(epoch, epochs.get(name_key(vm), 0))
+    for path, entry in files.items():
+        folder = VmName(path.split("/")[1])
+        if same_name(path, configuration_path(folder)):
+            if entry.size_bytes:  # an empty file was never written completely
+                epoch = Epoch(epochs.get(name_key(folder), 0))
+                is_saved = name_key(metadata_path(folder)) in keys
+                folders.append(await _describe_folder(mount, folder, epoch, is_saved))
+        elif _is_vhd(path, folder, entry):
+            opened = tuple((VmName(vm), Epoch(epoch)) for vm, epoch in entry.epochs.items())
+            vhds.append(ListedVhd(path[1:], entry.size_bytes - FOOTER_BYTES, opened))
+    return tuple(folders), tuple(vhds)
+
+
+def _walk(filesystem: Filesystem, folder: str) -> Iterator[tuple[str, Entry]]:
+    for entry in filesystem.list(folder or "/"):
+        if entry.is_folder:
+            yield from _walk(filesystem, f"{folder}/{entry.name}")
+        else:
+            yield f"{folder}/{entry.name}", entry
+
+
+def _is_vhd(path: str, folder: VmName, entry: Entry) -> bool:
+    """Return whether a file is a virtual disk: neither saved state nor an unfinished text file."""
+    is_saved_state = same_name(path.rpartition("/")[0], state_folder(folder))
+    return entry.size_bytes > FOOTER_BYTES and not is_saved_state and not path.endswith(".new")
+
+
+async def _describe_folder(
+    mount: Mount, folder: VmName, epoch: Epoch, is_saved: bool
+) -> ListedFolder:
+    seed = _number(await _read_json(mount, configuration_path(folder)), "seed", INT_MAX)
+    state = await _read_json(mount, metadata_path(folder)) if is_saved else None
+    saved = _number(state, "epoch", NUMBER_MAX)
+    return ListedFolder(folder, seed, epoch, is_saved, None if saved is None else Epoch(saved))
+
+
+async def _read_json(mount: Mount, path: str) -> Any:
+    """Return a file's content, or None if it is unreadable or has been deleted meanwhile."""
+    try:
+        return json.loads(await mount.read_start(path, TEXT_BYTES_MAX))
+    except (VolumeError, MediumError, ValueError, RecursionError):
+        return None
+
+
+def _number(data: Any, key: str, highest: int) -> int | None:
+    value = data.get(key) if isinstance(data, dict) else None
+    return value if type(value) is int and 0 <= value <= highest else None

@@ -1,0 +1,66 @@
+"""The listings of several volumes, with the rows as they were before the first was requested."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from coordinator.store.rows import VmRow
+from coordinator.store.vhd_rows import DetachedVhdRow
+from protocol.disks import DiskId
+from protocol.messages import ListedFolder, ListedVhd
+from protocol.names import Epoch, VmName
+from protocol.naming import name_key
+
+
+@dataclass(slots=True)
+class Contents:
+    """What one volume holds. The keys are those of `name_key`."""
+
+    folders: dict[str, ListedFolder] = field(default_factory=dict)
+    vhds: dict[str, ListedVhd] = field(default_factory=dict)
+    epochs: dict[str, Epoch] = field(default_factory=dict)
+    """The highest epoch at which each VM, named by its folder, has opened a file."""
+
+    def add(self, folders: Iterable[ListedFolder], vhds: Iterable[ListedVhd]) -> None:
+        for folder in folders:
+            self.folders[name_key(folder.name)] = folder
+            self._note_epoch(folder.name, folder.epoch)
+        for vhd in vhds:
+            self.vhds[name_key(vhd.path)] = vhd
+            for vm, epoch in vhd.epochs:
+                self._note_epoch(vm, epoch)
+
+    def _note_epoch(self, folder: str, epoch: Epoch) -> None:
+        self.epochs[name_key(folder)] = max(epoch, self.epoch(folder))
+
+    def folder(self, name: str) -> ListedFolder | None:
+        return self.folders.get(name_key(name))
+
+    def vhd(self, path: str) -> ListedVhd | None:
+        return self.vhds.get(name_key(path))
+
+    def epoch(self, folder: str) -> Epoch:
+        return self.epochs.get(name_key(folder), Epoch(0))
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Survey:
+    """The volumes in `due` are reconciled. The others are listed to find VMs that have moved.
+
+    Work goes on while the volumes are listed. A listing says nothing about a row that has changed
+    since `vms` and `detached` were copied.
+    """
+
+    due: frozenset[DiskId]
+    contents: dict[DiskId, Contents]
+    vms: Mapping[VmName, VmRow]
+    detached: Mapping[str, DetachedVhdRow]
+
+    def covers(self, vm: VmRow) -> bool:
+        """Return whether the VM's files have stayed as they were before the listings."""
+        before = self.vms.get(vm.name)
+        return before is not None and _files_of(before) == _files_of(vm)
+
+
+def _files_of(vm: VmRow) -> object:
+    disks = [(disk, disk.file) for disk in vm.spec.disks]
+    return vm.folder, vm.spec.home, vm.spec.saved, disks, vm.move, vm.transfer

@@ -1,0 +1,131 @@
+"""Deals with the files that no VM has: lists them, and cancels removals that are out of date."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from coordinator.eventlog import reconciliation as entries
+from coordinator.storage.disks import queries
+from coordinator.storage.reconciliation.survey import Contents, Survey
+from coordinator.storage.vm import delete_cleanup, move_cleanup, namesakes, usage
+from coordinator.store.disk_rows import DiskRow
+from coordinator.store.move_rows import OrphanedFilesRow, orphaned_files_key
+from coordinator.store.tombstones import deleted_key
+from coordinator.store.vhd_rows import DetachedVhdRow
+from coordinator.txn.state import LEAP_MAX, CoreState
+from coordinator.txn.writer import WriteSet
+from protocol.names import Decision, VmName
+from protocol.naming import name_key, same_name
+from protocol.vm_files import configuration_path
+
+
+def _due_volumes(state: CoreState, survey: Survey) -> Iterator[tuple[DiskRow, Contents]]:
+    for row in queries.sorted_disks(state):
+        if row.id in survey.due and queries.has_files(row):
+            yield row, survey.contents[row.id]
+
+
+# ---- pending removals
+
+
+def cancelled_removals(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
+    """Yield a change for each pending removal of files that may be newer than the decision."""
+    for row, contents in _due_volumes(state, survey):
+        for deleted in delete_cleanup.deleted_vms_on(state, row.id):
+            if contents.epoch(deleted.name) > deleted.epoch:
+                kept = replace(deleted, files=tuple(d for d in deleted.files if d != row.id))
+                log_entry = entries.removal_cancelled(row.volume, deleted.name)
+                yield WriteSet(
+                    puts=((deleted_key(kept.name), kept.data()),), log_entries=(log_entry,)
+                )
+        for orphans in state.cache.orphaned_files.values():
+            is_pending = orphans.disk == row.id and orphans.gone_at is None
+            if is_pending and _may_be_newer(state, survey, orphans):
+                log_entry = entries.removal_cancelled(row.volume, orphans.subject)
+                key = orphaned_files_key(orphans.disk, orphans.subject)
+                yield WriteSet(deletes=(key,), log_entries=(log_entry,))
+
+
+def _may_be_newer(state: CoreState, survey: Survey, orphans: OrphanedFilesRow) -> bool:
+    """Return whether the files may have come into use after the database marked them.
+
+    Epochs do not always tell. But a restore stops all nodes, so the doubt arises only for a volume
+    that has been mounted again under this leader.
+    """
+    contents = survey.contents[orphans.disk]
+    is_remounted = orphans.disk in state.disk_unavailable_at
+    if orphans.path:
+        found = contents.vhd(orphans.path)
+        return is_remounted and any(
+            not same_name(vm, orphans.vm) or epoch > orphans.epoch
+            for vm, epoch in (() if found is None else found.epochs)
+        )
+    if contents.epoch(orphans.vm) > orphans.epoch:
+        return True
+    # A move that the restored database has aborted may have been committed after the backup.
+    moves = (vm.move for vm in state.cache.vm_index.by_folder[name_key(orphans.vm)])
+    is_aborted = any(move is not None and move.decision is Decision.ABORTED for move in moves)
+    return is_remounted and is_aborted and contents.folder(orphans.vm) is not None
+
+
+# ---- detached files
+
+
+def detached_files(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
+    """Yield the changes after which the detached rows are those of the files that no VM has."""
+    for row, contents in _due_volumes(state, survey):
+        in_database = list(usage.vhds_on(state, row))
+        listed = {name_key(vhd.path) for vhd in in_database}
+        attached = {name_key(vhd.path) for vhd in in_database if vhd.vm is not None}
+        for known in state.cache.detached_index.by_disk[row.id]:
+            if survey.detached.get(f"{row.id}/{known.path}") == known:
+                yield from _correct(state, row, contents, known, name_key(known.path) in attached)
+        paths = {vhd.path: vhd.size_bytes for vhd in contents.vhds.values()}
+        for folder in contents.folders.values():
+            if not _is_home(state, row, folder.name):
+                paths[configuration_path(folder.name)[1:]] = 0
+        for path, size_bytes in paths.items():
+            if name_key(path) in listed or move_cleanup.awaits_removal(state, row.id, path):
+                continue
+            found = DetachedVhdRow(row.id, path, size_bytes, is_created=True)
+            report = entries.vhd_found if size_bytes else entries.configuration_found
+            log_entry = report(usage.full_path(state, row, path))
+            yield WriteSet(puts=((found.key, found.data()),), log_entries=(log_entry,))
+
+
+def _is_home(state: CoreState, row: DiskRow, folder: VmName) -> bool:
+    return namesakes.sharing_folder(state, folder, row.id) is not None
+
+
+def _correct(
+    state: CoreState, row: DiskRow, contents: Contents, known: DetachedVhdRow, is_attached: bool
+) -> Iterator[WriteSet]:
+    if known.is_configuration:
+        folder = VmName(known.path.partition("/")[0])
+        if contents.folder(folder) is None or _is_home(state, row, folder):
+            yield WriteSet(deletes=(known.key,))
+        return
+    found = contents.vhd(known.path)
+    if is_attached:
+        yield WriteSet(deletes=(known.key,))
+    elif found is None and known.is_created:
+        log_entry = entries.vhd_gone(usage.full_path(state, row, known.path))
+        yield WriteSet(deletes=(known.key,), log_entries=(log_entry,))
+    elif found is not None and (not known.is_created or known.size_bytes != found.size_bytes):
+        actual = replace(known, size_bytes=found.size_bytes, is_created=True)
+        yield WriteSet(puts=((known.key, actual.data()),))
+
+
+# ---- epochs
+
+
+def epoch_floor(state: CoreState, survey: Survey) -> int:
+    """Return a floor at which a new VM can open the files of an unknown one of its name."""
+    floor = state.cache.counter.epoch_floor
+    unknown = (
+        epoch
+        for _, contents in _due_volumes(state, survey)
+        for folder, epoch in contents.epochs.items()
+        if folder not in state.cache.vm_index.by_folder
+        and namesakes.highest_epoch(state, VmName(folder)) < epoch <= floor + LEAP_MAX
+    )
+    return max(unknown, default=floor)

@@ -1,0 +1,200 @@
+"""Corrects a VM's row from the volumes: where its files are, its saved state and its epoch."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from coordinator.eventlog import reconciliation as entries
+from coordinator.eventlog.entries import LogEntry
+from coordinator.storage.disks import queries
+from coordinator.storage.reconciliation.survey import Contents, Survey
+from coordinator.storage.vm import group_disks, move_cleanup, namesakes, requirements, usage
+from coordinator.store.disk_rows import DiskRow
+from coordinator.store.rows import VmRow, vm_key
+from coordinator.txn.state import LEAP_MAX, CoreState
+from coordinator.txn.writer import WriteSet
+from protocol.messages import ListedFolder, ListedVhd
+from protocol.names import DiskFile, Epoch, SavedState, VmDisk, VmName
+from protocol.naming import name_key, spellings
+from protocol.units import exact_size
+from protocol.vm_files import configuration_path
+
+Volumes = dict[str, tuple[DiskRow, Contents]]
+"""The listed volumes, by name."""
+
+
+def changes(state: CoreState, survey: Survey) -> Iterator[WriteSet]:
+    """Yield a change for each VM whose row differs from the volumes."""
+    rows = filter(queries.has_files, queries.sorted_disks(state))
+    volumes: Volumes = {
+        r.volume: (r, survey.contents[r.id]) for r in rows if r.id in survey.contents
+    }
+    index, concerned = state.cache.vm_index, dict[VmName, VmRow]()
+    for row, contents in volumes.values():
+        if row.id in survey.due:
+            concerned |= {vm.name: vm for vm in index.by_volume[row.volume]}
+            concerned |= {vm.name: vm for key in contents.epochs for vm in index.by_folder[key]}
+    for vm in concerned.values():
+        if survey.covers(vm) and not _is_being_copied(vm):
+            correction = _Correction(state, volumes, vm)
+            if (data := correction.apply().data()) != vm.data():
+                yield WriteSet(puts=((vm_key(vm.name), data),), log_entries=(*correction.log,))
+
+
+def _is_being_copied(vm: VmRow) -> bool:
+    return vm.is_moving_storage or (vm.transfer is not None and vm.transfer.is_open)
+
+
+def _may_be_running(state: CoreState, vm: VmRow) -> bool:
+    if not (vm.live and state.in_committed_view(vm.owner, vm.owner_incarnation)):
+        return False
+    # A VM on a dedicated disk is assigned first, and started once the disk is online.
+    agent = state.agents.by_incarnation(vm.owner, vm.owner_incarnation)
+    is_waiting = agent is not None and not agent.has_vm(vm.name, vm.epoch) and vm.attempt is None
+    return not is_waiting or group_disks.is_ready(state, vm)
+
+
+class _Correction:
+    """Compares one VM with the volumes. `log` collects the differences."""
+
+    def __init__(self, state: CoreState, volumes: Volumes, vm: VmRow) -> None:
+        self._state, self._volumes, self._vm = state, volumes, vm
+        self.log: list[LogEntry] = []
+
+    def apply(self) -> VmRow:
+        """Return the corrected row. The saved state and epoch of a running VM may be changing."""
+        is_running = _may_be_running(self._state, self._vm)
+        vm = self._follow_move(self._vm)
+        vm = vm if is_running else self._leave_foreign_folder(vm)
+        disks = tuple(self._locate(vm, disk) for disk in vm.spec.disks)
+        vm = replace(vm, spec=replace(vm.spec, disks=disks))
+        before, missing = map(requirements.missing_disks_reason, (self._vm.spec, vm.spec))
+        if missing and missing != before:
+            self.log.append(entries.disks_missing(vm.name, missing))
+            vm = replace(vm, failed=missing) if vm.on and not is_running else vm
+        elif before and not missing:
+            self._report("its missing virtual disks are back")
+            vm = replace(vm, failed="", waiting="")
+        if is_running:
+            return vm
+        return replace(
+            vm, spec=replace(vm.spec, saved=self._saved_state(vm)), epoch=self._epoch(vm)
+        )
+
+    def _report(self, difference: str) -> None:
+        self.log.append(entries.vm_corrected(self._vm.name, difference))
+
+    def _folder_on(self, volume: str, vm: VmRow) -> ListedFolder | None:
+        return self._volumes[volume][1].folder(vm.folder) if volume in self._volumes else None
+
+    # ---- the folder
+
+    def _follow_move(self, vm: VmRow) -> VmRow:
+        """Point the VM at a complete copy on another volume, if its own is gone or older."""
+        copies = [
+            (folder.epoch, row.volume)
+            for row, contents in self._volumes.values()
+            if (folder := contents.folder(vm.folder)) is not None
+            and folder.seed == vm.spec.seed
+            and self._may_adopt(vm, row)
+        ]
+        if not copies or group_disks.rows_of(self._state, vm.spec):
+            return vm
+        (epoch, volume), own = max(copies), self._folder_on(vm.spec.home, vm)
+        is_known = not vm.spec.home or vm.spec.home in self._volumes
+        is_gone = is_known and (own is None or own.seed not in (None, vm.spec.seed))
+        if not is_gone and epoch <= max(vm.epoch, 0 if own is None else own.epoch):
+            return vm
+        self._report(f"its files are on {volume}, not on {vm.spec.home or f'node {vm.owner}'}")
+        saved = vm.spec.saved and SavedState(vm.spec.saved.epoch)
+        return replace(vm, spec=replace(vm.spec, home=volume, saved=saved))
+
+    def _may_adopt(self, vm: VmRow, row: DiskRow) -> bool:
+        """Return whether a copy counts. That of a local VM may be from a move that was aborted."""
+        if not queries.is_csv(row) or row.volume == vm.spec.home:
+            return False
+        path = configuration_path(vm.folder)[1:]
+        return bool(vm.spec.home) or not (
+            move_cleanup.is_being_removed(self._state, row.id, path)
+            or usage.find_vhd(self._state, row, path)
+        )
+
+    def _leave_foreign_folder(self, vm: VmRow) -> VmRow:
+        """Give the VM another folder if a later VM of its name has taken its own."""
+        found = self._folder_on(vm.spec.home, vm)
+        if found is None or found.seed in (None, vm.spec.seed):
+            return vm
+        folder = namesakes.choose_folder(self._state, vm.name)
+        self._report(
+            f"the folder {vm.folder} on {vm.spec.home} belongs to another VM, so it gets the "
+            f"folder {folder}"
+        )
+        disks = tuple(
+            replace(disk, path=f"{folder}/{disk.path.partition('/')[2]}")
+            if disk.volume == vm.spec.home and usage.is_inside(disk.path, vm.folder)
+            else disk
+            for disk in vm.spec.disks
+        )
+        spec = replace(vm.spec, disks=disks, folder="" if folder == vm.name else folder)
+        epoch = max(vm.epoch, namesakes.highest_epoch(self._state, folder))
+        return replace(vm, spec=spec, epoch=epoch)
+
+    # ---- virtual disks
+
+    def _locate(self, vm: VmRow, disk: VmDisk) -> VmDisk:
+        """Return the disk as the volumes have it. A storage migration puts it on the VM's home."""
+        is_listed, has_moved = disk.volume in self._volumes, vm.spec.home != self._vm.spec.home
+        found = self._volumes[disk.volume][1].vhd(disk.path) if is_listed else None
+        if (has_moved or (is_listed and found is None)) and (moved := self._at_home(vm, disk)):
+            if not has_moved:
+                self._report(f"its disk {disk.path} is on {vm.spec.home}, not on {disk.volume}")
+            disk, found = replace(disk, volume=vm.spec.home), moved
+        if found is None:
+            is_lost = is_listed and disk.file is not DiskFile.NEW
+            return replace(disk, file=DiskFile.MISSING) if is_lost else disk
+        if found.size_bytes != disk.size_bytes:
+            self._report(f"its disk {disk.path} has {exact_size(found.size_bytes)}")
+        return replace(disk, size_bytes=found.size_bytes, file=DiskFile.CREATED)
+
+    def _at_home(self, vm: VmRow, disk: VmDisk) -> ListedVhd | None:
+        """Return the file of this path on the VM's home, if it is this VM's and no other's."""
+        if vm.spec.home not in self._volumes:
+            return None
+        row, contents = self._volumes[vm.spec.home]
+        found, held = contents.vhd(disk.path), usage.find_vhd(self._state, row, disk.path)
+        if found is None or (held is not None and held.vm is not None):
+            return None
+        return found if spellings(vm.folder, dict(found.epochs)) else None
+
+    # ---- saved state and epoch
+
+    def _saved_state(self, vm: VmRow) -> SavedState | None:
+        """Return the saved state that fits the VM's disks as they are, if there is one."""
+        saved, folder = vm.spec.saved, self._folder_on(vm.spec.home, vm)
+        if vm.spec.home not in self._volumes or (saved is not None and saved.node):
+            return saved
+        is_there = folder is not None and folder.has_saved_state
+        found = None if folder is None else folder.saved_epoch
+        used = self._highest_epoch(vm)
+        # A move opens the files at a new epoch. So does a resume, which outdates the memory.
+        is_unused = used <= vm.epoch or vm.spec.home != self._vm.spec.home
+        if saved is not None and is_there and found in (None, saved.epoch) and is_unused:
+            return saved
+        # At the epoch in the row, the save of a VM that is off has been discarded.
+        if found is not None and found >= max(used, vm.epoch + (not vm.on)):
+            self._report(f"it was saved at epoch {found}")
+            return SavedState(found)
+        if saved is not None:
+            self._report("its saved state is gone or outdated, so its next start is a cold start")
+        return None
+
+    def _highest_epoch(self, vm: VmRow) -> Epoch:
+        key = name_key(vm.folder)
+        return Epoch(max(contents.epochs.get(key, 0) for _, contents in self._volumes.values()))
+
+    def _epoch(self, vm: VmRow) -> Epoch:
+        """Return an epoch at which the VM can open its files. Its next start is above it."""
+        used = self._highest_epoch(vm)
+        if not vm.epoch < used <= vm.epoch + LEAP_MAX:
+            return vm.epoch
+        self._report(f"its files were last opened at epoch {used}, not {vm.epoch}")
+        return Epoch(used + vm.live)

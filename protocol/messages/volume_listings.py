@@ -1,0 +1,62 @@
+"""Control link messages that list a volume's files, to reconcile the database with them."""
+
+from dataclasses import dataclass
+
+from protocol.disks import DiskId
+from protocol.names import ClusterId, Epoch, Incarnation, Term, VmName
+
+LISTED_MAX = 256
+"""Maximum number of folders, and of virtual disks, in one part of a listing."""
+
+
+@dataclass(frozen=True, slots=True)
+class ListVolume:
+    """To the owner: reply `VolumeListed`. Sent only if its `DiskReport` has `lists_volumes`."""
+
+    cluster: ClusterId
+    term: Term
+    incarnation: Incarnation
+    disk: DiskId
+    epoch: Epoch
+    listing: int
+
+
+@dataclass(frozen=True, slots=True)
+class ListedFolder:
+    """A folder with a VM's configuration.
+
+    - `seed`: identifies the VM; None if the configuration is unreadable.
+    - `epoch`: the highest at which the VM has opened a file on the volume.
+    - `has_saved_state`: whether it holds a complete saved state.
+    - `saved_epoch`: the epoch of that save; None if there is none or its metadata is unreadable.
+    """
+
+    name: VmName
+    seed: int | None
+    epoch: Epoch
+    has_saved_state: bool = False
+    saved_epoch: Epoch | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ListedVhd:
+    """A virtual disk, with the highest epoch at which each VM, named by its folder, opened it."""
+
+    path: str
+    size_bytes: int
+    epochs: tuple[tuple[VmName, Epoch], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeListed:
+    """Part `part`, from 0, of the `parts` of a listing. One that fails is not answered."""
+
+    cluster: ClusterId
+    term: Term
+    incarnation: Incarnation
+    disk: DiskId
+    listing: int
+    part: int
+    parts: int
+    folders: tuple[ListedFolder, ...]
+    vhds: tuple[ListedVhd, ...]

@@ -1,0 +1,404 @@
+"""A leader corrects the database from the volumes, and removes nothing before it has."""
+
+from dataclasses import replace
+
+import pytest
+
+from coordinator.requests import (
+    Accepted,
+    AddSharedVolume,
+    AddVmDisk,
+    CancelStorageMove,
+    CreateVhd,
+    CreateVm,
+    DeleteVhd,
+    DeleteVm,
+    ExportVm,
+    MoveVmStorage,
+    RemoveSharedVolume,
+    RemoveVmDisk,
+    SaveVm,
+    StartVm,
+    StopVm,
+)
+from coordinator.status.storage import vhds_of
+from coordinator.storage.reconciliation.listings import WAIT_MAX_S
+from coordinator.store.database import export_rows
+from coordinator.store.rows import VmRow
+from protocol import messages
+from protocol.messages import ListedFolder, ListedVhd
+from protocol.names import DiskFile, SavedState
+from protocol.vm_files import FILE_IN_THE_WAY
+from tests.coordinator.driver import another
+from tests.coordinator.storage.stories import SQL, A, on_volume, shared
+
+MIB = 1 << 20
+DISK = "sql01/disk1.vhd"
+SEED = on_volume().seed
+
+
+class Cluster:
+    """Three nodes and two volumes. sql01 has started once, at epoch 1, on Volume1."""
+
+    def __init__(self, start=True):
+        self.world, self.san, _ = shared()
+        self.san.lists_volumes = True
+        self.one, self.two = self.san.luns.values()
+        self.ask(AddSharedVolume("Cluster Disk 2"))
+        self.ask(CreateVm(SQL, on_volume(), A, start))
+        if start:
+            self.put(self.one)
+
+    def ask(self, request):
+        response = self.world.ask(request)
+        assert isinstance(response, Accepted), response
+        self.world.after(5)
+
+    def put(self, lun, epoch=1, seed=SEED, saved=None, name=SQL):
+        """Make the files of one VM the LUN's only content."""
+        lun.folders = [ListedFolder(name, seed, epoch, saved is not None, saved)]
+        lun.vhds = [ListedVhd(f"{name}/disk1.vhd", MIB, ((name, epoch),))]
+
+    def wipe(self, lun):
+        lun.folders, lun.vhds = [], []
+
+    def new_leader(self, cold=True, wait_s=60):
+        """Lead from the same store. `cold` restarts all nodes too, as a restore requires."""
+        self.world = another(self.world)
+        for agent in self.world.agents.values():
+            agent.heard = []
+            if cold:
+                agent.reborn()
+        self.world.begin()
+        self.world.connect()
+        self.world.after(wait_s)
+
+    @property
+    def vm(self):
+        return VmRow.read(self.world.row(f"vm/{SQL}"))
+
+    @property
+    def detached(self):
+        listed = self.world.store.range("vhd/")
+        names = {self.one.id: "Volume1", self.two.id: "Volume2"}
+        return {f"{names[row.value['disk']]}/{row.value['path']}" for row in listed}
+
+    def orders(self, kind):
+        agents = self.world.agents.values()
+        return [order for agent in agents for order in agent.heard if isinstance(order, kind)]
+
+    def differences(self):
+        events = (row.value for row in self.world.store.range("event/"))
+        return [event["text"] for event in events if event["id"] in (9150, 9151)]
+
+    def report(self, kind, *fields):
+        agent = self.world["a"]
+        agent.say(kind(agent.known, agent.term, agent.incarnation, SQL, *fields))
+        self.world.after(3)
+
+
+@pytest.mark.parametrize("cold", [False, True])
+def test_database_that_agrees_with_the_volumes_is_unchanged(cold):
+    cluster = Cluster()
+    cluster.ask(CreateVhd("Volume2/never-attached.vhd", MIB))
+    cluster.ask(CreateVm("off", replace(on_volume(), disks=()), A, False))
+
+    cluster.new_leader(cold)
+
+    assert len(cluster.orders(messages.ListVolume)) == 2
+    assert cluster.differences() == []
+    assert cluster.detached == {"Volume2/never-attached.vhd"}
+    assert cluster.world.vm(SQL)["state"] == "Online"
+
+
+def test_vm_starts_above_the_epoch_that_its_disk_has_seen():
+    cluster = Cluster()
+    cluster.put(cluster.one, epoch=11)
+
+    cluster.new_leader()
+
+    assert [order.epoch for order in cluster.orders(messages.StartVm)] == [12]
+    assert "epoch 11" in cluster.differences()[0]
+
+
+@pytest.mark.parametrize("has_started", [True, False])
+def test_vm_whose_files_have_moved_starts_on_the_other_volume(has_started):
+    cluster = Cluster(start=has_started)
+    cluster.wipe(cluster.one)
+    cluster.put(cluster.two)
+
+    cluster.new_leader()
+    if not has_started:
+        cluster.ask(StartVm(SQL))
+
+    (order,) = cluster.orders(messages.StartVm)
+    assert order.spec.volumes == ("Volume2",)
+    assert "on Volume2, not on Volume1" in cluster.differences()[0]
+    assert cluster.detached == set()
+
+
+def test_running_vm_whose_move_the_database_has_lost_keeps_running():
+    cluster = Cluster()
+    cluster.wipe(cluster.one)
+    cluster.put(cluster.two)
+
+    cluster.new_leader(cold=False)
+
+    assert (cluster.vm.spec.volumes, cluster.vm.epoch, cluster.vm.live) == (("Volume2",), 1, True)
+
+
+@pytest.mark.parametrize(
+    ("epoch", "used", "listed"), [(5, "Volume2", "Volume1"), (1, "Volume1", "Volume2")]
+)
+def test_of_two_copies_the_newer_is_used_and_the_other_is_listed(epoch, used, listed):
+    cluster = Cluster()
+    cluster.put(cluster.two, epoch)
+
+    cluster.new_leader()
+
+    assert [order.spec.home for order in cluster.orders(messages.StartVm)] == [used]
+    assert cluster.detached == {f"{listed}/{DISK}", f"{listed}/sql01/sql01.json"}
+    assert cluster.world.ask(MoveVmStorage(SQL, listed)).code == "file-exists"
+    assert cluster.san.removed == []
+
+
+def test_no_vm_starts_until_all_volumes_are_listed():
+    cluster = Cluster()
+    cluster.san.unlisted = {cluster.two.id}
+
+    cluster.new_leader()
+    assert cluster.orders(messages.StartVm) == []
+    assert cluster.world.row(f"disk/{cluster.one.id}")["state"] == "OnlinePending"
+
+    cluster.san.unlisted.clear()
+    cluster.world.after(5)
+    assert cluster.world.vm(SQL)["state"] == "Online"
+
+
+def test_volume_that_cannot_be_mounted_delays_the_others_only_briefly():
+    cluster = Cluster()
+    cluster.two.epoch = 2**50  # no owner can mount it
+
+    cluster.new_leader(wait_s=30 + WAIT_MAX_S)
+
+    assert cluster.world.vm(SQL)["state"] == "Online"
+
+
+def test_missing_disk_fails_the_vm_and_is_not_created_again():
+    cluster = Cluster()
+    cluster.wipe(cluster.one)
+
+    cluster.new_leader()
+
+    assert cluster.orders(messages.StartVm) == []
+    assert cluster.world.vm(SQL)["state"] == "Failed"
+    assert 9151 in cluster.world.events()
+    for request in (StartVm(SQL), ExportVm(SQL, "/exports"), MoveVmStorage(SQL, "Volume2")):
+        refusal = cluster.world.ask(request)
+        assert refusal.code == "disk-missing"
+        assert f"Volume1/{DISK}" in refusal.message
+
+
+def test_vm_starts_once_its_missing_disk_is_replaced():
+    cluster = Cluster()
+    cluster.wipe(cluster.one)
+    cluster.new_leader()
+
+    cluster.ask(AddVmDisk(SQL, MIB))
+    cluster.ask(RemoveVmDisk(SQL, 1))
+    cluster.ask(StartVm(SQL))
+
+    assert cluster.world.vm(SQL)["state"] == "Online"
+    assert cluster.detached == set()
+
+
+def test_missing_disk_is_found_when_its_volume_is_added():
+    cluster = Cluster()
+    cluster.ask(RemoveSharedVolume("Volume2"))
+    cluster.wipe(cluster.one)
+    cluster.put(cluster.two, epoch=4)
+    cluster.new_leader()
+
+    cluster.ask(AddSharedVolume("Cluster Disk 2"))
+
+    (order,) = cluster.orders(messages.StartVm)
+    assert (order.spec.home, order.epoch) == ("Volume2", 5)
+
+
+def test_disk_of_a_first_start_that_did_not_finish_is_not_missing():
+    cluster = Cluster(start=False)
+    cluster.world["a"].say = lambda message: None  # the start is never reported
+    assert isinstance(cluster.world.ask(StartVm(SQL)), Accepted)
+
+    cluster.new_leader()
+
+    assert cluster.differences() == []
+    assert [disk.file for disk in cluster.vm.spec.disks] == [DiskFile.CREATED]
+
+
+def test_disk_of_an_unknown_vm_is_listed_and_a_new_vm_of_its_name_can_attach_it():
+    cluster = Cluster()
+    cluster.put(cluster.two, epoch=9, name="web")
+    cluster.new_leader()
+
+    listed = vhds_of(cluster.world.core._context.state, [], detached=True)
+    assert [(vhd["path"], vhd["vm"]) for _, vhd in listed] == [("web/disk1.vhd", None)]
+    spec = replace(on_volume(), disks=(), home="")
+    refusal = cluster.world.ask(CreateVm("web", spec, A, True, attach=("Volume2/web/web.json",)))
+    assert refusal.code == "bad-path"
+    cluster.ask(CreateVm("web", spec, A, True, attach=("Volume2/web/disk1.vhd",)))
+
+    web = VmRow.read(cluster.world.row("vm/web"))
+    assert (web.folder, web.epoch) == ("web-2", 10)
+
+
+def test_deleting_an_unknown_configuration_removes_its_folder_but_not_its_disks():
+    cluster = Cluster()
+    cluster.put(cluster.two, epoch=9, name="web")
+    cluster.new_leader()
+
+    cluster.ask(DeleteVhd("Volume2/web/web.json"))
+
+    (order,) = cluster.orders(messages.RemoveFiles)
+    assert (order.vm, order.vm_epoch, order.keep) == ("web", 9, ("web/disk1.vhd",))
+
+
+def test_many_unknown_disks_are_listed_in_several_parts_and_transactions():
+    cluster = Cluster()
+    cluster.two.vhds = [ListedVhd(f"disks/{number}.vhd", MIB) for number in range(600)]
+
+    cluster.new_leader()
+
+    assert len(cluster.detached) == len(cluster.differences()) == 600
+
+
+def test_detached_disks_return_with_their_volume_and_lost_ones_are_dropped():
+    cluster = Cluster()
+    cluster.ask(RemoveSharedVolume("Volume2"))
+    cluster.two.vhds = [ListedVhd("data.vhd", MIB)]
+    cluster.ask(AddSharedVolume("Cluster Disk 2"))
+    assert cluster.detached == {"Volume2/data.vhd"}
+
+    cluster.wipe(cluster.two)
+    cluster.new_leader()
+
+    assert cluster.detached == set()
+    assert "does not exist" in cluster.differences()[-1]
+
+
+def test_folder_of_a_later_vm_of_the_same_name_is_neither_used_nor_removed():
+    cluster = Cluster()
+    cluster.put(cluster.one, epoch=3, seed=SEED + 1)
+    cluster.new_leader()
+
+    assert cluster.orders(messages.StartVm) == []
+    assert f"Volume1/{DISK}" in cluster.detached
+    cluster.ask(DeleteVm(SQL))
+    assert [order.vm for order in cluster.orders(messages.RemoveFiles)] == ["sql01-2"]
+
+
+@pytest.mark.parametrize(
+    ("epoch", "on_volume_", "expected"),
+    [(1, 1, 1), (2, None, None), (3, 3, 3), (2, 1, None)],
+    ids=["unchanged", "resumed since", "saved again", "resumed but not deleted"],
+)
+def test_saved_state_is_kept_only_if_it_fits_the_disks(epoch, on_volume_, expected):
+    cluster = Cluster()
+    cluster.ask(SaveVm(SQL))
+    cluster.put(cluster.one, epoch, saved=on_volume_)
+
+    cluster.new_leader()
+
+    assert cluster.vm.spec.saved == (expected and SavedState(expected))
+    assert bool(cluster.differences()) == (epoch != 1)
+
+
+@pytest.mark.parametrize(("is_on", "resumes"), [(True, True), (False, False)])
+def test_unknown_saved_state_is_resumed_unless_it_was_discarded(is_on, resumes):
+    cluster = Cluster()
+    if not is_on:
+        cluster.ask(StopVm(SQL))
+    cluster.put(cluster.one, saved=1)
+
+    cluster.new_leader()
+    if not is_on:
+        cluster.ask(StartVm(SQL))
+
+    assert (cluster.orders(messages.StartVm)[0].spec.saved is not None) == resumes
+
+
+@pytest.mark.parametrize(("epoch", "is_removed"), [(1, True), (2, False)])
+def test_pending_deletion_spares_files_that_were_opened_since(epoch, is_removed):
+    cluster = Cluster()
+    cluster.ask(StopVm(SQL))
+    cluster.san.cannot_remove = "it is busy"
+    cluster.ask(DeleteVm(SQL))
+    cluster.san.cannot_remove = ""
+    cluster.put(cluster.one, epoch)
+
+    cluster.new_leader()
+
+    assert bool(cluster.san.removed) == is_removed
+    assert (f"Volume1/{DISK}" in cluster.detached) != is_removed
+
+
+@pytest.mark.parametrize("is_source_left", [False, True])
+def test_move_that_was_open_in_the_backup_does_not_lose_its_target(is_source_left):
+    cluster = Cluster()
+    cluster.ask(MoveVmStorage(SQL, "Volume2"))
+    cluster.put(cluster.two)
+    if not is_source_left:
+        cluster.wipe(cluster.one)
+
+    cluster.new_leader()
+
+    assert cluster.san.removed == []
+    assert cluster.vm.spec.home == ("Volume1" if is_source_left else "Volume2")
+    assert (f"Volume2/{DISK}" in cluster.detached) == is_source_left
+
+
+def test_incomplete_target_of_an_interrupted_move_is_removed():
+    cluster = Cluster()
+    cluster.ask(MoveVmStorage(SQL, "Volume2"))
+    cluster.put(cluster.two)
+    cluster.two.folders = []
+
+    cluster.new_leader()
+
+    assert [removal[1:3] for removal in cluster.san.removed] == [(cluster.two.id, SQL)]
+    assert (cluster.vm.spec.home, cluster.detached) == ("Volume1", set())
+
+
+def test_move_that_meets_an_unknown_file_removes_nothing_and_lists_it():
+    cluster = Cluster()
+    cluster.ask(MoveVmStorage(SQL, "Volume2"))
+    cluster.two.vhds = [ListedVhd(DISK, MIB)]
+
+    cluster.report(messages.StorageMoveFailed, 1, 1, f"Volume2/{DISK} {FILE_IN_THE_WAY}.")
+    cluster.report(messages.StorageMoveEnded, 1, 1)
+
+    assert cluster.san.removed == []
+    assert cluster.detached == {f"Volume2/{DISK}"}
+
+
+def test_files_of_a_cancelled_copy_are_removed_only_after_it_has_ended():
+    cluster = Cluster()
+    cluster.ask(StopVm(SQL))
+    cluster.ask(MoveVmStorage(SQL, "Volume2"))
+
+    cluster.ask(CancelStorageMove(SQL))
+    assert cluster.san.removed == []
+
+    cluster.report(messages.TransferEnded, cluster.vm.move.transfer, "The copy was cancelled.")
+    assert len(cluster.san.removed) == 1
+
+
+def test_witness_copy_of_the_database_has_the_pending_removals():
+    cluster = Cluster()
+    cluster.san.cannot_remove = "it is busy"
+    cluster.ask(MoveVmStorage(SQL, "Volume2"))
+    cluster.report(messages.StorageMirrored, 1, 1)
+
+    rows = export_rows(cluster.world.core._context.state.cache)
+
+    assert rows[f"left/{cluster.one.id}/{SQL}"]["gone_at"] is None
