@@ -98,13 +98,15 @@ class Paths:
         self.unsettled.discard(path)
 
     def next_to_settle(self) -> tuple[int, int] | None:
-        """Return an unsettled path that failed to reconnect, and a path to settle it through.
+        """Return an unsettled path that is down, and a path to settle it through.
 
         The second path is up and in the same portal group. Returns None if there is no such pair.
+        A path must not connect while it is settled: both logins use one ISID, and the later one
+        would end the session of the other.
         """
         for path in sorted(self.unsettled):
             state, group = self.states[path], self.groups.get(path)
-            if isinstance(state, Up) or state.tries == 0 or group is None:
+            if not isinstance(state, Down) or group is None:
                 continue
             for other, other_state in enumerate(self.states):
                 if isinstance(other_state, Up) and other_state.group == group:

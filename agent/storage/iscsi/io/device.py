@@ -188,8 +188,8 @@ class IscsiLun:
             try:
                 result = await self._execute(path, task)
             except Unanswered:
-                if writes and stop_count == self._stop_count:
-                    await self._pool.wait_settled(path)
+                if writes:
+                    await self._pool.wait_settled(path, lambda: stop_count != self._stop_count)
                 continue
             if result.verdict is Verdict.FINE:
                 if task.received_bytes != len(target):

@@ -97,20 +97,16 @@ class IscsiLuns:
 
     async def start(self) -> None:
         """Connect. Return once each portal has been tried, or after `FIRST_CONNECT_WAIT_S`."""
-        attempts = self._connect_due_paths()
+        self._connect_due_paths()
+        attempts = set(self._tasks)
         self._spawn(self._maintain_paths())
         if attempts:
             await asyncio.wait(attempts, timeout=FIRST_CONNECT_WAIT_S)
 
-    def _connect_due_paths(self) -> list["asyncio.Task[None]"]:
-        return [self._spawn(self._connect_path(path)) for path in self._claim_due_paths()]
-
-    def _claim_due_paths(self) -> list[int]:
-        """Mark the paths that are due as connecting, and return them."""
-        due = self.paths.due(boottime())
-        for path in due:
+    def _connect_due_paths(self) -> None:
+        for path in self.paths.due(self._now()):
             self.paths.mark_connecting(path)
-        return due
+            self._spawn(self._connect_path(path))
 
     async def close(self) -> None:
         """Stop reconnecting, and log out where possible."""
@@ -128,9 +124,7 @@ class IscsiLuns:
         return self._connections.get(path)
 
     def notify_change(self) -> None:
-        waiter, self._change_waiter = self._change_waiter, None
-        if waiter is not None and not waiter.done():
-            waiter.set_result(None)
+        self._wake_waiters()
         self._on_change()
 
     def notify_conflict(self, disk: DiskId, key: RegistrationKey, reason: str) -> None:
@@ -164,47 +158,68 @@ class IscsiLuns:
         assert result is not None
         return result
 
-    async def wait_settled(self, path: int) -> None:
-        """Wait until no command of this path's previous session can still be executed."""
+    async def wait_settled(self, path: int, is_abandoned: Callable[[], bool]) -> None:
+        """Wait until no command of this path's previous session can still be executed.
+
+        Returns early if `is_abandoned`, because the command will then not be retried.
+        """
         settings = self._settings
         timeout_s = settings.settle_s if self.paths.up else settings.no_path_s
-        if not await self._wait_until(lambda: path not in self.paths.unsettled, timeout_s):
+        if not await self._wait_until(
+            lambda: path not in self.paths.unsettled or is_abandoned(), timeout_s
+        ):
             raise PathLost(
                 "the session that carried the write may still be alive at the target, and it "
                 "cannot be ended through any portal of its group"
             )
 
     async def _wait_until(self, predicate: Callable[[], bool], timeout_s: float) -> bool:
-        end = boottime() + timeout_s
+        end = self._now() + timeout_s
         while not predicate():
-            left_s = end - boottime()
+            left_s = end - self._now()
             if left_s <= 0 or self._is_closing:
                 return False
-            if self._change_waiter is None:
-                self._change_waiter = asyncio.get_running_loop().create_future()
-            await asyncio.wait([self._change_waiter], timeout=left_s)
+            await self.wait_for_change(left_s)
         return True
 
-    # ---- path maintenance
+    # ---- the clock, the event loop and the sockets; the simulation overrides these
 
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    def _now(self) -> float:
+        return boottime()
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-        return task
+
+    async def wait_for_change(self, timeout_s: float) -> None:
+        if self._change_waiter is None:
+            self._change_waiter = asyncio.get_running_loop().create_future()
+        await asyncio.wait([self._change_waiter], timeout=timeout_s)
+
+    def _wake_waiters(self) -> None:
+        waiter, self._change_waiter = self._change_waiter, None
+        if waiter is not None and not waiter.done():
+            waiter.set_result(None)
+
+    async def _connect(
+        self, portal: int, identity: Identity, on_end: Callable[[], None]
+    ) -> Connection:
+        timeouts = self._settings.timeouts
+        return await connect(self._portals[portal], identity, timeouts, lambda _: on_end())
+
+    # ---- path maintenance
 
     async def _maintain_paths(self) -> None:
-        """Reconnect and settle failed paths, until cancelled."""
+        """Settle and reconnect failed paths, until cancelled."""
         while True:
-            self._connect_due_paths()
             pair = self.paths.next_to_settle()
             if pair is not None:
                 await self._settle(*pair)
+            self._connect_due_paths()
             due = self.paths.next_retry_at()
-            wait_s = 1.0 if due is None else min(1.0, max(0.01, due - boottime()))
-            if self._change_waiter is None:
-                self._change_waiter = asyncio.get_running_loop().create_future()
-            await asyncio.wait([self._change_waiter], timeout=wait_s)
+            wait_s = 1.0 if due is None else min(1.0, max(0.01, due - self._now()))
+            await self.wait_for_change(wait_s)
 
     def _identity(self, path: int) -> Identity:
         account = self._account
@@ -217,16 +232,12 @@ class IscsiLuns:
         )
 
     async def _connect_path(self, path: int) -> None:
-        timeouts = self._settings.timeouts
         try:
-            connection = await connect(
-                self._portals[path],
-                self._identity(path),
-                timeouts,
-                lambda _: self._on_session_end(path),
+            connection = await self._connect(
+                path, self._identity(path), lambda: self._on_session_end(path)
             )
         except (SessionBroken, LoginRefused) as error:
-            self.paths.mark_down(path, error.message, boottime())
+            self.paths.mark_down(path, error.message, self._now())
             self.notify_change()
             return
         try:
@@ -244,8 +255,9 @@ class IscsiLuns:
                     self.start_registration(
                         lun, path
                     )  # a key was set while this path was coming up
-        elif self._connections.pop(path, None) is connection:
-            self.paths.mark_down(path, connection.session.end_reason, boottime())
+        elif self._connections.get(path) is connection:  # the path may have a newer one by now
+            del self._connections[path]
+            self.paths.mark_down(path, connection.session.end_reason, self._now())
         self.notify_change()
 
     def _on_session_end(self, path: int) -> None:
@@ -253,14 +265,14 @@ class IscsiLuns:
         connection = self._connections.pop(path, None)
         if connection is None or self._is_closing:
             return
-        self.paths.mark_down(path, connection.session.end_reason, boottime(), unanswered=True)
+        self.paths.mark_down(path, connection.session.end_reason, self._now(), unanswered=True)
         self.notify_change()
 
     async def _settle(self, path: int, via_path: int) -> None:
         """End a failed path's session by reinstating it through another portal and logging out."""
         identity = replace(self._identity(path), offered_params=Preferences())
         try:
-            connection = await connect(self._portals[via_path], identity, self._settings.timeouts)
+            connection = await self._connect(via_path, identity, lambda: None)
         except (SessionBroken, LoginRefused):
             return
         if connection.session.portal_group == self.paths.groups.get(path):

@@ -71,12 +71,14 @@ def test_a_broken_path_is_unsettled_until_its_next_login() -> None:
     assert paths.states[0] == Up(1)
 
 
-def test_a_path_that_stays_away_is_settled_through_another_of_its_group() -> None:
+def test_path_is_settled_through_another_of_its_group_but_never_while_connecting() -> None:
     paths = up(2)
     paths.mark_down(0, "cut", 1.0, unanswered=True)
-    assert paths.next_to_settle() is None  # it is tried first
+    assert paths.next_to_settle() == (0, 1)
+    paths.mark_connecting(0)
+    assert paths.next_to_settle() is None
 
-    fail(paths, 0, 1.1)
+    paths.mark_down(0, "refused", 1.1)
 
     assert paths.next_to_settle() == (0, 1)
     paths.mark_settled(0)
