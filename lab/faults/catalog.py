@@ -215,6 +215,16 @@ _FAULT_TYPES = (
         simulation_id="lose path",
         alias="lost-paths",
     ),
+    FaultType(
+        "cut-san-path",
+        "Reset and refuse a node's connections on one of its two paths to the SAN.",
+        simulation_id="cut-san-path",
+    ),
+    FaultType(
+        "stall-san-path",
+        "Hold back the traffic on one of a node's two paths to the SAN, and deliver it late.",
+        simulation_id="stall-san-path",
+    ),
     FaultType("kill-san", "SIGKILL the SAN.", script="kill-san", simulation_id="crash san"),
     FaultType(
         "pause-san",

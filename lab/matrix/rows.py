@@ -103,7 +103,7 @@ class FaultRow:
 
 # ---- faults from the simulation's catalog
 
-NODE_STORAGE_FAULTS = ("cut-san", "preempt-key", "pause-in-write")
+NODE_STORAGE_FAULTS = ("cut-san", "cut-san-path", "stall-san-path", "preempt-key", "pause-in-write")
 """Storage faults that affect a given node. The others choose their own victim."""
 
 COORDINATOR_FAULTS = (

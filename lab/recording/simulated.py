@@ -125,6 +125,8 @@ class SimRecorder:
         value = row.value
         if value is None or value["owner_incarnation"] is None:
             return
+        if not value["owner_incarnation"].startswith(f"{value['owner']}-"):
+            return  # moved while it was off: the epoch is still that of the node that last ran it
         owner = Owner(
             at=self._world.now,
             kind=kind,

@@ -169,7 +169,7 @@ class SimCluster:
             if agent is not None and agent.incarnation == incarnation and agent.disks is not None:
                 assert self.san is not None
                 keys = self.san.units.units[self.san.lun_of[disk]].reservations.keys
-                return agent.disks.paths[disk].nexus in keys
+                return any(nexus in keys for nexus in agent.disks.initiator.nexuses)
         return False
 
     @property

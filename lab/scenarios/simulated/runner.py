@@ -33,7 +33,7 @@ from lab.simulation.net import NetworkNoise
 from lab.simulation.operators import wave_vm
 from lab.simulation.runners.chaos import MAX_CLOCK_DRIFT
 from lab.simulation.runners.partitions import cuts_between
-from lab.simulation.storage.san import BLOCK_BYTES, SimSan
+from lab.simulation.storage.san import BLOCK_BYTES, PORTALS, SimSan
 from lab.simulation.storage.volume_files import FILE_BLOCKS
 from lab.simulation.storage.volume_operators import make_volumes, volume_problems
 from lab.simulation.store import RequestNoise
@@ -300,6 +300,12 @@ class SimScenarioRunner:
         assert self.cluster.san is not None, "validation rejects SAN commands without volumes"
         return self.cluster.san
 
+    def _set_san_cut(self, node: str, is_cut: bool) -> None:
+        """Cut or heal all of the node's paths. Repeating either has no effect."""
+        for path in ((node, portal) for portal in range(PORTALS)):
+            if self._san.is_cut(path) != is_cut:
+                (self._san.cut if is_cut else self._san.heal)(path)
+
     def _san_action(self, verb: str) -> Callable[[], Any]:
         match verb:
             case "kill":
@@ -327,10 +333,8 @@ class SimScenarioRunner:
                     self.cluster, NodeName(node)
                 )
                 return self._new_cut(line, (verb, node), cut).inject
-            case ["cut", node, "san"]:
-                return partial(self._san.cut, node)
-            case ["heal", node, "san"]:
-                return partial(self._san.heal, node)
+            case ["cut" | "heal" as verb, node, "san"]:
+                return partial(self._set_san_cut, node, verb == "cut")
             case ["cut", one, other]:
                 return self._new_cut(
                     line, (one, other), cut_between(self.cluster, one, other)

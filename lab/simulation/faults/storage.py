@@ -1,6 +1,6 @@
 """Shared-storage faults: of paths, the SAN, registration keys and volume owners."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from lab.simulation.cluster import SimCluster
@@ -12,10 +12,12 @@ from lab.simulation.faults.catalog import (
     isolate,
 )
 from lab.simulation.faults.nodes import Freeze, KillAgent, KillFrozen
-from lab.simulation.storage.san import SimSan
+from lab.simulation.storage.san import PORTALS, SimSan
 from protocol.names import NodeName
 from protocol.scsi.commands import PersistentReserveOut
 from protocol.scsi.persistent import Kind, OutAction, OutParameters
+from protocol.scsi.sense import SenseKey
+from san.results import CommandResult
 
 
 def _san(cluster: SimCluster) -> SimSan:
@@ -33,27 +35,57 @@ def pick_volume_owner(cluster: SimCluster, node: NodeName) -> NodeName:
     return NodeName(owners[at % len(owners)]) if owners else node
 
 
+def _pick_portal(cluster: SimCluster) -> int:
+    return _san(cluster).random.randrange(PORTALS)
+
+
 @dataclass(slots=True)
 class LosePath:
-    """Reset the node's connections to the SAN and refuse new ones."""
+    """Reset the node's connections to these portals of the SAN, and refuse new ones."""
 
     cluster: SimCluster
     node: NodeName
+    portals: Sequence[int] = range(PORTALS)
     before: int = 0
 
     def inject(self) -> bool:
         self.before = self._noticed()
-        _san(self.cluster).cut(self.node)
+        for portal in self.portals:
+            _san(self.cluster).cut((self.node, portal))
         return True
 
     def heal(self) -> None:
-        _san(self.cluster).heal(self.node)
+        for portal in self.portals:
+            _san(self.cluster).heal((self.node, portal))
 
     def took_effect(self) -> bool:
         return self._noticed() > self.before
 
     def _noticed(self) -> int:
-        return _san(self.cluster).path_losses[self.node]
+        return sum(_san(self.cluster).path_losses[self.node, portal] for portal in self.portals)
+
+
+@dataclass(slots=True)
+class StallPath:
+    """Hold back all traffic between the node and one portal, without a reset.
+
+    A write that the node has long given up arrives when the fault heals.
+    """
+
+    cluster: SimCluster
+    node: NodeName
+    portal: int
+    before: int = 0
+
+    def inject(self) -> bool:
+        self.before = _san(self.cluster).path_losses[self.node, self.portal]
+        return _san(self.cluster).stall((self.node, self.portal))
+
+    def heal(self) -> None:
+        _san(self.cluster).resume((self.node, self.portal))
+
+    def took_effect(self) -> bool:
+        return _san(self.cluster).path_losses[self.node, self.portal] > self.before
 
 
 @dataclass(slots=True)
@@ -135,16 +167,22 @@ class PreemptKey:
         if agent is None or agent.disks is None:
             return False
         san = _san(self.cluster)
-        path = agent.disks.paths[sorted(agent.disks.paths)[0]]
-        keys = san.units.units[san.lun_of[path.disk]].reservations.keys
-        preemptor = next((nexus for nexus in sorted(keys, key=repr) if nexus != path.nexus), None)
-        if path.nexus not in keys or preemptor is None or not san.is_running or san.is_frozen:
+        disk, own = min(agent.disks.paths), agent.disks.initiator.nexuses
+        keys = san.units.units[san.lun_of[disk]].reservations.keys
+        victim = int.from_bytes(agent.disks.paths[disk].key, "big")
+        others = (san.session_of(nexus) for nexus in sorted(keys, key=repr) if nexus not in own)
+        preemptor = next(filter(None, others), None)
+        if victim not in keys.values() or preemptor is None or san.is_frozen:
             return False
         self.incarnation = agent.incarnation
         command = PersistentReserveOut(OutAction.PREEMPT_AND_ABORT, Kind.WRITE_REGISTRANTS)
-        data = OutParameters(keys[preemptor], keys[path.nexus]).write()
-        node = preemptor.initiator.rpartition(":")[2]
-        san.send(node, preemptor, path.disk, command, data, lambda _: None)
+        data = OutParameters(keys[preemptor.nexus], victim).write()
+
+        def send(answer: CommandResult | None = None) -> None:
+            if answer is None or (answer.sense and answer.sense.key is SenseKey.UNIT_ATTENTION):
+                san.send(preemptor, disk, command, data, send)
+
+        send()
         return True
 
     def heal(self) -> None:
@@ -169,13 +207,13 @@ class FreezeInWrite:
         agent = self.cluster.machines[self.node].agent
         if agent is None or agent.frozen or agent.disks is None:
             return False
-        disks = agent.disks
+        initiator = agent.disks.initiator
 
         def on_write() -> None:
-            disks.on_write = lambda: None
+            initiator.on_write = lambda: None
             self.cluster.world.after(0.0, self._freeze)
 
-        disks.on_write = on_write
+        initiator.on_write = on_write
         return True
 
     def _freeze(self) -> None:
@@ -195,6 +233,8 @@ class FreezeInWrite:
 STORAGE_FAULTS: dict[str, Callable[[SimCluster, NodeName], Fault]] = {
     "cut-san": LosePath,
     "cut-san-of-owner": lambda c, node: LosePath(c, pick_volume_owner(c, node)),
+    "cut-san-path": lambda c, node: LosePath(c, node, [_pick_portal(c)]),
+    "stall-san-path": lambda c, node: StallPath(c, node, _pick_portal(c)),
     "pause-san": lambda cluster, _: PauseSan(cluster),
     "kill-san": lambda cluster, _: CrashSan(cluster),
     "slow-san": lambda cluster, _: SlowDisk(cluster),
@@ -233,5 +273,7 @@ DRAW_ORDER = (
     "slow-san",
     "preempt-key",
     "faulty-network",
+    "cut-san-path",
+    "stall-san-path",
 )
 """Storage seeds draw from this by position, so any change alters every seed's run."""

@@ -12,6 +12,7 @@ from agent.actions import NodeRecord
 from coordinator.store.interface import Applied, Result, Row, Txn
 from lab.simulation.guest import SimWorker, is_wave_consistent
 from lab.simulation.invariants.continuity import check_continuity
+from lab.simulation.invariants.moves import MoveChecker
 from lab.simulation.invariants.throttles import check_throttle
 from lab.simulation.invariants.votes import Violation, VoteChecker, with_id
 from lab.simulation.running_guests import RunningGuests
@@ -63,6 +64,7 @@ class Checker:
         """The nodes that must be in the view once the cluster has recovered."""
 
         self.votes = VoteChecker()
+        self.moves = MoveChecker(store)
         self.on_attempt_opened: Callable[[AttemptId], None] = _ignore
         """Called when an attempt's row is created."""
 
@@ -387,6 +389,7 @@ class Checker:
             *(with_id("L6", text) for text in self._vm_problems()),
             *(with_id("L4", text) for text in self._attempt_problems()),
             *(with_id("L6", text) for text in self._view_problems()),
+            *(with_id("L13", text) for text in self.moves.pending),
         ]
 
     def _vm_problems(self) -> Iterable[str]:

@@ -147,6 +147,7 @@ class SeedRunner:
                 failure = "not healthy at the end: " + "; ".join(problems)
             if not failure:
                 check_status(self.cluster, wait_s=0.0)
+                self.cluster.checker.moves.check()
         except Exception as error:
             failure = "".join(traceback.format_exception(error)[-8:])
         return self._report(settled_s, failure)

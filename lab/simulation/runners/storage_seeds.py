@@ -1,5 +1,5 @@
 """`hvlab sim --storage`: each seed runs ledger VMs on shared volumes, with operator requests and
-faults.
+faults, and after the recovery one liveness probe.
 
 This is separate from `seeds.py`, so that storage does not change the runs of those seeds.
 """
@@ -21,6 +21,7 @@ from coordinator.requests import (
     CreateVm,
     MigrateVm,
     MoveClusterDisk,
+    MoveGroup,
     RedirectVolume,
     Request,
     StartVm,
@@ -37,6 +38,7 @@ from lab.simulation.runners.display import (
     print_replay,
     verdict_lines,
 )
+from lab.simulation.runners.probes import run_probe
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.storage.volume_files import FILE_BLOCKS
 from lab.simulation.storage.volume_operators import (
@@ -107,6 +109,9 @@ class StorageReport:
     settled_s: float = 0.0
     fingerprint: str = ""
     faults: dict[str, int] = field(default_factory=dict)
+    probe: str = ""
+    """The invariant whose probe ran after the recovery."""
+
     failure: str = ""
     log: tuple[str, ...] = ()
 
@@ -133,6 +138,7 @@ class StorageRunner:
         self.injected: list[tuple[str, Fault, list[bool]]] = []
         self.is_active = True
         self.volumes: list[VolumeName] = []
+        self.probe = ""
 
     def run(self) -> StorageReport:
         settled_s, failure = 0.0, ""
@@ -148,13 +154,18 @@ class StorageRunner:
             healed_at = cluster.world.now
             problems = self._settle()
             settled_s = cluster.world.now - healed_at
+            if not problems:
+                cluster.run(5.0)
+                problems = self._settle()
+            if not problems:
+                self.probe = run_probe(cluster, self.seed)
+                problems = self._settle()
             if problems:
                 failure = (
                     f"not recovered {RECOVERY_TIMEOUT_S:.0f} s after the last fault: "
                     f"{'; '.join(problems)}"
                 )
-            else:
-                cluster.run(5.0)
+            cluster.checker.moves.check()
             cluster.storage_checks.check_durability()
             cluster.disk_history.check()
         except Exception as error:
@@ -193,6 +204,8 @@ class StorageRunner:
         request: Request
         if cluster.checker.vms[vm]["wish"] == "off":
             request = StartVm(vm)
+        elif chance < 0.1:
+            request = MoveGroup(vm, node)
         elif chance < 0.45:
             request = MigrateVm(vm, node, DEFAULT_POLICY, Verify.OFF)
         elif chance < 0.75:
@@ -269,6 +282,7 @@ class StorageRunner:
             settled_s=settled_s,
             fingerprint=hashlib.sha256(log.encode()).hexdigest(),
             faults=dict(collections.Counter(effective)),
+            probe=self.probe,
             failure=failure and f"{failure.rstrip()}\n(at {world.now:.3f} s)",
             log=tuple(world.log) if failure else (),
         )

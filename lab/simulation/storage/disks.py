@@ -6,22 +6,20 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from agent.storage import events
+from agent.storage.errors import DiskError
 from lab.simulation.net import LinkEnd
 from lab.simulation.storage.disk_paths import DiskPath
+from lab.simulation.storage.initiator import SimInitiator
 from lab.simulation.storage.san import SimSan
 from lab.simulation.storage.volume_clients import SimVolumeClient
 from lab.simulation.storage.volume_files import HEAD_LBA, VolumeFiles
 from lab.simulation.storage.volume_owners import SimVolumeOwner
 from protocol.disks import (
-    NO_KEY,
     DiskContent,
     DiskId,
     VolumeStatus,
 )
 from protocol.names import Epoch, Incarnation
-from protocol.scsi.commands import Write
-from protocol.scsi.status import Status
-from san.results import CommandResult
 
 if TYPE_CHECKING:
     from lab.simulation.agent import SimAgent
@@ -33,23 +31,24 @@ class SimDisks:
     def __init__(self, agent: "SimAgent", san: SimSan) -> None:
         self.agent, self.san = agent, san
         self.members: frozenset[Incarnation] = frozenset()
-        self.on_write: Callable[[], None] = _ignore
-        """Fault hook, called after a write is issued and before it is sent."""
-
-        self._outbox: list[Callable[[], None]] = []
+        self.initiator = SimInitiator(agent, san)
         self.paths = {disk: DiskPath(self, disk) for disk in san.lun_of}
         self.owners: dict[DiskId, SimVolumeOwner] = {}
         self.clients: dict[DiskId, SimVolumeClient] = {}
-        san.on_paths[agent.node] = lambda up: agent.call_soon(self._on_link_state, up)
+        self._last_scan: events.DisksSeen | None = None
+        self.initiator.watch(
+            self._on_paths_changed, lambda disk, *loss: self.paths[disk].on_conflict(*loss)
+        )
 
     def start(self) -> None:
+        self.initiator.connect()
         self._report()
 
     def handlers(self) -> dict[type[Any], Callable[[Any], None]]:
         return {
             events.UseDisk: lambda act: self.paths[act.disk].use_key(act.key),
             events.StopUsingDisk: lambda act: self.paths[act.disk].release(),
-            events.AdmitDisk: lambda act: self.paths[act.disk].admit(act.registrations),
+            events.AdmitDisk: lambda act: self.paths[act.disk].lun.admit(act.registrations),
             events.FenceIncarnations: self._fence,
             events.AcquireDisk: self._acquire,
             events.RelinquishDisk: self._release,
@@ -96,33 +95,24 @@ class SimDisks:
     def find_client(self, volume: str) -> SimVolumeClient | None:
         return next((one for one in self.clients.values() if one.volume == volume), None)
 
-    def send_or_buffer(self, send: Callable[[], None]) -> None:
-        if self.agent.frozen:
-            self._outbox.append(send)
-        elif self.agent.alive:
-            send()
-
     def flush_outbox(self) -> None:
-        """Send what a frozen process had buffered. This happens before it next reads its clock."""
-        outbox, self._outbox = self._outbox, []
-        for send in outbox:
-            send()
+        self.initiator.flush_outbox()
 
     # ---- status reports
 
-    def _on_link_state(self, up: bool) -> None:
-        for path in self.paths.values():
-            path.set_link_state(up)
-
-    def on_path_changed(self, path: DiskPath) -> None:
+    def _on_paths_changed(self) -> None:
         self._report()
-        if path.disk in self.clients:
-            self.clients[path.disk].on_path_changed()
-        if path.disk in self.owners and not path.is_usable:
-            self.owners[path.disk].on_path_lost()
+        for disk, path in self.paths.items():
+            if disk in self.clients:
+                self.clients[disk].on_path_changed()
+            if disk in self.owners and not path.is_usable:
+                self.owners[disk].on_path_lost()
 
     def _report(self) -> None:
-        self.post(events.DisksSeen(tuple(self._disk_status(p) for p in self.paths.values())))
+        scan = events.DisksSeen(tuple(self._disk_status(path) for path in self.paths.values()))
+        if scan != self._last_scan:
+            self._last_scan = scan
+            self.post(scan)
 
     def _disk_status(self, path: DiskPath) -> events.SeenDisk:
         head = VolumeFiles.read(self.san.media[self.san.lun_of[path.disk]].read(HEAD_LBA))
@@ -131,13 +121,13 @@ class SimDisks:
             self.san.blocks * 4096,
             4096,
             "simulated",
-            1,
-            int(path.is_up),
+            path.lun.paths,
+            path.lun.paths_up,
             DiskContent.BLANK if head is None else DiskContent.OURS,
             "" if head is None else head.label,
             Epoch(0 if head is None else head.epoch),
-            path.key if path.is_registered else NO_KEY,
-            path.registrations,
+            path.lun.key,
+            path.lun.registrations,
         )
 
     # ---- actions of the core
@@ -149,7 +139,8 @@ class SimDisks:
         """
         path, owner = self.paths[action.disk], self.owners.get(action.disk)
 
-        def on_fenced(reason: str) -> None:
+        def on_fenced(result: str | DiskError) -> None:
+            reason = result.message if isinstance(result, DiskError) else result
             self.post(events.IncarnationsFenced(action.disk, action.incarnations, reason))
 
         def served() -> None:
@@ -181,13 +172,12 @@ class SimDisks:
         files = VolumeFiles(action.label, action.epoch)
         stamp = ("head", action.disk, action.epoch, self.agent.incarnation)
 
-        def on_answer(answer: CommandResult | None) -> None:
-            good = answer is not None and answer.status is Status.GOOD
-            reason = "" if good else "The disk did not accept the write."
+        def on_written(result: bytes | DiskError) -> None:
+            reason = result.message if isinstance(result, DiskError) else ""
             self.post(events.FormatFinished(action.disk, action.epoch, action.label, reason))
             self._report()
 
-        path.command(Write(HEAD_LBA, 1, fua=True), files.encode(), on_answer, stamp)
+        path.transfer(HEAD_LBA, 1, files.encode(), on_written, stamp)
 
     def _check_volume(self, action: events.RunVolumeCheck) -> None:
         self.post(events.VolumeCheckFinished(action.disk, action.epoch, action.check, 0, ()))
@@ -209,7 +199,3 @@ class SimDisks:
 
     def report_volume_status(self, status: VolumeStatus) -> None:
         self.post(events.VolumeStatusChanged(status))
-
-
-def _ignore() -> None:
-    pass

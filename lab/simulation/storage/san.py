@@ -1,8 +1,9 @@
 """The simulated SAN: the real logical units and reservations, on media with a volatile cache.
 
 A command is delivered, evaluated by its unit, executed as a sequence of medium operations, and
-answered. Each stage takes time, so commands overlap. Paths can be cut and the target can freeze or
-crash. In a crash each cached block may or may not survive, and writes in progress are torn.
+answered. Each stage takes time, so commands overlap. Each node has a path to each of two portals. A
+path can be cut or stall, and the target can freeze or crash. In a crash each cached block may or
+may not survive, and writes in progress are torn.
 """
 
 from collections import Counter
@@ -10,9 +11,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from agent.storage.iscsi.session_states import SessionTimeouts
 from lab.simulation.world import World
 from protocol.disks import DiskId
 from protocol.scsi.commands import Command
+from protocol.scsi.status import Status
 from san import medium
 from san.logical_unit import LogicalUnit, UnitProperties, is_ordered
 from san.nexus import Nexus
@@ -28,11 +31,35 @@ SLOW_SERVICE_S = (0.05, 0.6)
 RESET_S = 0.02
 """Time until an initiator notices a reset connection or an unreachable target."""
 
-COMMAND_TIMEOUT_S = 15.0
-"""Time after which an initiator gives up on an unanswered command."""
+CONNECT_TIMEOUT_S = 3.0
+_TIMEOUTS = SessionTimeouts()
+SILENCE_S = (_TIMEOUTS.ping_timeout_s, _TIMEOUTS.ping_interval_s + _TIMEOUTS.ping_timeout_s)
+"""Time until an initiator's ping finds a silent session dead."""
 
-AnswerCallback = Callable[[CommandResult | None], None]
-"""Receives the answer, or None if the outcome is unknown."""
+PORTALS = 2
+
+SanPath = tuple[str, int]
+"""(node, portal)"""
+
+AnswerCallback = Callable[[CommandResult], None]
+
+
+@dataclass(eq=False, slots=True)
+class Session:
+    """An iSCSI session. The target may still execute its commands after the initiator closed it."""
+
+    node: str
+    portal: int
+    nexus: Nexus
+    on_end: Callable[[str], None]
+    """Called with the reason when the initiator notices that the session is dead."""
+
+    is_open: bool = False
+    """Whether the initiator still uses it."""
+
+    @property
+    def path(self) -> SanPath:
+        return self.node, self.portal
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +78,7 @@ class AcceptedWrite:
 class Task:
     """A command at the target."""
 
-    nexus: Nexus
+    session: Session
     lun: int
     command: Command
     data: bytes
@@ -60,6 +87,10 @@ class Task:
     is_aborted: bool = False
     write: medium.WriteMedium | None = None
     """The write in progress, if any."""
+
+    @property
+    def nexus(self) -> Nexus:
+        return self.session.nexus
 
 
 @dataclass(slots=True)
@@ -89,7 +120,7 @@ class Medium:
 
 
 class SimSan:
-    """The target, its LUNs, and each node's path to it."""
+    """The target, its LUNs, and each node's paths to it."""
 
     def __init__(self, world: World, disks: tuple[DiskId, ...], blocks: int) -> None:
         self.world = world
@@ -99,26 +130,25 @@ class SimSan:
         self.blocks = blocks
         self.is_running, self.is_frozen, self.is_slow = True, False, False
         self.lost = 0
-        """Commands and answers that were lost or held up.
+        """Commands and operations that were held up while the target was frozen.
 
         Faults use it to confirm that they took effect.
         """
 
         self.slowed = 0
-        self.path_losses: Counter[str] = Counter()
-        """How often each node has noticed that its paths are down."""
+        self.path_losses: Counter[SanPath] = Counter()
+        """How often the initiator has noticed the end of its session on each path."""
 
         self.on_accepted: Callable[[AcceptedWrite], None] = _ignore
-        self.on_paths: dict[str, Callable[[bool], None]] = {}
-        """By node: called with False when its paths go down, and with True when they return."""
+        self._cuts: list[SanPath] = []
+        self._stalls: dict[SanPath, list[Callable[[], None]]] = {}
+        """What each stalled path holds back, in both directions."""
 
-        self._cuts: set[str] = set()
-        self._nexuses: dict[Nexus, str] = {}
+        self._sessions: dict[Nexus, Session] = {}
+        """The sessions that are alive at the target."""
+
         self._backlog: list[Callable[[], None]] = []
         self._tasks: list[Task] = []
-        self._in_flight: dict[Task, str] = {}
-        """The commands that await an answer, each with its initiator's node."""
-
         self.units = self._build_units()
 
     def _build_units(self) -> Units:
@@ -135,56 +165,112 @@ class SimSan:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether it is running at normal speed and reachable from every node."""
-        return self.is_running and not (self.is_frozen or self.is_slow or self._cuts)
+        """Whether it is running at normal speed and reachable on every path."""
+        is_impaired = self.is_frozen or self.is_slow or self._cuts or self._stalls
+        return self.is_running and not is_impaired
 
-    def is_reachable_from(self, node: str) -> bool:
-        return self.is_running and node not in self._cuts
+    def is_cut(self, path: SanPath) -> bool:
+        return path in self._cuts
 
-    def log_in(self, node: str, nexus: Nexus) -> bool:
-        if not self.is_reachable_from(node):
+    def cut(self, path: SanPath) -> None:
+        """Reset the path's connections and refuse new ones. Cuts nest."""
+        self._cuts.append(path)
+        self._reset([session for session in self._sessions.values() if session.path == path])
+
+    def heal(self, path: SanPath) -> None:
+        self._cuts.remove(path)
+
+    def stall(self, path: SanPath) -> bool:
+        """Hold back all that is sent on the path. Return False if it is stalled already."""
+        if path in self._stalls:
             return False
-        self._nexuses[nexus] = node
-        self.units.on_login(nexus)
+        self._stalls[path] = []
+        self._watch_silence(session for session in self._sessions.values() if session.path == path)
         return True
 
-    def cut(self, node: str) -> None:
-        self._cuts.add(node)
-        self._reset_connections([node])
+    def resume(self, path: SanPath) -> None:
+        """End a stall. What was held back arrives now, however old it is."""
+        for arrive in self._stalls.pop(path):
+            self.world.after(0.0, arrive)
 
-    def heal(self, node: str) -> None:
-        self._cuts.discard(node)
-        if self.is_reachable_from(node):
-            self._schedule_path_change([node], True)
+    def _transmit(self, session: Session, arrive: Callable[[], None]) -> None:
+        if session.path in self._stalls:
+            self._stalls[session.path].append(arrive)
+        else:
+            self.world.after(self.random.uniform(*LATENCY_S), arrive)
 
-    def _reset_connections(self, nodes: Iterable[str]) -> None:
-        """Reset the connections of `nodes`. Their outstanding commands are never answered."""
-        hit = set(nodes)
-        for task, node in list(self._in_flight.items()):
-            if node in hit:
-                self._lose(task)
-        self._schedule_path_change(sorted(hit), False)
+    # ---- sessions
 
-    def _schedule_path_change(self, nodes: Iterable[str], is_up: bool) -> None:
-        for node in nodes:
-            if node in self.on_paths:
-                delay_s = self.random.uniform(RESET_S, 3 * RESET_S)
-                self.world.after(delay_s, self._deliver_path_change, node, is_up)
+    def log_in(self, session: Session, done: Callable[[bool], None]) -> None:
+        """Log in, and tell `done` whether that succeeded.
 
-    def _deliver_path_change(self, node: str, is_up: bool) -> None:
-        if self.is_reachable_from(node) is is_up:
-            self.path_losses[node] += not is_up
-            self.on_paths[node](is_up)
+        The login reinstates the nexus: it ends the previous session, through whichever portal, and
+        succeeds only when no command of that session is left.
+        """
+        is_over = False
 
-    def _lose(self, task: Task) -> None:
-        if self._in_flight.pop(task, None) is not None:
-            self.lost += 1
-            self.world.after(RESET_S, task.on_answer, None)
+        def finish(has_succeeded: bool) -> None:
+            nonlocal is_over
+            if not is_over:
+                is_over, session.is_open = True, has_succeeded and self._is_current(session)
+                done(session.is_open)
+
+        def reinstate() -> None:
+            if is_over or self.is_cut(session.path):
+                return
+            if (previous := self._sessions.get(session.nexus)) is not session:
+                self._reset([] if previous is None else [previous])
+                self._sessions[session.nexus] = session
+                self.units.on_login(session.nexus)
+            remaining = [task for task in self._tasks if task.nexus == session.nexus]
+            for task in remaining:
+                task.is_aborted = True
+            if remaining:
+                self.world.after(0.01, self._call_soon, reinstate)
+            else:
+                self._transmit(session, lambda: finish(True))
+
+        is_refused = not self.is_running or self.is_cut(session.path)
+        self.world.after(RESET_S if is_refused else CONNECT_TIMEOUT_S, finish, False)
+        if not is_refused:
+            self._transmit(session, lambda: self._call_soon(reinstate))
+
+    def close(self, session: Session) -> None:
+        """Close the initiator's end. The target does not learn of it before the next login."""
+        session.is_open = False
+
+    def session_of(self, nexus: Nexus) -> Session | None:
+        return self._sessions.get(nexus)
+
+    def _is_current(self, session: Session) -> bool:
+        return self._sessions.get(session.nexus) is session
+
+    def _reset(self, sessions: list[Session]) -> None:
+        """End these sessions at the target. Commands that it has begun run on, unanswered."""
+        for session in sessions:
+            del self._sessions[session.nexus]
+            delay_s = self.random.uniform(RESET_S, 3 * RESET_S)
+            self.world.after(delay_s, self._notice_end, session, "the connection was reset")
+
+    def _watch_silence(self, sessions: Iterable[Session]) -> None:
+        def on_ping_timeout(session: Session) -> None:
+            if self.is_frozen or session.path in self._stalls:
+                self._notice_end(session, "the target did not answer a ping")
+
+        for session in sessions:
+            self.world.after(self.random.uniform(*SILENCE_S), on_ping_timeout, session)
+
+    def _notice_end(self, session: Session, reason: str) -> None:
+        if session.is_open:
+            session.is_open = False
+            self.path_losses[session.path] += 1
+            session.on_end(reason)
 
     # ---- process lifecycle
 
     def freeze(self) -> None:
         self.is_frozen = True
+        self._watch_silence(self._sessions.values())
 
     def thaw(self) -> None:
         self.is_frozen = False
@@ -205,18 +291,13 @@ class SimSan:
                 if self.random.random() < 0.5:
                     lun_medium.stable[lba] = block
             lun_medium.cached.clear()
-        nodes = {*self.on_paths, *self._nexuses.values()}
-        self._nexuses.clear()
-        self._reset_connections(nodes)
+        self._reset(list(self._sessions.values()))
 
     def restart(self) -> None:
         """Restart with the same LUNs and the persisted reservations."""
         if not self.is_running:
             self.is_running = True
             self.units = self._build_units()
-            self._schedule_path_change(
-                [node for node in sorted(self.on_paths) if self.is_reachable_from(node)], True
-            )
 
     def _tear(self, task: Task, write: medium.WriteMedium) -> None:
         written_blocks = _split_blocks(write)
@@ -232,27 +313,19 @@ class SimSan:
 
     def send(
         self,
-        node: str,
-        nexus: Nexus,
+        session: Session,
         disk: DiskId,
         command: Command,
         data: bytes,
         on_answer: AnswerCallback,
         stamp: Any = None,
     ) -> None:
-        """Send a command from `node`.
+        """Send a command. If the session ends first, it is never answered.
 
         `stamp` tells the checker for whom and at which epoch it writes.
         """
-        task = Task(nexus, self.lun_of[disk], command, data, on_answer, stamp)
-        self._in_flight[task] = node
-        if not self.is_reachable_from(node) or self._nexuses.get(nexus) != node:
-            self._lose(task)
-            return
-        self.world.after(COMMAND_TIMEOUT_S, self._lose, task)
-        self.world.after(
-            self.random.uniform(*LATENCY_S), self._call_soon, lambda: self._arrive(task)
-        )
+        task = Task(session, self.lun_of[disk], command, data, on_answer, stamp)
+        self._transmit(session, lambda: self._call_soon(lambda: self._arrive(task)))
 
     def _call_soon(self, call: Callable[[], None]) -> None:
         if self.is_frozen:
@@ -262,8 +335,8 @@ class SimSan:
             call()
 
     def _arrive(self, task: Task) -> None:
-        if task not in self._in_flight:
-            return  # its connection was reset before it arrived
+        if not self._is_current(task.session):
+            return  # its session was reset or reinstated before it arrived
         if is_ordered(task.command) and any(
             other.nexus == task.nexus and other.lun == task.lun for other in self._tasks
         ):
@@ -329,17 +402,15 @@ class SimSan:
     def _complete(self, task: Task, answer: CommandResult) -> None:
         self._tasks.remove(task)
         if task.is_aborted:
-            self.units.on_commands_cleared(task.lun, [task.nexus])
-            self._lose(task)
-        else:
-            self._answer(task, answer)
+            answer = CommandResult(Status.TASK_ABORTED)
+        self._answer(task, answer)
 
     def _answer(self, task: Task, answer: CommandResult) -> None:
-        self.world.after(self.random.uniform(*LATENCY_S), self._deliver_answer, task, answer)
+        def deliver() -> None:
+            if task.session.is_open and self._is_current(task.session):
+                task.on_answer(answer)
 
-    def _deliver_answer(self, task: Task, answer: CommandResult) -> None:
-        if self._in_flight.pop(task, None) is not None:
-            task.on_answer(answer)
+        self._transmit(task.session, deliver)
 
 
 def _split_blocks(write: medium.WriteMedium) -> list[bytes]:

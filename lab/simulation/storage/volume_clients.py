@@ -10,14 +10,11 @@ from agent.storage import events
 from agent.storage.csv import client_events
 from agent.storage.csv.client import VolumeClient
 from agent.storage.csv.silence import PROGRESS_INTERVAL_S, SilenceDetector
+from agent.storage.errors import Conflict, DiskError, PathLost
 from lab.simulation.net import Link, LinkEnd
-from lab.simulation.storage.disk_paths import is_conflict
 from lab.simulation.storage.san import BLOCK_BYTES
 from protocol.disks import VolumeAccess, VolumeStatus
 from protocol.names import Epoch, Member, NetworkName, VmName, VolumeName
-from protocol.scsi.commands import Read, Write
-from protocol.scsi.status import Status
-from san.results import CommandResult
 
 if TYPE_CHECKING:
     from lab.simulation.storage.disk_paths import DiskPath
@@ -25,6 +22,7 @@ if TYPE_CHECKING:
 
 RETRY_INTERVAL_S = 0.5
 ATTACH_TIMEOUT_S = 3.0
+RESUBMIT_DELAY_S = 0.05
 
 
 @dataclass(eq=False, slots=True)
@@ -77,6 +75,11 @@ class SimVolumeClient:
         self._in_flight: collections.Counter[int] = collections.Counter()
         self._draining: int | None = None
 
+    @property
+    def network(self) -> NetworkName:
+        """The network of the current connection to the owner."""
+        return self._networks[self._nth % len(self._networks)]
+
     # ---- state machine
 
     def set_owner(self, order: events.AttachVolume) -> None:
@@ -116,8 +119,8 @@ class SimVolumeClient:
             case client_events.Drain(route_generation):
                 self._draining = route_generation
                 self.agent.call_later(0.0, self._check_drained)
-            case client_events.GiveUpKey():
-                self.path.give_up_key()
+            case client_events.GiveUpKey(generation):
+                self.path.give_up_key(generation)
             case client_events.RequestRedirect(route_generation, generation):
                 self._send(("redirect", route_generation, generation))
             case client_events.RequestDirect(route_generation):
@@ -227,7 +230,7 @@ class SimVolumeClient:
         """Progress reports are not sent, but count as received unless the network is cut."""
         if connection_id != self._connection_id or self._owner is None:
             return
-        network = self._networks[self._nth % len(self._networks)]
+        network = self.network
         ends, net = (self.agent.node, self._owner.node), self.agent.cluster.net
         is_cut = net.is_cut((network, ends[0], ends[1])) or net.is_cut((network, ends[1], ends[0]))
         if not self._redirected:
@@ -275,7 +278,7 @@ class SimVolumeClient:
                 if rest:
                     io.done(rest[0])
                 else:
-                    self.agent.call_later(0.05, self.submit, io)
+                    self.agent.call_later(RESUBMIT_DELAY_S, self.submit, io)
 
     # ---- files
 
@@ -321,24 +324,18 @@ class SimVolumeClient:
         io.was_sent = True
         self._in_flight[route_generation] += 1
 
-        def on_answer(answer: CommandResult | None) -> None:
-            if answer is None:
-                self._feed(client_events.IoFailed(route_generation, "The disk did not respond."))
-                self.path.on_timeout()
+        def on_result(result: bytes | DiskError) -> None:
+            if isinstance(result, PathLost):
+                self._feed(client_events.IoFailed(route_generation, result.message))
+            elif isinstance(result, Conflict):
+                self._feed(client_events.KeyRefused(route_generation, result.message))
             self._on_io_ended(route_generation)
-            if answer is None:
-                self.submit(io)
-            elif answer.status is Status.GOOD:
-                io.done(bytes(answer.data))
-            elif is_conflict(answer):
-                self.path.on_conflict("The disk rejected a write.")
-                self.submit(io)
+            if isinstance(result, bytes):
+                io.done(result)
             else:
-                self.agent.call_later(0.1, self.submit, io)
+                self.agent.call_later(RESUBMIT_DELAY_S, self.submit, io)
 
-        blocks = io.length // BLOCK_BYTES
-        command = Read(lba, blocks) if io.data is None else Write(lba, blocks, fua=True)
-        self.path.command(command, io.data or b"", on_answer, io.stamp)
+        self.path.transfer(lba, io.length // BLOCK_BYTES, io.data, on_result, io.stamp)
 
     def cancel(self, io: GuestIo) -> None:
         """Cancel an I/O. It ends as soon as no part of it can be in flight."""

@@ -1,23 +1,19 @@
 """A simulated CSV owner: the real `VolumeOwner` state machine with a simulated I/O layer."""
 
 import collections
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any
 
 from agent.storage import events
 from agent.storage.csv import owner_events
 from agent.storage.csv.owner import OwnerPhase, VolumeOwner
+from agent.storage.errors import DiskError, PathLost
 from lab.simulation.net import LinkEnd
-from lab.simulation.storage.disk_paths import is_conflict
 from lab.simulation.storage.san import BLOCK_BYTES
 from lab.simulation.storage.volume_files import HEAD_LBA, VolumeFiles
-from protocol.disks import KEY_BYTES, NO_KEY, FenceTarget, RegistrationKey
+from protocol.disks import FenceTarget
 from protocol.messages import WriteFile
 from protocol.names import ClusterId, Epoch, Incarnation, VolumeName
-from protocol.scsi.commands import PersistentReserveIn, Read, Write
-from protocol.scsi.persistent import InAction, OutAction, Reservation
-from protocol.scsi.status import Status
-from san.results import CommandResult
 
 if TYPE_CHECKING:
     from lab.simulation.storage.disk_paths import DiskPath
@@ -46,10 +42,6 @@ class SimVolumeOwner:
         self._tokens = 0
         self._saving = False
         self._unsaved: list[Callable[[], None]] = []
-
-    @property
-    def _key(self) -> int:
-        return int.from_bytes(self.machine.key, "big")
 
     @property
     def _stamp(self) -> tuple[Any, ...]:
@@ -95,14 +87,13 @@ class SimVolumeOwner:
     def _execute(self, action: owner_events.OwnerAction) -> None:
         match action:
             case owner_events.ReadReservation():
-                self._read_reservation()
+                self.path.run(self._read_reservation(), self._feed_result)
             case owner_events.Reserve():
-                self.path.reserve(OutAction.RESERVE, self._key, 0, self._on_reserved)
+                self._run(self.path.lun.reserve(), owner_events.Reserved())
             case owner_events.PreemptReservation(holder):
-                number = int.from_bytes(holder, "big")
-                self.path.reserve(OutAction.PREEMPT, self._key, number, self._on_reserved)
+                self._run(self.path.lun.preempt(holder, abort=True), owner_events.Reserved())
             case owner_events.Mount():
-                self.path.command(Read(HEAD_LBA, 1), b"", self._on_header_read)
+                self.path.transfer(HEAD_LBA, 1, None, self._on_header_read)
             case owner_events.RemoveKeys(incarnation, generation, token):
                 self._remove_keys(incarnation, generation, token)
             case owner_events.Quiesce():
@@ -135,36 +126,22 @@ class SimVolumeOwner:
 
     # ---- reservation and mount
 
-    def _read_reservation(self) -> None:
-        held: list[RegistrationKey | None] = []
+    def _feed_result(self, result: owner_events.OwnerEvent | DiskError) -> None:
+        self._feed(
+            owner_events.Faulted(result.message) if isinstance(result, DiskError) else result
+        )
 
-        def read(answer: CommandResult | None) -> None:
-            if not self._is_good(answer):
-                return self._on_error(answer)
-            assert answer is not None
-            key = Reservation.read(bytes(answer.data)).key
-            held.append(RegistrationKey(key.to_bytes(KEY_BYTES, "big")) if key else None)
-            self.path.read_keys(on_keys)
+    def _run(self, work: Coroutine[Any, Any, None], success: owner_events.OwnerEvent) -> None:
+        self.path.run(work, lambda error: self._feed_result(error or success))
 
-        def on_keys(keys: tuple[int, ...] | None) -> None:
-            if keys is None:
-                return self._on_error(None)
-            all_keys = tuple(RegistrationKey(key.to_bytes(KEY_BYTES, "big")) for key in keys)
-            self._feed(owner_events.ReservationRead(held[0], all_keys))
+    async def _read_reservation(self) -> owner_events.OwnerEvent:
+        lun = self.path.lun
+        return owner_events.ReservationRead(await lun.holder(), await lun.keys())
 
-        self.path.command(PersistentReserveIn(InAction.READ_RESERVATION), b"", read)
-
-    def _on_reserved(self, answer: CommandResult | None) -> None:
-        if self._is_good(answer):
-            self._feed(owner_events.Reserved())
-        else:
-            self._on_error(answer)
-
-    def _on_header_read(self, answer: CommandResult | None) -> None:
-        if not self._is_good(answer):
-            return self._on_error(answer)
-        assert answer is not None
-        files = VolumeFiles.read(bytes(answer.data))
+    def _on_header_read(self, result: bytes | DiskError) -> None:
+        if isinstance(result, DiskError):
+            return self._feed_result(result)
+        files = VolumeFiles.read(result)
         if files is None or files.epoch > self.epoch:
             error = "The volume is missing or belongs to a newer owner."
             return self._feed(owner_events.Faulted(error, is_refusal=True))
@@ -185,29 +162,16 @@ class SimVolumeOwner:
         assert self.files is not None
         waiting, self._unsaved, self._saving = self._unsaved, [], True
 
-        def on_answer(answer: CommandResult | None) -> None:
+        def on_written(result: bytes | DiskError) -> None:
             self._saving = False
-            if not self._is_good(answer):
-                return self._on_error(answer)
+            if isinstance(result, DiskError):
+                return self._feed_result(result)
             for done in waiting:
                 done()
             if self._unsaved:
                 self._save()
 
-        command = Write(HEAD_LBA, 1, fua=True)
-        self.path.command(command, self.files.encode(), on_answer, self._stamp)
-
-    def _is_good(self, answer: CommandResult | None) -> bool:
-        return answer is not None and answer.status is Status.GOOD
-
-    def _on_error(self, answer: CommandResult | None) -> None:
-        if answer is None:
-            self._feed(owner_events.Faulted("The disk did not respond."))
-            self.path.on_timeout()
-            return
-        self._feed(owner_events.Faulted("The disk rejected the command."))
-        if is_conflict(answer) and self.path.key == self.machine.key != NO_KEY:
-            self.path.on_conflict("This node's key is no longer valid.")
+        self.path.transfer(HEAD_LBA, 1, self.files.encode(), on_written, self._stamp)
 
     def _quiesce(self) -> None:
         if self._saving or self.in_flight.total():
@@ -216,25 +180,21 @@ class SimVolumeOwner:
             self._feed(owner_events.Quiesced())
 
     def _unmount(self, clear: bool) -> None:
-        def on_cleared(answer: CommandResult | None) -> None:
-            if self._is_good(answer):
-                self._feed(owner_events.Unmounted())
-            else:
-                self._on_error(answer)
-
         if clear:
-            self.path.reserve(OutAction.CLEAR, self._key, 0, on_cleared)
+            self._run(self.path.lun.clear(), owner_events.Unmounted())
         else:
             self._feed(owner_events.Unmounted())
 
     def _remove_keys(self, incarnation: Incarnation, generation: int, token: int) -> None:
-        def on_removed(reason: str) -> None:
-            if reason:
-                self._feed(owner_events.KeyRemovalFailed(incarnation, token, reason))
+        def on_removed(result: str | DiskError) -> None:
+            if isinstance(result, PathLost):
+                self._feed_result(result)
+            if result:
+                self._feed(owner_events.KeyRemovalFailed(incarnation, token, str(result)))
             else:
                 self._feed(owner_events.KeysRemoved(incarnation, generation, token))
 
-        self.path.fence(self.cluster, [FenceTarget(incarnation, generation)], on_removed)
+        self.path.fence(self.cluster, (FenceTarget(incarnation, generation),), on_removed)
 
     # ---- clients
 
@@ -316,14 +276,11 @@ class SimVolumeOwner:
         lba = self.files.files[path].extents[0].start + offset // BLOCK_BYTES
         self.in_flight[incarnation] += 1
 
-        def on_answer(answer: CommandResult | None) -> None:
+        def on_result(result: bytes | DiskError) -> None:
             self.in_flight[incarnation] -= 1
-            if not self._is_good(answer):
+            if isinstance(result, DiskError):
                 send(("undone", number))
-                return self._on_error(answer)
-            assert answer is not None
-            send(("done", number, answer.data))
+                return self._feed_result(result)
+            send(("done", number, result))
 
-        blocks = length // BLOCK_BYTES
-        command = Read(lba, blocks) if data is None else Write(lba, blocks, fua=True)
-        self.path.command(command, data or b"", on_answer, stamp)
+        self.path.transfer(lba, length // BLOCK_BYTES, data, on_result, stamp)

@@ -5,15 +5,17 @@ import math
 import pytest
 
 from agent.storage.csv.silence import SilenceDetector
+from agent.storage.iscsi.multipath import Paths
 from agent.storage.machine import Storage
 from coordinator.groups import ownership
-from coordinator.requests import Accepted, CreateVm, MoveGroup, SetGroup
+from coordinator.requests import Accepted, CreateVm, MoveGroup, MoveType, PauseNode, SetGroup
 from lab.simulation.cluster import SimCluster, SimConfig
 from lab.simulation.faults.storage import LosePath, PreemptKey
 from lab.simulation.invariants import liveness
 from lab.simulation.invariants.votes import Violation
 from lab.simulation.net import NetworkNoise
-from lab.simulation.runners.storage_seeds import ledger_vm
+from lab.simulation.runners.probes import PROBES
+from lab.simulation.runners.storage_seeds import ledger_vm, run_seed
 from lab.simulation.storage.volume_operators import make_volumes
 from tests.mutants import instead
 
@@ -51,7 +53,7 @@ def csv_network_is_cut(seed):
     LosePath(cluster, node).inject()
     cluster.run(5.0)
     (client,) = cluster.machines[node].agent.disks.clients.values()
-    network = client._networks[client._nth % 2]
+    network = client.network
     cluster.net.cut((network, owner, node))
     cluster.net.cut((network, node, owner))
     liveness.check_io_continues(cluster, "vm1")
@@ -120,6 +122,14 @@ def never_register_after_a_loss():
     return instead(Storage, "_end_loss", lambda _: lambda *_: None)
 
 
+def never_settle_through_the_other_path():
+    return instead(Paths, "next_to_settle", lambda _: lambda _: None)
+
+
+def give_no_reason_for_a_missed_target():
+    return instead(ownership, "placement_reason", lambda _: lambda *_: "")
+
+
 CASES = [
     (csv_network_is_cut, trust_a_silent_connection, "L11"),
     (volume_owner_dies, place_on_the_first_node_that_reconnects, "L12"),
@@ -146,6 +156,41 @@ def test_mutant_is_caught(scenario, mutant, invariant):
         list(map(scenario, SEEDS))
 
     assert caught.value.invariant == invariant
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("mutant", "invariant"),
+    [
+        (trust_a_silent_connection, "L11"),
+        (place_on_the_first_node_that_reconnects, "L12"),
+        (apply_anti_affinity_to_moves, "L13"),
+        (never_register_after_a_loss, "L14"),
+        (never_settle_through_the_other_path, "L15"),
+    ],
+)
+def test_storage_seeds_catch_mutant(mutant, invariant):
+    """Only the seeds that try this invariant's probe first are run, until one fails."""
+    seeds = range(list(PROBES).index(invariant), 100, len(PROBES))
+
+    with mutant():
+        assert any(f"({invariant})" in run_seed(seed).failure for seed in seeds)
+
+
+def target_is_paused_during_move():
+    cluster, (_, source, target) = with_volume(0)
+    create(cluster, "vm1", source)
+    ask(cluster, MoveGroup("vm1", target, MoveType.TURN_OFF))
+    ask(cluster, PauseNode(target, drain=False))
+    assert cluster.settle(60.0) == []
+    return cluster
+
+
+def test_move_that_misses_its_target_must_log_a_reason():
+    target_is_paused_during_move().checker.moves.check()
+
+    with give_no_reason_for_a_missed_target(), pytest.raises(Violation, match="L13"):
+        target_is_paused_during_move().checker.moves.check()
 
 
 def test_failover_does_not_wait_for_a_preferred_node_that_never_reconnects():

@@ -3,6 +3,7 @@
 import pytest
 
 from lab.simulation.faults.storage import DRAW_ORDER, STORAGE_FAULTS, FreezeInWrite
+from lab.simulation.runners.probes import PROBES
 from lab.simulation.runners.storage_seeds import StorageRunner, run_seed
 from lab.simulation.storage import san
 from san.logical_unit import LogicalUnit
@@ -18,8 +19,8 @@ def test_seeds_keep_every_promise_about_shared_storage() -> None:
         report = run_seed(seed)
         assert not report.failure, f"hvlab sim --storage --seed {seed}: {report.failure}"
         assert report.is_conclusive, report
-        met |= report.faults.keys()
-    assert set(STORAGE_FAULTS) <= met
+        met |= {*report.faults, report.probe}
+    assert {*STORAGE_FAULTS, *PROBES} <= met
 
 
 def test_a_seed_tells_the_same_story_again() -> None:

@@ -2,7 +2,9 @@
 
 from collections.abc import Callable
 
-from lab.simulation.storage.san import BLOCK_BYTES, ZEROS, SimSan
+import pytest
+
+from lab.simulation.storage.san import BLOCK_BYTES, ZEROS, Session, SimSan
 from lab.simulation.world import World
 from protocol.disks import DiskId
 from protocol.scsi.commands import (
@@ -31,18 +33,27 @@ class Bench:
     def __init__(self, seed: int = 1) -> None:
         self.world = World(seed)
         self.san = SimSan(self.world, (DISK,), 1 << 16)
+        self.sessions: dict[Nexus, Session] = {}
+        self.ended: list[str] = []
         self.log_in()
 
     def log_in(self) -> None:
-        for nexus, node in NODES.items():
-            assert self.san.log_in(node, nexus)
+        for nexus in NODES:
+            assert self.open(nexus)
             self.do(nexus, TestUnitReady())  # it hears that the unit was switched on
+
+    def open(self, nexus: Nexus, portal: int = 0) -> bool:
+        session = self.sessions[nexus] = Session(NODES[nexus], portal, nexus, self.ended.append)
+        results: list[bool] = []
+        self.san.log_in(session, results.append)
+        self.world.run_while(lambda: not results, self.world.now + 5.0, 0.001)
+        return results[0]
 
     def send(
         self, nexus: Nexus, command: Command, data: bytes = b""
-    ) -> Callable[[], list[CommandResult | None]]:
-        found: list[CommandResult | None] = []
-        self.san.send(NODES[nexus], nexus, DISK, command, data, found.append, "stamp")
+    ) -> Callable[[], list[CommandResult]]:
+        found: list[CommandResult] = []
+        self.san.send(self.sessions[nexus], DISK, command, data, found.append, "stamp")
         return lambda: found
 
     def do(self, nexus: Nexus, command: Command, data: bytes = b"") -> CommandResult | None:
@@ -88,7 +99,7 @@ def test_a_write_that_is_under_way_when_the_target_crashes_may_be_torn() -> None
         bench.world.run(bench.world.now + 0.0012)
         bench.san.crash()
         bench.world.run(bench.world.now + 1.0)
-        if found() != [None]:
+        if found():
             continue
         bench.san.restart()
         bench.log_in()
@@ -135,38 +146,54 @@ def _preempted_while_it_writes(seed: int) -> int:
     bench.world.run(bench.world.now + 0.01)
     command = PersistentReserveOut(OutAction.PREEMPT_AND_ABORT, Kind.WRITE_REGISTRANTS)
     data = OutParameters(1, 2).write()
-    bench.san.send("a", A, DISK, command, data, lambda _: answered.append(bench.world.now))
+    bench.san.send(
+        bench.sessions[A], DISK, command, data, lambda _: answered.append(bench.world.now)
+    )
     bench.world.run(bench.world.now + 20.0)
     assert answered
     assert all(at <= answered[0] for at in writes)
     return len(writes)
 
 
-def test_a_cut_path_loses_answers_and_a_whole_one_is_told_of() -> None:
+def test_cut_path_ends_its_session_and_refuses_logins_until_healed() -> None:
     bench = Bench()
-    told: list[bool] = []
-    bench.san.on_paths["a"] = told.append
     found = bench.send(A, Write(1, 1, fua=True), block("x"))
-    bench.san.cut("a")
+    bench.san.cut(("a", 0))
     bench.world.run(bench.world.now + 1.0)
-    assert found() == [None]
-    assert not bench.san.log_in("a", A)
+    assert (found(), len(bench.ended)) == ([], 1)
+    assert not bench.open(A, portal=0)
+    assert bench.open(A, portal=1)
     assert bench.do(B, TestUnitReady()) is not None
 
-    bench.san.heal("a")
+    bench.san.heal(("a", 0))
+    assert bench.open(A, portal=0)
+
+
+@pytest.mark.parametrize(("is_reinstated", "expected"), [(False, block("x")), (True, ZEROS)])
+def test_stalled_write_arrives_late_unless_its_session_was_reinstated(is_reinstated, expected):
+    bench = Bench()
+    bench.san.stall(("a", 0))
+    bench.send(A, Write(1, 1, fua=True), block("x"))
+    bench.world.run(bench.world.now + 6.0)
+    assert len(bench.ended) == 1
+    if is_reinstated:
+        assert bench.open(A, portal=1)
+
+    bench.san.resume(("a", 0))
     bench.world.run(bench.world.now + 1.0)
-    assert told == [False, True]
-    assert bench.san.log_in("a", A)
+
+    assert bench.san.media[0].read(1) == expected
 
 
-def test_a_target_that_sleeps_answers_when_it_wakes_or_its_initiators_lose_patience() -> None:
+def test_frozen_target_answers_after_a_short_pause_and_loses_its_sessions_in_a_long_one() -> None:
     bench = Bench()
     bench.san.freeze()
     found = bench.send(A, TestUnitReady())
-    bench.world.run(bench.world.now + 5.0)
+    bench.world.run(bench.world.now + 2.0)
     assert found() == []
     bench.san.thaw()
-    bench.world.run(bench.world.now + 1.0)
-    assert len(found()) == 1
+    bench.world.run(bench.world.now + 6.0)
+    assert (len(found()), bench.ended) == (1, [])
     bench.san.freeze()
-    assert bench.do(A, TestUnitReady()) is None
+    bench.world.run(bench.world.now + 6.0)
+    assert len(bench.ended) == 2
