@@ -33,6 +33,8 @@ services:
     - revision
     - --auto-compaction-retention
     - '20000'
+    - --snapshot-count
+    - '1000'
     - --logger
     - zap
     - --log-level
@@ -86,6 +88,8 @@ services:
     - revision
     - --auto-compaction-retention
     - '20000'
+    - --snapshot-count
+    - '1000'
     - --logger
     - zap
     - --log-level
@@ -139,6 +143,8 @@ services:
     - revision
     - --auto-compaction-retention
     - '20000'
+    - --snapshot-count
+    - '1000'
     - --logger
     - zap
     - --log-level

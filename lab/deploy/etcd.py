@@ -24,6 +24,9 @@ coordinator its 3 s lease and thus its term.
 COMPACT_AFTER_REVISIONS = 20_000
 """Older revisions are compacted so that a long-running lab does not fill the disk."""
 
+SNAPSHOT_ENTRIES = 1000
+"""etcd keeps all Raft entries since its last snapshot in memory, by default up to 100,000."""
+
 
 @dataclass(frozen=True, slots=True)
 class Member:
@@ -118,6 +121,7 @@ def options(
         ),
         *("--auto-compaction-mode", "revision"),
         *("--auto-compaction-retention", str(COMPACT_AFTER_REVISIONS)),
+        *("--snapshot-count", str(SNAPSHOT_ENTRIES)),
         *("--logger", "zap", "--log-level", "warn", "--log-outputs", "stderr"),
     )
 
