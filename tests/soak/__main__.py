@@ -37,7 +37,7 @@ COMPLETED_SHARE_MIN = 0.9
 TOPOLOGY = """\
 san: {luns: [{name: data, size: 1GiB, use: volume}, {name: quorum, size: 64MiB}]}
 quorum: {witness: {disk: quorum}}
-properties: {MigrationRetentionCount: 50, EventRetentionCount: 500}
+properties: {MigrationRetentionCount: 50, EventRetentionCount: 200}
 """
 
 

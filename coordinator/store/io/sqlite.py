@@ -44,7 +44,7 @@ T = TypeVar("T")
 STORE = "coordinator.sqlite"
 """File name of the store in a coordinator's state folder."""
 
-TOMBSTONE_REVISIONS = 1000
+TOMBSTONE_REVISIONS = 100
 """Number of revisions for which deletions are retained, and so how far back a watch may start."""
 
 TOMBSTONE_BATCH_ROWS = 256
