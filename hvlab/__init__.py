@@ -12,7 +12,7 @@ Installing hvlab also provides the pytest fixtures `lab` and `cluster`. See
 docs/how-to/testing-your-cluster.md.
 """
 
-from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable
+from hvlab.errors import Failed, Inconclusive, LabError, NotSeen, Refused, Unreachable
 from hvlab.lab import Lab
 from hvlab.remoting import (
     CommandFailed,
@@ -30,6 +30,7 @@ __all__ = [
     "CommandResult",
     "ErrorRecord",
     "Event",
+    "Failed",
     "Inconclusive",
     "Lab",
     "LabError",

@@ -24,6 +24,12 @@ class Refused(LabError):
     """The cluster or the command refused the operation. The message says why."""
 
 
+class Failed(Refused):
+    """The operation was accepted, and ended without the requested state or with lost memory."""
+
+    definite = False
+
+
 class Unreachable(LabError):
     """The lab or its API could not be reached."""
 

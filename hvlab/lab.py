@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Any, Self
 from urllib.parse import quote
 
-from hvlab.errors import Inconclusive, LabError, NotSeen, Refused, Unreachable
+from hvlab.errors import Failed, Inconclusive, LabError, NotSeen, Refused, Unreachable
 from hvlab.io.api import Api
 from hvlab.io.command import Command
 from hvlab.io.shell import run_shell
@@ -177,6 +177,8 @@ class Lab:
     async def run(self, *words: str, **options: str | float | bool | None) -> Any:
         """Run an `hvlab` command with `--json` and return its parsed output. See `hvlab --help`.
 
+        Raises `Failed` if an operation ends without the requested state.
+
         ```python
         await lab.run("drain", "node1")
         await lab.run("quorum", "set", "NodeMajority")
@@ -285,7 +287,7 @@ class Lab:
         within_s: float = WITHIN_S,
         **more: Any,
     ) -> Vm:
-        """Create a VM and return it once it is online. Raises `Refused` if it fails to start.
+        """Create a VM and return it once it is online. Raises `Failed` if it fails to start.
 
         By default it has 16 MiB and a synthetic guest that writes 1 MB/s. With `guest="linux"` it
         has 256 MiB, and is online before Linux has booted; `ssh` waits for that. `more` holds
@@ -311,7 +313,7 @@ class Lab:
         )
         vm = seen.vms[name]
         if vm.state == "Failed":
-            raise Refused(f"VM {name} did not start: {vm.reason}")
+            raise Failed(f"VM {name} did not start: {vm.reason}")
         return vm
 
     async def vm(self, name: str) -> Vm:
@@ -328,9 +330,9 @@ class Lab:
     ) -> Migration:
         """Live-migrate a VM and return the result, even if the migration failed.
 
-        Raises `Refused` if it cannot start, and `Inconclusive` if it is still running after
-        `within_s`. `how` holds further fields of `POST /vms/{vm}/migrate`; see
-        docs/reference/api.md.
+        Raises `Refused` if it cannot start, `Failed` if the guest is lost after the switchover, and
+        `Inconclusive` if it is still running after `within_s`. `how` holds further fields of
+        `POST /vms/{vm}/migrate`; see docs/reference/api.md.
 
         ```python
         moved = await lab.migrate("sql01", to="node2", verify="full")
@@ -344,6 +346,8 @@ class Lab:
             with contextlib.suppress(Unreachable):  # the test may have killed the coordinator
                 record = await self._api.get(f"/attempts/{number}")
                 if record["outcome"] is not None and record["ended_at"] is not None:
+                    if cause := record.get("memory_lost"):
+                        raise Failed(f"{vm} lost its memory: {cause}", "memory-lost")
                     return read(Migration, record)
             if asyncio.get_running_loop().time() >= deadline:
                 raise Inconclusive(

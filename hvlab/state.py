@@ -87,6 +87,8 @@ class Event:
     node: str | None
     group: str | None
     text: str
+    memory: str | None = None
+    """`discarded` or `lost` if the memory of the VM `group` was given up."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -268,6 +268,7 @@ def _step_after_prepared(
                 return _roll_back(decided, order, context, opened=True, cleared=lost)
             ended = build_ended(decided, context, False)
             if lost:
+                ended = replace(ended, stop_reason="The guest failed before it could resume.")
                 return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
             return _resume_guest(ended, decided.epoch, missing, order, context, now)
         case Resuming(fetch=fetch), GuestResumed() if fetch is None or not fetch.awaits_late:
@@ -298,8 +299,8 @@ def _step_after_prepared(
             raise IllegalEvent(state, event)
         case ((Prepared() | Resuming() | FetchingPages()), _) if isinstance(event, IoCompletion):
             raise IllegalEvent(state, event)
-        case ((Resuming(ended) | FetchingPages(ended)), VmLost()):
-            ended = replace(ended, term=context.term)
+        case ((Resuming(ended) | FetchingPages(ended)), VmLost(reason)):
+            ended = replace(ended, term=context.term, stop_reason=reason)
             return Done(ended), (CloseAttempt(order.attempt), SendToCoordinator(ended))
         case ((Resuming(fetch=FetchProgress()) | FetchingPages()), _):
             return step_fetching(state, event, order, context, now)

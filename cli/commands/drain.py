@@ -9,7 +9,7 @@ from cli.errors import EXIT_OK, Inconclusive, RequestRefused
 from cli.paths import path
 from cli.render import forecasts
 from cli.render.progress import MigrationProgress
-from cli.results import MemoryWatch, OperationFailed, show_result, watch_memory
+from cli.results import MemoryWatch, OperationFailed, watch_memory
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import Superseded, get_after_request, get_during_outage, wait_for_row
 from protocol.naming import resolve
@@ -54,7 +54,7 @@ async def try_estimate(session: Session, node: str) -> Data | None:
 
 async def drain_node(session: Session, node: str, options: Data | None = None) -> int:
     """Drain the node, showing progress until it is empty or the remaining VMs cannot move."""
-    async with watch_memory(session, node=node) as watch:
+    async with watch_memory(session) as watch:
         return await _drain(watch, node, options)
 
 
@@ -66,6 +66,7 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
     before: list[Data] = await session.api.get("/vms", node=node)
     node = resolve(node, (vm["node"] for vm in before if vm.get("node")))
     initial = vms_on(before, node)
+    watch.vms = concerned = {vm["name"] for vm in before}  # one may also be lost on its target
     known = {row["attempt"] for row in await session.api.get("/attempts")}
     await session.api.post(path("nodes", node, "pause"), {"drain": True, **(options or {})})
     since = began = session.now()
@@ -87,6 +88,7 @@ async def _drain(watch: MemoryWatch, node: str, options: Data | None) -> int:
                 }
                 drain_attempts = [seen[number] for number in sorted(seen, reverse=True)]
                 bars.update(row for row in drain_attempts if row["outcome"] != "refused")
+                concerned.update(vm["name"] for vm in vms)
                 left = vms_on(vms, node)
                 if drain_is_over(left, rows, node):
                     break
@@ -199,16 +201,17 @@ def resume(
 
     async def command(session: Session) -> int:
         body = None if failback is Failback.NONE else {"failback": failback.value}
-        await session.api.post(path("nodes", node, "resume"), body)
-        data, lines = {"node": node, "resumed": True}, [f"{node} accepts VMs again."]
-        if body is not None:
-            data["failback"] = await failback_status(session, node, failback)
-            lines.append(f"Failback: {data['failback']}.")
-        error = None
-        if data.get("failback") == "Failed":
-            message = f"Not all groups could return to {node}: see hvlab events."
-            error = OperationFailed("failback-failed", message)
-        return show_result(session, data, lambda: lines, error)
+        async with watch_memory(session, failback is not Failback.IMMEDIATE, node=node) as watch:
+            await session.api.post(path("nodes", node, "resume"), body)
+            data, lines = {"node": node, "resumed": True}, [f"{node} accepts VMs again."]
+            if body is not None:
+                data["failback"] = await failback_status(session, node, failback)
+                lines.append(f"Failback: {data['failback']}.")
+            error = None
+            if data.get("failback") == "Failed":
+                message = f"Not all groups could return to {node}: see hvlab events."
+                error = OperationFailed("failback-failed", message)
+            return await watch.show(data, lambda: lines, error)
 
     get_runner(ctx).run(CommonOptions(as_json, lab, api), command)
 

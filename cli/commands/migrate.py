@@ -5,10 +5,11 @@ from typing import Annotated, Any
 
 import typer
 
-from cli.errors import EXIT_FAILED, EXIT_OK, RequestRefused, UsageError, error_json
+from cli.errors import EXIT_FAILED, RequestRefused, UsageError, error_json
 from cli.paths import path
 from cli.render import tables
 from cli.render.progress import MigrationProgress, has_ended
+from cli.results import OperationFailed, show_result
 from cli.session import ApiUrl, CommonOptions, Data, Json, Lab, Session, examples, get_runner
 from cli.waiting import follow
 from protocol.migration_options import STREAMS_MAX, ZSTD_LEVELS, Compress, Marking
@@ -123,13 +124,16 @@ QueuePriority = Annotated[
 ]
 
 
-def exit_code(record: Data) -> int:
-    """Return success only if the migration completed and verification did not fail."""
-    return (
-        EXIT_OK
-        if record["outcome"] == "completed" and record["verified"] is not False
-        else EXIT_FAILED
-    )
+def failure(record: Data) -> OperationFailed | None:
+    """Return the error of a migration, unless its guest runs on the target with its memory."""
+    vm = record.get("vm")
+    if record["outcome"] != "completed":
+        return OperationFailed("migration-failed", tables.outcome_line(record))
+    if record.get("memory_lost"):
+        return OperationFailed("memory-lost", tables.loss_line(record))
+    if record["verified"] is False:
+        return OperationFailed("verification-failed", f"The memory of {vm} differs on the target.")
+    return None
 
 
 def request_body(options: Mapping[str, Any]) -> Data:
@@ -161,8 +165,7 @@ async def run_migration(session: Session, vm: str, body: Data) -> int:
         return EXIT_FAILED
     with MigrationProgress(session.stderr, silent=session.options.as_json) as bars:
         record = await follow_attempt(session, started["attempt"], bars)
-    session.show(record, lambda: tables.record(record))
-    return exit_code(record)
+    return show_result(session, record, lambda: tables.record(record), failure(record))
 
 
 async def follow_attempt(session: Session, attempt: int, bars: MigrationProgress) -> Data:

@@ -284,9 +284,17 @@ def outcome_line(record: Row) -> str:
     return f"{head}{took}{reason}."
 
 
+def loss_line(record: Row) -> str:
+    """Describe the loss of a guest after its migration was committed."""
+    cause = escape_controls(record["memory_lost"])
+    return f"{text(record.get('vm'))} lost its memory after the switchover: {cause}"
+
+
 def record(row: Row) -> Renderables:
     """Render the record of a migration attempt."""
     parts: list[Any] = [outcome_line(row)]
+    if row.get("memory_lost"):
+        parts.append(loss_line(row))
     if row.get("rounds"):
         parts.append(rounds(row["rounds"]))
     if row.get("outcome") == "completed":

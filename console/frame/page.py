@@ -18,6 +18,7 @@ from console.model.targets import Target
 from console.server.api import Api
 from console.server.feed import Feed, Feeds
 
+NAMES_MAX = 10
 REDRAW_INTERVAL_S = 0.1
 REDRAW_INTERVAL_MIGRATING_S = 0.5
 """A browser on the lab's machine takes CPU time from the migration."""
@@ -56,6 +57,7 @@ class Page:
         self._redraw: asyncio.TimerHandle | None = None
         self._next_redraw_at = 0.0
         self._takeover = feed.state.takeover
+        self._last_event = feed.state.last_event
         self._had_cluster = False
         self._postponed: Target | None = None
         """The view that was asked for before a coordinator had answered."""
@@ -243,6 +245,7 @@ class Page:
         self._strip.show(self.migrations.notes(state, registry.menu))
         self._draw_actions()
         self._draw_contact()
+        self._announce_losses()
         needs = set(self._needed_paths())
         if needs - self._needs:
             self.feed.fetch_now()
@@ -264,6 +267,13 @@ class Page:
         if state.takeover != self._takeover:
             self._takeover = state.takeover
             self.notify(state.takeover)
+
+    def _announce_losses(self) -> None:
+        """Name the VMs that have lost their memory since the last draw."""
+        seen, self._last_event = self._last_event, self.state.last_event
+        if seen and (vms := self.state.lost_memory(seen)):
+            more = f" and {len(vms) - NAMES_MAX} more" if len(vms) > NAMES_MAX else ""
+            self.notify(f"The memory of {', '.join(vms[:NAMES_MAX])}{more} was lost.", BAD)
 
     def _needed_paths(self) -> Iterator[str]:
         assert self._view is not None

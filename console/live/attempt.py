@@ -52,6 +52,8 @@ def is_running(attempt: Data) -> bool:
 
 def state_of(attempt: Data) -> tuple[str, str]:
     """Return the tone and the words for the attempt's state."""
+    if attempt.get("memory_lost"):
+        return BAD, "Memory lost"
     if not is_running(attempt):
         return OUTCOME_TONES.get(attempt["outcome"], BAD), attempt["outcome"].capitalize()
     if attempt["live"] is None:
@@ -69,6 +71,7 @@ def render_summary(attempt: Data) -> Markup:
     facts += [f"network {attempt['network']}"] if attempt["network"] else []
     facts += [f"policy {attempt['policy']}"] if attempt["policy"] else []
     facts += [attempt["because"]] if attempt["because"] else []
+    facts += [attempt["memory_lost"]] if attempt.get("memory_lost") else []
     because = "Why pre-copy ended: " if attempt["outcome"] == "completed" else ""
     figures = (
         ("Elapsed" if is_running(attempt) else "Total time", total_s and format_duration(total_s)),

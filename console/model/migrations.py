@@ -33,6 +33,8 @@ def watchable_rate(vm: Data) -> tuple[str, int]:
 
 def result_note(record: Data, entries: Sequence[Entry]) -> Note:
     vm, source, target = record["vm"], record["source"], record["target"]
+    if cause := record.get("memory_lost"):
+        return Note(BAD, sentence(cause), entries, f"{vm} lost its memory on the way to {target}")
     if record["outcome"] == "completed":
         took = "" if record["total_s"] is None else f" in {format_duration(record['total_s'])}"
         pause = record["blackout_s"]

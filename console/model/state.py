@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Iterable
+from itertools import takewhile
 from typing import Any
 
 from cli.render.progress import has_ended
@@ -141,6 +142,11 @@ class ClusterState:
         for event in events:
             if event["index"] > self.last_event:
                 self.events.append(event)
+
+    def lost_memory(self, after: int) -> list[str]:
+        """Return the VMs that lost their memory in the events after index `after`."""
+        newer = takewhile(lambda event: event["index"] > after, reversed(self.events))
+        return sorted({event["vm"] for event in newer if event.get("memory") == "lost"})
 
     @property
     def last_event(self) -> int:

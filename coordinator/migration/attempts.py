@@ -214,6 +214,7 @@ class Measurements:
     waited_s: float = 0.0
     predicted: Prediction | None = None
     steps: tuple[tuple[str, float], ...] = ()
+    memory_lost: str = ""
 
     def merge_into(self, row: AttemptRow) -> AttemptRow:
         rounds = merge_rounds(row.rounds, self.rounds)
@@ -227,6 +228,7 @@ class Measurements:
             waited_s=max(row.waited_s, self.waited_s),
             predicted=self.predicted or row.predicted,
             steps=tuple({**dict(self.steps), **dict(row.steps)}.items()),
+            memory_lost=row.memory_lost or self.memory_lost,
         )
 
 
@@ -365,8 +367,19 @@ class Close(InternalPlan):
         if row is None or row.closed or row.decision is Decision.OPEN:
             return None
         closed = replace(self.measurements.merge_into(row), ended_at=core_state.wall)
+        if row.decision is Decision.COMMITTED and not closed.memory_lost:
+            closed = replace(closed, memory_lost=_loss_on_target(core_state, row))
         puts = [(attempt_key(row.id), closed.data())]
         vm = core_state.cache.vms.get(row.vm)
         if vm is not None and vm.attempt == row.id:
             puts.append((vm_key(vm.name), replace(vm, attempt=None).data()))
         return WriteSet(puts=tuple(puts))
+
+
+def _loss_on_target(state: CoreState, row: AttemptRow) -> str:
+    """Say why the guest of a committed attempt no longer runs on its target, if it does not."""
+    if not state.in_committed_view(row.target, row.target_incarnation):
+        return f"Target node {row.target} was removed from the cluster."
+    vm = state.cache.vms.get(row.vm)
+    is_running = vm is not None and vm.live and vm.epoch == row.epoch + 1
+    return "" if is_running else f"The guest stopped on node {row.target}."

@@ -196,7 +196,8 @@ class Orchestrator:
             parts=(*measurements.parts, *ended.parts),
             rounds=merge_rounds(measurements.rounds, ended.rounds),
             verified=measurements.verified if ended.verified is None else ended.verified,
-            reason=ended.stop_reason or measurements.reason,
+            reason=(ended.is_source and ended.stop_reason) or measurements.reason,
+            memory_lost=measurements.memory_lost if ended.is_source else ended.stop_reason,
             waited_s=max(measurements.waited_s, ended.waited_s),
         )
 

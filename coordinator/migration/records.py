@@ -103,6 +103,7 @@ def attempt_record(row: AttemptRow) -> dict[str, Any]:
         "network": row.network,
         "outcome": None if row.outcome is None else row.outcome.value,
         "reason": row.reason,
+        "memory_lost": row.memory_lost,
         "total_s": row.total_s,
         "blackout_s": row.blackout_s,
         "blackout": dict(row.parts),

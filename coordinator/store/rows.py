@@ -406,6 +406,9 @@ class AttemptRow:
     refusal: str = ""
     """The API's error code, if the attempt was refused."""
 
+    memory_lost: str = ""
+    """Why the guest was lost between the commit and the end of the attempt, if it was."""
+
     @property
     def blackout_s(self) -> float | None:
         """The sum of the blackout parts, or None if the source was lost before it reported."""
@@ -449,6 +452,7 @@ class AttemptRow:
             "because": self.because,
             "steps": [list(mark) for mark in self.steps],
             **({"refusal": self.refusal} if self.refusal else {}),
+            **({"memory_lost": self.memory_lost} if self.memory_lost else {}),
         }
 
     @staticmethod
@@ -482,6 +486,7 @@ class AttemptRow:
             because=data.get("because", ""),
             steps=tuple((step, seconds) for step, seconds in data.get("steps", ())),
             refusal=data.get("refusal", ""),
+            memory_lost=data.get("memory_lost", ""),
         )
 
 

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from hvlab._root import child_environment
-from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
+from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable
 
 # The fork server takes longest to start, so it is launched before the CLI is imported.
 BOOTSTRAP = """
@@ -22,7 +22,16 @@ with use_fork_server():
 BATCH = (sys.executable, "-c", BOOTSTRAP, "batch", "--json")
 
 ERRORS: dict[int, type[LabError]] = {3: Unreachable, 4: Inconclusive}
-"""Errors by exit code. Any other failure is a refusal, with no effect."""
+"""Errors by exit code. Any other failure is a refusal, with no effect, or in `FAILURE_CODES`."""
+
+FAILURE_CODES = frozenset(
+    (
+        *("memory-lost", "superseded", "moved-elsewhere", "not-added", "vm-failed", "group-failed"),
+        *("resource-failed", "drain-failed", "failback-failed", "migration-failed"),
+        *("verification-failed", "storage-move-failed", "export-failed", "import-failed"),
+    )
+)
+"""The error codes of operations that were accepted, and did not end as requested."""
 
 
 class Command:
@@ -49,7 +58,8 @@ class Command:
                 raise
         match answer:
             case {"error": {"code": str(error_code), "message": str(message)}}:
-                raise ERRORS.get(code, Refused)(message, error_code)
+                kind = Failed if error_code in FAILURE_CODES else ERRORS.get(code, Refused)
+                raise kind(message, error_code)
         return answer
 
     def end(self) -> None:

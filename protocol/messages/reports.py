@@ -370,7 +370,8 @@ class Ended:
     """One side has applied the decision and cleaned up. `parts` is its share of the blackout.
 
     The source also reports the result of memory verification, its rounds, why pre-copy stopped, and
-    how long the guest kept running after pre-copy while no coordinator was available.
+    how long the guest kept running after pre-copy while no coordinator was available. The target
+    sets `stop_reason` only if it lost the guest after the commit.
     """
 
     cluster: ClusterId

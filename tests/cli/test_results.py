@@ -9,6 +9,7 @@ from tests.cli.commands.test_groups import group
 from tests.cli.commands.test_nodes import node
 from tests.cli.commands.test_storage import DISK, VOLUME
 from tests.cli.fake_api import error
+from tests.support.pwsh import needs_pwsh
 
 VM = {"name": "sql01", "node": "node1", "reason": "", "saved": False}
 OFF, ON = {"state": "Offline", "wish": "off"}, {"state": "Online", "wish": "on"}
@@ -179,3 +180,35 @@ def test_wait_outlasts_an_outage_and_is_inconclusive_if_that_goes_on(api, monkey
 
     monkeypatch.setattr(waiting, "OUTAGE_TIMEOUT_S", 0.0)
     assert call(api.url, "vm", "start", "sql01").code == EXIT_INCONCLUSIVE
+
+
+def test_migration_fails_if_the_guest_is_lost_after_the_commit(api):
+    record = {"attempt": 1, "vm": "sql01", "outcome": "completed", "memory_lost": "Source died."}
+    api.say("POST /vms/sql01/migrate", (202, record))
+    api.say("GET /attempts/1", (200, record))
+
+    said = call(api.url, "migrate", "sql01", "--json")
+
+    assert (said.code, said.data["error"]["code"]) == (EXIT_FAILED, "memory-lost")
+
+
+@needs_pwsh
+def test_cmdlets_fail_for_lost_memory_and_rival_requests(api):
+    stopped = node(state="Down", stopped=True)
+    api.say("GET /nodes", (200, [stopped]))
+    api.say("GET /groups", (200, [group(**ON)]))
+    operation(api, "/nodes/node1/stop", stopped)
+    operation(api, "/groups/sql01/stop", group(**ON))
+    api.say("GET /cluster", (200, {**CLUSTER, "state": "Running"}))
+    lost = {"index": 8, "vm": "sql01", "node": "node1", "memory": "lost", "text": LOST}
+    api.say("GET /log", (200, []), (200, [lost]), (200, []))
+    script = """
+        $ErrorActionPreference = 'Stop'
+        { Stop-ClusterNode node1 }, { Stop-ClusterGroup sql01 } | ForEach-Object {
+            try { $null = & $_ } catch { "$($_.Exception.Code): $_" }
+        }"""
+
+    lines = call(api.url, "shell", "-Command", script).out.splitlines()
+
+    assert [line.partition(":")[0] for line in lines] == ["memory-lost", "superseded"]
+    assert LOST in lines[0]

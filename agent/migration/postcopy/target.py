@@ -119,4 +119,6 @@ def _fail_vm(
         f"Lost the source with {plural(fetch.left_pages, 'page')} still missing ({reason}) The "
         f"memory of {order.vm} is lost."
     )
-    return _finish(ended, order, LoseVm(order.vm, state.epoch, message))
+    return _finish(
+        replace(ended, stop_reason=message), order, LoseVm(order.vm, state.epoch, message)
+    )

@@ -54,6 +54,17 @@ def test_takeover_is_noted_across_a_time_without_leader() -> None:
     assert "c2 has taken over from c1" in state.takeover
 
 
+def test_only_new_events_of_lost_memory_name_their_vms() -> None:
+    state = cluster_state()
+    fates = {"old": "lost", "off": "discarded", "new": "lost", "runs": None}
+    state.add_events(
+        {"index": index, "vm": vm, "memory": fate}
+        for index, (vm, fate) in enumerate(fates.items(), 101)
+    )
+
+    assert state.lost_memory(after=101) == ["new"]
+
+
 def test_records_that_the_stream_skipped_are_fetched() -> None:
     state = cluster_state(migrations=[migration(1), migration(2, "vm2", "Queued")])
     assert state.missing_attempts() == {1}

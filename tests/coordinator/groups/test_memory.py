@@ -4,6 +4,7 @@ import pytest
 
 from coordinator.requests import (
     FailResource,
+    MigrateVm,
     MoveGroup,
     MoveType,
     PauseNode,
@@ -13,8 +14,9 @@ from coordinator.requests import (
     StopNode,
     StopVm,
 )
-from protocol.messages import SaveVm, VmNotSaved, VmStopped
+from protocol.messages import Decided, Ended, SaveVm, VmNotSaved, VmStopped
 from protocol.messages import StartVm as StartOrder
+from protocol.names import Verify
 from tests.coordinator.operating import accepted, add_vm, group, placement, resource
 from tests.coordinator.storage.stories import DETECTED_S, shared
 
@@ -125,3 +127,36 @@ def test_vm_whose_node_dies_during_its_start_is_not_online_and_loses_nothing(is_
 
     world.after(DETECTED_S)
     assert (world.vm("vm")["state"], fates(world)) == ("Online", set())
+
+
+def migrate(world):
+    return accepted(world, MigrateVm("vm", "b", "2008r2", Verify.OFF))["attempt"]
+
+
+def test_completed_migration_loses_no_memory():
+    world = cluster()
+    record = world.attempt(migrate(world))
+
+    assert (record["outcome"], record["memory_lost"], fates(world)) == ("completed", "", set())
+
+
+def test_migration_reports_the_death_of_its_target_after_the_commit():
+    world = cluster()
+    intercept(world["b"], Decided)
+    number = migrate(world)
+    world.die("b")
+    world.after(DETECTED_S)
+
+    assert "node b was removed" in world.attempt(number)["memory_lost"]
+    assert fates(world) == {("vm", "lost")}
+
+
+def test_migration_reports_a_guest_that_its_target_lost_after_the_commit():
+    world = cluster()
+
+    def lose(head, order):
+        return Ended(*head, order.attempt, False, order.decision, (), stop_reason="Pages are gone.")
+
+    intercept(world["b"], Decided, lose)
+
+    assert world.attempt(migrate(world))["memory_lost"] == "Pages are gone."

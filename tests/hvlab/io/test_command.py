@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from hvlab.errors import Inconclusive, LabError, Refused, Unreachable
+from hvlab.errors import Failed, Inconclusive, LabError, Refused, Unreachable
 from hvlab.io.command import Command
 
 
@@ -50,6 +50,18 @@ def test_the_exit_code_says_whether_it_may_have_happened(
             command.ask("fault")
 
     assert (error.value.code, error.value.definite) == ("so", definite)
+
+
+def test_accepted_operation_that_fails_raises_an_error_that_is_not_definite():
+    answer = {"left": ["sql01"], "error": {"code": "drain-failed", "message": "sql01 stayed."}}
+
+    with (
+        batch(printing(json.dumps({"exit": 1, "answer": answer}))) as command,
+        pytest.raises(Failed, match="sql01") as error,
+    ):
+        command.ask("drain")
+
+    assert (isinstance(error.value, Refused), error.value.definite) == (True, False)
 
 
 DYING = """if n: os._exit(print('Error: so') or 1)

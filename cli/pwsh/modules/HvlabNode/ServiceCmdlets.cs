@@ -76,9 +76,16 @@ public abstract class ChangeServiceCommand : ServiceCommand
 
     protected void StopAndWait(ServiceController service)
     {
-        service.Stop();
-        Progress($"Stopping {service.Name} on {service.MachineName}", "Moving its groups");
-        WaitUntil(() => service.Has(ServiceControllerStatus.Stopped));
+        void Stop()
+        {
+            service.Stop();
+            Progress($"Stopping {service.Name} on {service.MachineName}", "Moving its groups");
+            WaitUntil(() => service.Has(ServiceControllerStatus.Stopped) || (service.Status == ServiceControllerStatus.Running
+                ? throw new HvlabException("superseded", $"{service.Name} was started again: see hvlab events", target: service)
+                : false));
+        }
+        if (Api.OfNode(service.MachineName) is { } cluster) MemoryWatch.Run(cluster, MemoryWatch.OnNode(service.MachineName), WriteWarning, Stop);
+        else Stop();
     }
 }
 

@@ -90,6 +90,10 @@ class Attempt(Answered):
         None, description="the Windows error of an attempt that did not complete: 0x800700AA"
     )
     reason: str
+    memory_lost: str = Field(
+        description="why the guest was lost after the commit; empty if it was not. The outcome is "
+        "then completed, but the VM has to start again"
+    )
     total_s: float | None
     blackout_s: float | None = Field(
         description="the sum of the parts in `blackout`; null until the source has reported its "

@@ -198,9 +198,9 @@ public sealed class StartClusterCommand : ClusterCmdlet
         WriteObject(cluster);
     }
 
-    static bool IsRunning(JsonNode cluster) => cluster.Str("state") == "Running"
-        && cluster.Bool("has_quorum")
-        && cluster.Rows("nodes").All(node => node.Str("state") != "Joining");
+    static bool IsRunning(JsonNode cluster) => cluster.Str("state") != "Running"
+        ? throw Superseded(cluster.Str("name"), "was stopped again")
+        : cluster.Bool("has_quorum") && cluster.Rows("nodes").All(node => node.Str("state") != "Joining");
 }
 
 [Cmdlet("Stop", "Cluster", SupportsShouldProcess = true)]
@@ -221,8 +221,14 @@ public sealed class StopClusterCommand : WaitingCmdlet
         var name = Api.Get($"/cluster").Str("name");
         if (!Confirm(name, "Stop the cluster and all its VMs", Force))
             return;
-        Api.Post($"/cluster/stop");
-        Progress($"Stopping {name}", "Taking groups offline");
-        Poll(() => Api.Get($"/cluster"), row => row.Str("state") == "Stopped", Wait);
+        WatchingMemory(_ => true, () =>
+        {
+            Api.Post($"/cluster/stop");
+            Progress($"Stopping {name}", "Taking groups offline");
+            Poll(
+                () => Api.Get($"/cluster"),
+                row => row.Str("state") == "Running" ? throw Superseded(name, "was started again") : row.Str("state") == "Stopped",
+                Wait);
+        });
     }
 }

@@ -83,7 +83,12 @@ public sealed class RemoveClusterResourceCommand : ScopedCmdlet
         Api.Delete($"/disks/{id}");
         bool IsReleased() => !Api.List($"/disks").Any(disk => disk.Str("id") == id && disk.Bool("clustered"));
         if (!WaitUntil(IsReleased, ReleaseTimeoutS))
-            WriteWarning($"{name} is still being released by its owner.");
+        {
+            throw new HvlabException("inconclusive", $"{name} is still being released by its owner: check again later.", target: name)
+            {
+                ExitCode = HvlabException.ExitInconclusive,
+            };
+        }
     });
 }
 

@@ -79,9 +79,17 @@ public sealed class SuspendClusterNodeCommand : ScopedCmdlet
         if (!ShouldProcess(name, drain ? "Pause and drain the node" : "Pause the node"))
             return;
         var body = new { drain, to = ClusterNode.PlainName(TargetNode), force = ForceDrain.IsPresent };
-        var reply = Api.Post($"/nodes/{name}/pause", body);
-        var waits = MyInvocation.BoundParameters.ContainsKey(nameof(Wait)) ? Wait.IsPresent : reply.Bool("wait");
-        var row = drain && waits ? AwaitDrain(name) : Connection.Nodes.Fetch(name);
+        JsonNode row = null;
+        void Pause()
+        {
+            var reply = Api.Post($"/nodes/{name}/pause", body);
+            var waits = MyInvocation.BoundParameters.ContainsKey(nameof(Wait)) ? Wait.IsPresent : reply.Bool("wait");
+            row = drain && waits ? AwaitDrain(name) : Connection.Nodes.Fetch(name);
+        }
+        if (drain)
+            MemoryWatch.Run(Api, MemoryWatch.OfVms(Connection.Nodes.Fetch(name).Strings("vms")), WriteWarning, Pause);
+        else
+            Pause();
         WriteObject(new ClusterNode(Connection, row.Str("name")));
     }
 
@@ -152,6 +160,6 @@ public sealed class ResumeClusterNodeCommand : NodeCmdlet
         if (!ShouldProcess(name, "Resume the node"))
             return;
         Api.Post($"/nodes/{name}/resume", new { failback = $"{Failback}" });
-        WriteNodeWhen(name, row => !row.Bool("paused"));
+        WriteNodeWhen(name, row => row.Bool("paused") ? throw Superseded(name, "was paused again") : true);
     });
 }

@@ -63,10 +63,13 @@ public sealed class StartClusterGroupCommand : GroupCmdlet
 
     private protected override void Run() => EachGroup("Bring the group online", (name, _) =>
     {
-        WhenVolumesAreOnline(() => PostUnless("vm-on", Api, $"/groups/{name}/start"));
-        // An empty group, as Available Storage often is, stays Offline.
-        Await(Connection.Groups, name, $"Starting {name}",
-            row => row.Str("state") == "Online" || !row.Rows("resources").Any());
+        WatchingMemory(MemoryWatch.OfVm(name), () =>
+        {
+            WhenVolumesAreOnline(() => PostUnless("vm-on", Api, $"/groups/{name}/start"));
+            // An empty group, as Available Storage often is, stays Offline.
+            Await(Connection.Groups, name, $"Starting {name}",
+                row => IsIn(row, "Online") || !row.Rows("resources").Any());
+        });
         WriteObject(new ClusterGroup(Connection, name));
     });
 }
@@ -79,8 +82,13 @@ public sealed class StopClusterGroupCommand : GroupCmdlet
 {
     private protected override void Run() => EachGroup("Take the group offline", (name, _) =>
     {
-        PostUnless("vm-off", Api, $"/groups/{name}/stop");
-        Await(Connection.Groups, name, $"Stopping {name}", row => row.Str("state") == "Offline");
+        WatchingMemory(MemoryWatch.OfVm(name), () =>
+        {
+            PostUnless("vm-off", Api, $"/groups/{name}/stop");
+            // The witness stays online, and with it a part of Cluster Group.
+            Await(Connection.Groups, name, $"Stopping {name}",
+                row => IsIn(row, "Offline") || (row.Bool("core") && row.Str("state") == "PartialOnline"));
+        });
         WriteObject(new ClusterGroup(Connection, name));
     });
 }

@@ -15,7 +15,11 @@ public abstract class MaintenanceCmdlet : DiskCmdlet
     {
         if (IsVolume(disk))
         {
-            Api.Post($"/volumes/{disk.Str("volume")}/{mode}", new { on });
+            JsonNode Request() => Api.Post($"/volumes/{disk.Str("volume")}/{mode}", new { on });
+            if (mode == "maintenance" && on)
+                TurnOffVms(Connection.Volumes.Fetch(NameOf(disk)).Strings("vms"), () => Request());
+            else
+                Request();
             WriteObject(new ClusterSharedVolume(Connection, NameOf(disk)));
             return;
         }
@@ -24,6 +28,14 @@ public abstract class MaintenanceCmdlet : DiskCmdlet
         Api.Post($"/disks/{disk.Str("id")}/maintenance", new { on });
         WriteObject(new ClusterResource(Connection, NameOf(disk)));
     }
+
+    /// <summary>Makes a request that turns VMs off, and waits until they are.</summary>
+    void TurnOffVms(string[] vms, Action request) => WatchingMemory(MemoryWatch.OfVms(vms), () =>
+    {
+        request();
+        foreach (var vm in vms)
+            Poll(() => Api.Get($"/vms/{vm}"), row => row.Str("state") != "OfflinePending", Wait);
+    });
 }
 
 [Cmdlet("Suspend", "ClusterResource", SupportsShouldProcess = true)]

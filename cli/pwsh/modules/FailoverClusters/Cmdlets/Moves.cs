@@ -20,10 +20,13 @@ public abstract class MoveCmdlet : GroupCmdlet
     private protected void MoveOffline(JsonNode before, string type)
     {
         var name = before.Str("name");
-        var target = Api.Post($"/groups/{name}/move", new { to = Target, type }).Str("node");
-        var moved = false;
-        var row = Await(
-            Connection.Groups, name, $"Moving {name} to {target}", now => moved = IsMoved(before, now, target));
+        var (moved, row) = (false, before);
+        WatchingMemory(MemoryWatch.OfVm(name), warns: type is null, operation: () =>
+        {
+            var target = Api.Post($"/groups/{name}/move", new { to = Target, type }).Str("node");
+            row = Await(
+                Connection.Groups, name, $"Moving {name} to {target}", now => moved = IsMoved(before, now, target));
+        });
         WriteObject(moved ? ClusterGroup.AfterMove(Connection, row) : new ClusterGroup(Connection, name));
     }
 
@@ -38,6 +41,8 @@ public abstract class MoveCmdlet : GroupCmdlet
             throw Failure("group-failed", now, "is stopped, and starts once a node can take it");
         if (!moving && owner != target)
             throw Failure("group-failed", now, $"is {state} on {owner} instead of {target}");
+        if (!moving && before.Str("state") == "Online" && now["wish"] is not null)
+            return IsIn(now, "Online");
         return !moving && (state == before.Str("state") || state is "Online" or "Offline");
     }
 }
@@ -96,6 +101,8 @@ public sealed class MoveClusterVirtualMachineRoleCommand : MoveCmdlet
         var attempt = Follow(Api.Post($"/vms/{vm}/migrate", new { to = Target }).Long("attempt"));
         if (HasEnded(attempt) && attempt.Str("outcome") != "completed")
             throw MigrationFailure(attempt);
+        if (attempt.Str("memory_lost") is { Length: > 0 } cause)
+            throw new HvlabException("memory-lost", $"{vm} lost its memory after the switchover: {cause}", target: vm);
         var row = Connection.Groups.Fetch(vm);
         if (!HasEnded(attempt))
         {

@@ -151,6 +151,8 @@ public sealed class StartClusterNodeCommand : NodeCmdlet
             }
             WriteNodeWhen(name, row => row.Str("state") switch
             {
+                _ when row.Bool("stopped") && Api.Get($"/cluster").Str("state") == "Running"
+                    && Api.Get($"/nodes/{name}").Bool("stopped") => throw Superseded(name, "was stopped again"),
                 "Up" or "Paused" => true,
                 "Joining" => !IsQuorumInReach(),
                 _ => false,
@@ -193,8 +195,13 @@ public sealed class StopClusterNodeCommand : NodeCmdlet
     {
         if (!ShouldProcess(name, "Stop the cluster service"))
             return;
-        Api.Post($"/nodes/{name}/stop");
-        Progress($"Stopping {name}", "Moving its groups");
-        WriteNodeWhen(name, row => row.Str("state") == "Down");
+        WatchingMemory(MemoryWatch.OnNode(name), () =>
+        {
+            Api.Post($"/nodes/{name}/stop");
+            Progress($"Stopping {name}", "Moving its groups");
+            WriteNodeWhen(name, row => row.Bool("stopped")
+                ? row.Str("state") == "Down" && !row.Rows("running_vms").Any()
+                : throw Superseded(name, "was started again"));
+        });
     });
 }

@@ -68,13 +68,29 @@ public abstract class ResourceCmdlet : WaitingCmdlet
             var name = before.Str("name");
             if (!ShouldProcess(name, what))
                 return;
-            WhenVolumesAreOnline(() => Api.Post($"/resources/{name}/{verb}"));
-            if (state is not null)
-                Await(Connection.Resources, name, $"{what}: {name}", row => row.Str("state") == state);
+            void Request() => WhenVolumesAreOnline(() => Api.Post($"/resources/{name}/{verb}"));
+            if (state is null)
+                Request();
+            else
+            {
+                WatchingMemory(DependentVms(before), () =>
+                {
+                    Request();
+                    Await(Connection.Resources, name, $"{what}: {name}", row => IsIn(row, state));
+                });
+            }
             WriteObject(string.IsNullOrEmpty(before.Str("group"))
                 ? new ClusterSharedVolume(Connection, name)
                 : new ClusterResource(Connection, name));
         });
+
+    /// <summary>Selects the VM of the resource's group. A resource without a group is a shared volume.</summary>
+    Func<JsonNode, bool> DependentVms(JsonNode resource)
+    {
+        if (resource.Str("group") is { Length: > 0 } group)
+            return MemoryWatch.OfVm(group);
+        return MemoryWatch.OfVms(Connection.Volumes.Fetch(resource.Str("name")).Strings("vms"));
+    }
 }
 
 [Cmdlet("Start", "ClusterResource", SupportsShouldProcess = true)]

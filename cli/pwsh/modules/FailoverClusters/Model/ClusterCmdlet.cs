@@ -67,6 +67,10 @@ public abstract class ClusterCmdlet : HvlabCmdlet
         return row ?? request();
     }
 
+    /// <summary>Returns the error for a state that the cluster no longer tries to reach.</summary>
+    private protected static HvlabException Superseded(string name, string what) =>
+        new("superseded", $"{name} {what}: see hvlab events.", ErrorCategory.OperationStopped, name);
+
     /// <summary>Writes a file at a PowerShell path, and outputs it.</summary>
     private protected void WriteFile(string path, string content)
     {

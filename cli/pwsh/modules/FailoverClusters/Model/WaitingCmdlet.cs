@@ -49,6 +49,23 @@ public abstract class WaitingCmdlet : ScopedCmdlet
             Wait);
     }
 
+    /// <summary>Returns whether a group or resource is in a state. Throws if that is no longer wanted.</summary>
+    private protected static bool IsIn(JsonNode row, string state) => (state, row.Str("wish")) switch
+    {
+        ("Online", "off") => throw Superseded(row.Str("name"), "was taken offline before it was Online"),
+        ("Offline", "on") => throw Superseded(row.Str("name"), "could not be saved, or was started again"),
+        _ => row.Str("state") == state,
+    };
+
+    /// <summary>Runs an operation that waits, and reports the VMs whose memory was given up.</summary>
+    private protected void WatchingMemory(Func<JsonNode, bool> concerns, Action operation, bool warns = true)
+    {
+        if (Wait == 0)
+            operation();
+        else
+            MemoryWatch.Run(Api, concerns, warns ? WriteWarning : null, operation);
+    }
+
     /// <summary>
     /// Makes a request, and repeats it for a while if a shared volume is not online: just after the
     /// cluster has started, its volumes are still being mounted.

@@ -37,7 +37,8 @@ public abstract class MoveCmdlet : VMOperationCmdlet
         var move = operation.Follow(vm.Api, () => vm.Refresh()["storage_move"], row =>
         {
             operation.ShowCopied(row);
-            return row.Long("move") != number || row.Str("state") == "Closed";
+            Operation.RequireLatest(row.Long("move"), number, $"The storage migration of VM {name}");
+            return row.Str("state") == "Closed";
         }, $"/vms/{name}/cancel-storage-move");
         Operation.RequireCompleted(move, "storage-move-failed", $"The storage migration of VM {name}", vm);
         if (Paths.Deviation(destination, vm) is { } warning) operation.Warn(warning);

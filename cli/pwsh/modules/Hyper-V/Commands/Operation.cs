@@ -26,9 +26,21 @@ sealed record Operation(Action<Func<bool>> Wait, Action<string, int> Progress, A
     public void ShowCopied(JsonNode row) =>
         Progress("Copying", row.Long("total_bytes") == 0 ? -1 : (int)(100 * row.Long("copied_bytes") / row.Long("total_bytes")));
 
+    /// <summary>Throw if a VM's record of its latest storage move or transfer is of a later one.</summary>
+    public static void RequireLatest(long latest, long number, string subject)
+    {
+        if (latest == number) return;
+        throw new HvlabException("inconclusive", $"{subject} has ended, but a later one replaced its record: see hvlab events")
+        {
+            ExitCode = HvlabException.ExitInconclusive,
+        };
+    }
+
     /// <summary>Throw unless a migration, storage move, export or import has completed.</summary>
     public static void RequireCompleted(JsonNode row, string code, string subject, object target)
     {
+        if (row.Str("memory_lost") is { Length: > 0 } cause)
+            throw new HvlabException("memory-lost", $"{subject} lost the guest's memory: {cause}", ErrorCategory.OperationStopped, target);
         if (row.Str("outcome") == "completed") return;
         var error = new HvlabException(code, $"{subject} {row.Str("outcome")}: {row.Str("reason")}", ErrorCategory.OperationStopped, target);
         throw row.Str("hresult") is { } hresult ? error.WithHResult(Convert.ToUInt32(hresult, 16)) : error;

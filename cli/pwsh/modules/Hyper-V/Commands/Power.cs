@@ -5,12 +5,12 @@ static class Power
 {
     const string AlreadyThere = "The virtual machine is already in the specified state.";
 
-    public static void Start(Operation operation, VirtualMachine vm)
+    public static void Start(Operation operation, VirtualMachine vm) => KeepingMemory(vm, () =>
     {
         if (VirtualMachine.StateOf(vm.Refresh()) == VMState.Running) operation.Warn(AlreadyThere);
         else Request(vm, "start", "vm-on");
         Await(operation, vm, VMState.Running, "start-failed");
-    }
+    });
 
     public static void Stop(Operation operation, VirtualMachine vm)
     {
@@ -22,12 +22,15 @@ static class Power
         Await(operation, vm, VMState.Off, "stop-failed");
     }
 
-    public static void Save(Operation operation, VirtualMachine vm)
+    public static void Save(Operation operation, VirtualMachine vm) => KeepingMemory(vm, () =>
     {
         if (VirtualMachine.StateOf(vm.Refresh()) == VMState.Saved) operation.Warn(AlreadyThere);
         else Request(vm, "save", null);
         Await(operation, vm, VMState.Saved, "save-failed");
-    }
+    });
+
+    static void KeepingMemory(VirtualMachine vm, Action change) =>
+        MemoryWatch.Run(vm.Api, MemoryWatch.OfVm(vm.CurrentName), null, change);
 
     /// <summary>`underWayCode` is the refusal that means that the change has been requested already.</summary>
     static void Request(VirtualMachine vm, string action, string underWayCode)

@@ -17,7 +17,8 @@ static class Transfer
             transfer = operation.Follow(api, () => api.Get($"/vms/{name}")["transfer"], row =>
             {
                 operation.ShowCopied(row);
-                return row.Long("transfer") != number || row["outcome"] != null;
+                Operation.RequireLatest(row.Long("transfer"), number, $"The {kind} of VM {name}");
+                return row["outcome"] != null;
             }, $"/vms/{name}/cancel-transfer");
         }
         catch (HvlabException error) when (error.Code == "unknown-vm")
