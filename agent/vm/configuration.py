@@ -5,6 +5,7 @@ import json
 
 from protocol.errors import Refused
 from protocol.formats import EXPORT_FORMAT, check_format
+from protocol.json_text import parse_json
 from protocol.names import Epoch, VmDisk, VmName, VmSpec
 from protocol.vm_files import configuration_path
 from protocol.workload import format_workload
@@ -35,7 +36,7 @@ def _guest(spec: VmSpec) -> dict[str, object]:
 
 def disks_to_create(text: str | None, spec: VmSpec) -> list[VmDisk]:
     """Return the disks of `spec` that the configuration `text` does not list yet."""
-    listed = [entry[1:] for entry in json.loads(text).get("disks", ())] if text else []
+    listed = [entry[1:] for entry in parse_json(text).get("disks", ())] if text else []
     return [disk for disk in spec.disks if disk.entry[1:] not in listed]
 
 
@@ -66,7 +67,7 @@ def format_export_configuration(vm: VmName, spec: VmSpec) -> str:
 def check_export_format(text: str, vm: VmName) -> None:
     """Raise `Refused` if an export's configuration is unreadable or has a newer format version."""
     try:
-        data = json.loads(text.removeprefix("\ufeff"))
+        data = parse_json(text)
     except ValueError as error:
         raise Refused(f"The export of {vm} has a damaged configuration: {error!r}.") from error
     check_format(data, f"The export of {vm}", EXPORT_FORMAT)
@@ -81,7 +82,7 @@ def is_provisioned(text: str | None, vm: VmName, spec: VmSpec) -> bool:
     if not text:  # an empty file was never written completely
         return False
     try:
-        data = json.loads(text)
+        data = parse_json(text)
         identity = data["name"], data["seed"]
     except (ValueError, KeyError, TypeError) as error:
         raise Refused(f"The VM's configuration cannot be read: {error!r}.") from error

@@ -5,6 +5,7 @@ from typing import Any
 
 from protocol.errors import Refused
 from protocol.formats import SAVED_STATE_FORMAT, check_format
+from protocol.json_text import parse_json
 from protocol.names import Epoch, VmName, VmSpec
 
 
@@ -18,7 +19,7 @@ def parse_metadata(text: str | None, vm: VmName) -> Any:
     if not text:
         raise Refused(f"The saved state of {vm} is missing or incomplete.")
     try:
-        data = json.loads(text)
+        data = parse_json(text)
     except ValueError as error:
         raise Refused(f"The saved state of {vm} has damaged metadata: {error!r}.") from error
     check_format(data, f"The saved state of {vm}", SAVED_STATE_FORMAT)

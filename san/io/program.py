@@ -19,8 +19,11 @@ import xxhash
 
 from protocol.errors import Refused
 from protocol.io.owner_gate import OwnerGate, ProtocolFactory
+from protocol.io.text_file import read_text_file
 from protocol.iscsi.chap import SECRET_BYTES_MIN, Credentials
 from protocol.iscsi.names import normalize_name
+from protocol.json_text import parse_json
+from protocol.units import MIB
 from san.config import PORTAL_GROUP, ChapConfig, TargetConfig
 from san.core import TargetCore
 from san.io.admin import AdminServer
@@ -147,7 +150,7 @@ def read_chap(path: Path) -> ChapConfig:
     try:
         if stat.S_IMODE(path.stat().st_mode) & 0o077:
             raise Refused(f"{path} can be read by others: chmod 600 it first.")
-        fields = json.loads(path.read_text())
+        fields = parse_json(read_text_file(path, MIB))
         one = Credentials(str(fields["name"]), str(fields["secret"]).encode())
         mutual = None
         if "mutual_name" in fields:

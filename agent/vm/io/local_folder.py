@@ -13,7 +13,10 @@ from pathlib import Path
 
 from agent.storage.csv.vhd import FOOTER_BYTES, build_footer, parse_footer
 from protocol.errors import Refused
+from protocol.io.text_file import read_text_file
 from protocol.names import Epoch, VmName, VolumeName
+
+TEXT_BYTES_MAX = 4 << 20
 
 
 class LocalDisk:
@@ -90,7 +93,7 @@ class LocalFolder:
 
     async def read_text(self, volume: VolumeName, path: str) -> str | None:
         full_path = self._resolve(path)
-        return full_path.read_text() if full_path.exists() else None
+        return read_text_file(full_path, TEXT_BYTES_MAX) if full_path.exists() else None
 
     async def write_text(self, volume: VolumeName, path: str, text: str) -> None:
         full_path = self._resolve(path)
