@@ -70,6 +70,7 @@ from protocol.messages import (
     WritesForecast,
 )
 from protocol.messages.memory_maps import is_map_query
+from protocol.messages.rejections import PeersRejected
 from protocol.names import Term
 
 
@@ -461,6 +462,9 @@ class CoordinatorCore:
             return self._on_hello(link, message)
         agent = self._context.state.agents.by_link(link)
         if agent is None or message.incarnation != agent.incarnation:
+            return
+        if isinstance(message, PeersRejected):
+            agent.rejected = message.peers
             return
         if isinstance(message, WitnessChanged):
             return self._on_witness_changed(agent, message.witness)

@@ -9,6 +9,7 @@ import typer
 from cli.cluster_status import get_readable_status, is_summary
 from cli.errors import EXIT_OK, CliError, Interrupted, UsageError, error_json
 from cli.render import tables
+from cli.render.rejections import describe_rejection
 from cli.render.summary import summary
 from cli.session import (
     ApiUrl,
@@ -22,8 +23,7 @@ from cli.session import (
     get_runner,
 )
 from cli.times import format_clock
-from protocol.naming import escape_controls
-from protocol.units import parse_seconds, plural
+from protocol.units import parse_seconds
 
 WATCH_INTERVAL_S = 1.0
 WATCH_INTERVAL_MIN_S = 0.05
@@ -40,15 +40,8 @@ async def fetch_status(session: Session, whole: bool) -> Data:
 
 def render(data: Data) -> Renderables:
     parts = summary(data) if is_summary(data) and data["cluster"] else tables.status(data)
-    return [*parts, *map(rejection_line, data.get("rejected", ()))]
-
-
-def rejection_line(row: Data) -> str:
-    seen_by = f", seen by {row['coordinator']}" if "coordinator" in row else ""
-    return escape_controls(
-        f"AUTHENTICATION FAILED with {row['peer']} at {row['address']} "
-        f"({plural(row['count'], 'time')}{seen_by}): {row['reason'].rstrip('.')}."
-    )
+    rejected = (*data.get("rejected", ()), *data.get("rejected_by_nodes", ()))
+    return [*parts, *(f"AUTHENTICATION FAILED {describe_rejection(row)}" for row in rejected)]
 
 
 async def show_status(whole: bool, session: Session) -> int:

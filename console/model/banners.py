@@ -1,7 +1,8 @@
-"""The notices above every view: lost contact, lost quorum, a missing leader, a full disk."""
+"""The notices above every view: lost contact, quorum or leader, a full disk, rejected peers."""
 
 from collections.abc import Iterator
 
+from cli.render.rejections import describe_rejection
 from console.model.cells import BAD, BUSY, WARN, time_cell
 from console.model.entries import Entry
 from console.model.menus import START_CLUSTER
@@ -52,3 +53,7 @@ def banners(state: ClusterState) -> Iterator[Note]:
         yield Note(WARN, "The cluster runs without a majority of its votes.", title="Forced quorum")
     for sentence in status["out_of_space"]:
         yield Note(BAD, sentence, title="Out of space")
+    if rejected := status.get("rejected_by_nodes"):
+        more = f" hvlab status lists all {len(rejected)}." if len(rejected) > 1 else ""
+        text = f"It failed {describe_rejection(rejected[0])}{more}"
+        yield Note(BAD, text, title="Authentication between nodes failed")

@@ -15,6 +15,7 @@ from protocol.messages import (
     VmReport,
     WitnessStatus,
 )
+from protocol.messages.rejections import RejectedPeer
 from protocol.names import (
     AttemptId,
     Epoch,
@@ -53,6 +54,7 @@ class Agent:
 
     lease_s: float = 0.0
     no_lease_since: float | None = None
+    rejected: tuple[RejectedPeer, ...] = ()
     routes: tuple[RouteReport, ...] = ()
     peer_networks: dict[NodeName, set[NetworkName]] = field(default_factory=dict)
     """For each peer, the networks on which the agent reports a working two-way route."""

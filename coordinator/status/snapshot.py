@@ -16,6 +16,7 @@ from coordinator.status import attempts, nodes, storage, summary, vm_table
 from coordinator.status.attempts import Active
 from coordinator.status.groups import GroupStatus
 from coordinator.status.quorum import quorum_data, quorum_summary
+from coordinator.status.rejections import rejected_by_nodes
 from coordinator.status.vm_table import VmTable
 from coordinator.status.vms import stored_fields, vm_data
 from coordinator.store import ids
@@ -110,6 +111,7 @@ class StatusSnapshot:
             "leader_api": None,
             "followers": [],
             "out_of_space": list(state.out_of_space.values()),
+            "rejected_by_nodes": rejected_by_nodes(state),
         }
         if following is not None:
             found["leader"], found["leader_api"] = following.leader, following.leader_api

@@ -90,6 +90,16 @@ class FailureTable:
             if failure.is_listed and now - failure.last_s < CURRENT_S
         ]
 
+    def unnamed(self, now: float) -> list[Failure]:
+        """Return the recurring failures of hvlab programs that gave no name, as in a heartbeat."""
+        return [
+            failure
+            for _, failure in sorted(self._failures.items())
+            if not failure.peer
+            and failure.reason != Problem.NOT_HVLAB.value
+            and now - failure.last_s < CURRENT_S
+        ]
+
     def _take_line(self, now: float) -> bool:
         if now >= self._interval_end_s:
             self._interval_end_s, self._lines = now + LOG_INTERVAL_S, 0

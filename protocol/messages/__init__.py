@@ -64,6 +64,7 @@ from protocol.messages.postcopy import (
     PagesComplete,
     PostcopyHello,
 )
+from protocol.messages.rejections import PeersRejected
 from protocol.messages.reports import (
     AttemptAbandoned,
     AttemptReport,
@@ -208,6 +209,7 @@ FromAgent = (
     | CommitRequest
     | AttemptAbandoned
     | Ended
+    | PeersRejected
     | WitnessChanged
     | WitnessCopyWritten
     | WitnessCopyPart
@@ -358,6 +360,7 @@ __all__ = [
     "PageStates",
     "PagesComplete",
     "PathEstimate",
+    "PeersRejected",
     "Ping",
     "Pong",
     "PongDelta",

@@ -10,6 +10,7 @@ import pytest
 
 from cli.errors import EXIT_OK, EXIT_USAGE
 from lab.deploy.tokens import secret_path
+from protocol.auth.datagrams import DATA
 from protocol.codec import encode
 from protocol.messages import Echo
 from tests.live.cli import ROOT, WITHIN_S, Cli
@@ -90,6 +91,22 @@ def test_an_agent_rejects_a_datagram_without_the_secret(cli):
         assert until(lambda: lines_with(record.log_path("node2"), "it has no cluster secret"))
         with pytest.raises(BlockingIOError):
             sock.recv(100, socket.MSG_DONTWAIT)
+
+
+def test_heartbeats_with_another_secret_are_in_the_status_under_the_senders_name(cli):
+    record = cli.home.lab("secret")
+    receiver, sender = record.node("node1"), record.node("node2").addresses["two"]
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        sock.bind((sender, 0))
+        sock.sendto(DATA + bytes(60), (receiver.addresses["two"], receiver.ready["heartbeat_port"]))
+
+    (row,) = until(
+        lambda: [one for one in cli.data("status")["rejected_by_nodes"] if one["node"] == "node1"]
+    )
+
+    assert (row["peer"], row["address"], row["count"]) == ("node2", sender, 1)
+    assert "secret differs" in row["reason"]
+    assert f"with node2 at {sender} (1 time, seen by node1)" in cli.call("status")[1]
 
 
 def test_agents_with_another_secret_or_none_are_logged_once_and_listed(cli, tmp_path):

@@ -16,10 +16,14 @@ from protocol.auth.io.authenticator import NO_SECRET, Authenticator, NotAuthenti
 from protocol.errors import PeerUnreachable, ProtocolError
 from protocol.io.link import Link, open_link
 from protocol.io.outbox import Outbox
-from protocol.messages import FromAgent, ToAgent
+from protocol.messages import FromAgent, Hello, ToAgent
+from protocol.messages.rejections import REJECTED_PEERS_MAX, PeersRejected, RejectedPeer
+from protocol.names import Incarnation
 
 SEND_QUEUE_MAX = 1000
 DEADLINE_CHECK_INTERVAL_S = 2.5
+REJECTIONS_INTERVAL_S = 2.0
+COORDINATOR = "coordinator"
 
 
 class ControlLink:
@@ -40,6 +44,7 @@ class ControlLink:
 
         self._log = Logger(part="control-link")
         self._outbox: Outbox[FromAgent] | None = None
+        self._incarnation = Incarnation("")
         self._disconnect_requested = asyncio.Event()
         several = len({(host, port) for _, host, port in addresses}) > 1
         self._discovery = LeaderDiscovery(len(addresses), several)
@@ -54,7 +59,7 @@ class ControlLink:
                     port,
                     local_addr=local,
                     timeout_s=discovery.connect_timeout_s,
-                    peer="coordinator",
+                    peer=COORDINATOR,
                 )
                 await link.authenticate(self._auth, discovery.handshake_timeout_s)
             except PeerUnreachable as error:
@@ -78,6 +83,8 @@ class ControlLink:
         if self._outbox is None:
             return
         self._discovery.on_sent(message)
+        if isinstance(message, Hello):
+            self._incarnation = message.incarnation
         if len(self._outbox) >= SEND_QUEUE_MAX:
             self.disconnect()
         else:
@@ -102,7 +109,8 @@ class ControlLink:
             sender = asyncio.create_task(self._send_loop(outbox))
             closer = asyncio.create_task(self._wait_for_disconnect())
             watchdog = asyncio.create_task(self._wait_for_timeout())
-            tasks = (receiver, sender, closer, watchdog)
+            reporter = asyncio.create_task(self._report_rejections())
+            tasks = (receiver, sender, closer, watchdog, reporter)
             try:
                 done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
                 return next(task for task in tasks if task in done).result()
@@ -141,6 +149,21 @@ class ControlLink:
         except (PeerUnreachable, ProtocolError) as error:  # ProtocolError: oversized message
             return str(error)
         return "the send queue was closed"
+
+    async def _report_rejections(self) -> str:
+        """Tell the coordinator about authentication failures with other agents. Never returns."""
+        failures = self._auth.failures
+        reported: tuple[RejectedPeer, ...] = ()
+        while True:
+            await asyncio.sleep(REJECTIONS_INTERVAL_S)
+            peers = tuple(
+                RejectedPeer(one.peer, one.address, one.reason, one.count)
+                for one in (*failures.current(), *failures.unnamed())
+                if one.peer != COORDINATOR
+            )[:REJECTED_PEERS_MAX]
+            if peers != reported:
+                self.send(PeersRejected(self._incarnation, peers))
+                reported = peers
 
     async def _wait_for_disconnect(self) -> str:
         await self._disconnect_requested.wait()

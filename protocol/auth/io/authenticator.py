@@ -77,6 +77,10 @@ class FailureLog:
         with self._lock:
             return self._table.current(boottime())
 
+    def unnamed(self) -> list[Failure]:
+        with self._lock:
+            return self._table.unnamed(boottime())
+
 
 class Authenticator:
     """Authenticates the program `name` to its peers, and them to it.

@@ -24,6 +24,7 @@ STATUS_SINCE = [
     "followers",
     "waits",
     "out_of_space",
+    "rejected_by_nodes",
     "state",
     "unclustered",
 ]

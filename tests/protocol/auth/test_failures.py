@@ -7,6 +7,7 @@ from protocol.auth.failures import (
     LOG_LINES_MAX,
     NAME_CHARS_MAX,
     FailureTable,
+    Problem,
 )
 
 
@@ -47,3 +48,13 @@ def test_a_claimed_name_is_shortened_and_has_no_control_characters():
 
     assert failure.peer.isprintable()
     assert len(failure.peer) == NAME_CHARS_MAX
+
+
+def test_unnamed_failures_are_reported_while_current_unless_the_data_is_foreign():
+    table = FailureTable()
+    table.record("", "10.0.1.2", "wrong", 0.0, is_listed=False)
+    table.record("", "10.0.1.3", Problem.NOT_HVLAB.value, 0.0, is_listed=False)
+    table.record("node4", "10.0.1.4", "wrong", 0.0)
+
+    assert [one.address for one in table.unnamed(1.0)] == ["10.0.1.2"]
+    assert table.unnamed(CURRENT_S) == []

@@ -380,6 +380,11 @@ class Rejection(Answered):
     count: int
 
 
+class NodeRejection(Rejection):
+    node: str = Field(description="the node that saw the failure")
+    peer: str = Field(description="the other node; empty if only its address is known")
+
+
 class _StatusFields(BaseModel):
     """What the status and its summary have in common."""
 
@@ -403,6 +408,9 @@ class _StatusFields(BaseModel):
     rejected: list[Rejection] = Field(
         default_factory=list,
         description="this coordinator's recent authentication failures; not in the event stream",
+    )
+    rejected_by_nodes: list[NodeRejection] = Field(
+        default_factory=list, description="recent authentication failures between agents"
     )
 
 
