@@ -107,8 +107,9 @@ class VmHandlers:
         )
         if not paths or not all(path.startswith("/") and path.isprintable() for path in paths):
             return None  # the core refuses an invalid path
+        is_shared = await asyncio.to_thread(lambda: all(map(os.path.isdir, folders)))
         try:
-            if folders and await asyncio.to_thread(all, map(os.path.isdir, folders)):
+            if folders and is_shared:
                 await asyncio.to_thread(check_boot_files, kernel, initrd)
         except Refused as refused:
             return error(INVALID, "bad-guest", refused.message)
