@@ -124,7 +124,9 @@ def _check_vms(cli, before):
 def _check_history(cli, before, api):
     """The retention has deleted the first of three migrations, but the metrics still count it."""
     for line in ("migrations", "events --after 0"):
-        assert_kept(leaves(before[line]), leaves(cli.run(line)))
+        # That sentence is not stored. It is a message, written anew for each answer.
+        stored = (one for one in leaves(before[line]) if ".explained.sentence = " not in one)
+        assert_kept(stored, leaves(cli.run(line)))
     with get(f"{api}/metrics") as response:
         assert b'hvlab_migrations_total{outcome="completed"} 3' in response.read()
 
