@@ -7,17 +7,16 @@ from collections import Counter
 from typing import Any
 
 DEPTH_MAX = 32
-TOO_DEEP = f"nested too deeply: the limit is {DEPTH_MAX} levels"
 
 
 def parse_json(text: str) -> Any:
     """Like `json.loads`, but every problem is a `ValueError`, and a repeated key is one."""
-    if is_too_deep(text):
-        raise ValueError(TOO_DEEP)
+    if _is_too_deep(text):
+        raise ValueError(f"nested too deeply: the limit is {DEPTH_MAX} levels")
     return json.loads(text.removeprefix("\ufeff"), object_pairs_hook=_unique_keys)
 
 
-def is_too_deep(text: str) -> bool:
+def _is_too_deep(text: str) -> bool:
     """Return whether JSON text nests more than `DEPTH_MAX` levels, without parsing it."""
     if text.count("[") + text.count("{") <= DEPTH_MAX:
         return False

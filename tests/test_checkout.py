@@ -4,7 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-import pytest
+from tests.support.needs import needs_program
 
 ROOT = Path(__file__).parent.parent
 FILES = {
@@ -17,7 +17,7 @@ FILES = {
 }
 
 
-@pytest.mark.skipif(shutil.which("git") is None, reason="needs git")
+@needs_program("git", "git")
 def test_clone_with_autocrlf_has_the_bytes_that_were_committed(tmp_path):
     def git(*args):
         subprocess.run(["git", "-c", "core.autocrlf=true", *args], cwd=tmp_path, check=True)
