@@ -11,7 +11,7 @@ LINUX_IMAGE := .venv/bin/python -m protocol.linux_image.io.cache >/dev/null
 COMPILE := .venv/bin/python -W ignore -m compileall -qq -j 0
 
 .PHONY: help bytecode setup demo demo-linux test test-extended test-fast check docs sim chaos chaos-storage explore fuzz bench \
-	bench-setup linux-faults soak clean compose-up compose-demo compose-test compose-down
+	bench-setup linux-faults model soak clean compose-up compose-demo compose-test compose-down
 
 help: ## show this list
 	@echo "hvlab: a failover cluster with live migration. Targets:"
@@ -83,6 +83,10 @@ chaos: $(INSTALLED) ## inject random faults: 30 minutes on real processes, 100,0
 
 chaos-storage: $(INSTALLED) ## inject 200 faults into a lab with a SAN; check disks against guest writes
 	@.venv/bin/python -m lab.chaos_storage
+
+model: $(INSTALLED) bytecode ## take STEPS (5,000) random steps through the life of VMs and disks, in two labs at a time
+	@HVLAB_MODEL_STEPS=$(or $(STEPS),5000) HVLAB_MODEL_SEED=$(SEED) .venv/bin/python -m pytest -v -n 2 \
+		--dist load --maxschedchunk 1 tests/live/model/test_random_steps.py
 
 MINUTES ?= 60
 

@@ -1,0 +1,76 @@
+"""Runs commands in one `hvlab batch` process, which saves starting a process for each."""
+
+import asyncio
+import json
+import os
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Self
+
+from cli.errors import EXIT_FAILED, EXIT_OK
+from hvlab._root import child_environment
+
+COMMAND_TIMEOUT_S = 200.0
+"""Longer than a command's own wait, so that only a hang reaches it."""
+
+LINE_BYTES_MAX = 2**24
+
+
+@dataclass(frozen=True)
+class Result:
+    """A command's exit code and JSON output. It is true if the command succeeded."""
+
+    code: int
+    answer: Any
+
+    def __bool__(self) -> bool:
+        return self.code == EXIT_OK
+
+    @property
+    def may_have_happened(self) -> bool:
+        return self.code != EXIT_FAILED
+
+    @property
+    def message(self) -> str:
+        answer = self.answer if isinstance(self.answer, dict) else {}
+        return answer.get("error", answer).get("message") or answer.get("reason") or str(answer)
+
+
+class Batch:
+    def __init__(self, process: asyncio.subprocess.Process) -> None:
+        self._process = process
+
+    @classmethod
+    async def start(cls, folder: Path) -> Self:
+        """Start a batch in `folder`, which also gets the lab's home."""
+        inherited = {key: value for key, value in os.environ.items() if key[:6] != "HVLAB_"}
+        environment = {**inherited, "HVLAB_HOME": str(folder / "home"), "HVLAB_DEBUG": "1"}
+        with (folder / "batch.log").open("ab") as log:
+            process = await asyncio.create_subprocess_exec(
+                *(sys.executable, "-m", "lab", "batch", "--json"),
+                cwd=folder,
+                env=child_environment(environment),
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=log,
+                limit=LINE_BYTES_MAX,
+            )
+        return cls(process)
+
+    async def run(self, command: str) -> Result:
+        self._process.stdin.write(f"{command}\n".encode())
+        try:
+            line = await asyncio.wait_for(self._process.stdout.readline(), COMMAND_TIMEOUT_S)
+        except TimeoutError:
+            raise AssertionError(f"hvlab {command} hangs") from None
+        assert line, f"hvlab batch exited during: {command}"
+        reply = json.loads(line)
+        return Result(reply["exit"], reply["answer"])
+
+    async def close(self) -> None:
+        """End the batch, and with it a command that is still running and the labs it started."""
+        if self._process.returncode is None:
+            self._process.terminate()
+        await self._process.communicate(b"")
+        self._process.stdin.close()

@@ -1,0 +1,115 @@
+"""What must hold after every step. Each function yields the violations that it finds."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from tests.live.model.lists import Lists
+from tests.live.model.luns import Ledger, is_disk
+
+Files = dict[str, Ledger | None]
+"""The files on all volumes, by location."""
+
+
+@dataclass
+class Promises:
+    """What the user may rely on, from earlier steps. An operation removes what it gives up."""
+
+    ledgers: Files = field(default_factory=dict)
+    """Each ledger, by the location at which it was last seen."""
+
+    vms: dict[str, Ledger | None] = field(default_factory=dict)
+    """Each VM by its GUID, with the ledger that it must continue when it runs."""
+
+    saved: set[str] = field(default_factory=set)
+    """The GUIDs of the VMs that have a saved state."""
+
+    def give_up(self, disks: list[str]) -> None:
+        self.ledgers = {at: ledger for at, ledger in self.ledgers.items() if at not in disks}
+
+    def record(self, lists: Lists, files: Files) -> None:
+        """Promise what is there now.
+
+        No storage move is open, so a guest would acknowledge every entry in a chain on its disk.
+        """
+        self.ledgers = {at: files[at] for at in lists.vhds if files.get(at)}
+        self.saved = {vm.guid for vm in lists.vms.values() if vm.saved}
+        self.vms = {
+            vm.guid: self.vms.get(vm.guid)
+            or (_first_disk(lists, files, name) if vm.running else None)
+            for name, vm in lists.vms.items()
+        }
+
+
+def _first_disk(lists: Lists, files: Files, vm: str) -> Ledger | None:
+    return next((files.get(at) for at in lists.disks_of(vm)), None)
+
+
+def lost_entries(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    """Every ledger is on a listed disk. Copies that an import made count separately."""
+    reachable = {at: files[at] for at in lists.vhds if files.get(at)}
+    for was_at, ledger in sorted(promises.ledgers.items(), key=lambda item: -item[1].end):
+        matches = [at for at, found in reachable.items() if found.continues(ledger)]
+        if matches:
+            del reachable[was_at if was_at in matches else matches[0]]
+        else:
+            yield f"{ledger}, last seen in {was_at}, is on no disk that vhd list shows"
+
+
+def lost_vms(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    for guid in promises.vms.keys() - {vm.guid for vm in lists.vms.values()}:
+        yield f"the VM {guid} has disappeared"
+
+
+def lost_saved_states(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    for name, vm in lists.vms.items():
+        if vm.guid in promises.saved and not vm.saved and vm.wish == "off":
+            yield f"{name} has lost its saved state"
+
+
+def wrong_disks(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    """A running guest has the disk that it had before, with all that it has acknowledged."""
+    for name, vm in lists.vms.items():
+        if not vm.running or not vm.disks:
+            continue
+        found, promised = _first_disk(lists, files, name), promises.vms.get(vm.guid)
+        if found is None or found.seed != vm.seed or found.end < vm.steps:
+            yield f"{name} has acknowledged {vm.steps} entries, but its disk holds {found}"
+        elif promised and not found.continues(promised):
+            yield f"{name} had {promised}, but runs on a disk that does not continue it: {found}"
+
+
+def files_unlike_lists(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    """Every disk on a volume is listed, and what is shown as running or saved has its files."""
+    for at in files:
+        is_unlisted = is_disk(at) and at not in lists.vhds
+        if is_unlisted and not lists.volumes[at.partition("/")[0]].maintenance:
+            yield f"{at} is on its volume, but not in vhd list"
+    for name, vm in lists.vms.items():
+        needed = lists.disks_of(name) if vm.running else []
+        if vm.saved and vm.state != "Failed":
+            needed.append(f"{vm.home or vm.node}/{vm.folder}/saved/state.json")
+        for at in needed:
+            if at not in files:
+                yield f"{name} is shown as {vm.power_state}, but {at} does not exist"
+
+
+def lists_unlike_each_other(promises: Promises, lists: Lists, files: Files) -> Iterator[str]:
+    attached = sorted((at, name) for name in lists.vms for at in lists.disks_of(name))
+    listed = sorted((at, vhd.vm) for at, vhd in lists.vhds.items() if vhd.vm)
+    if attached != listed:
+        yield f"vm list has the disks {attached}, but vhd list has {listed}"
+    for name, volume in lists.volumes.items():
+        users = {vm for at, vm in attached if at.startswith(f"{name}/")}
+        users |= {vm.name for vm in lists.vms.values() if vm.home == name}
+        if users != set(volume.vms):
+            yield f"{sorted(users)} have files on {name}, but csv list shows {volume.vms}"
+
+
+INVARIANTS = (
+    lost_entries,
+    lost_vms,
+    lost_saved_states,
+    wrong_disks,
+    files_unlike_lists,
+    lists_unlike_each_other,
+)

@@ -1,0 +1,88 @@
+"""What the cluster says about itself: the rows behind the list commands."""
+
+import asyncio
+from dataclasses import dataclass
+from types import SimpleNamespace as Row
+from typing import Self
+
+from cli.io.client import Client
+
+NODES = ("node1", "node2", "node3")
+
+
+def location(disk: dict) -> str:
+    """Return the path of a virtual disk as commands take it, such as Volume1/a/disk1.vhd."""
+    return "{volume}/{path}".format_map(disk)
+
+
+@dataclass(frozen=True)
+class Lists:
+    """Rows by name; clustered disks by id, and virtual disks by location."""
+
+    status: Row
+    nodes: dict[str, Row]
+    volumes: dict[str, Row]
+    disks: dict[str, Row]
+    vms: dict[str, Row]
+    vhds: dict[str, Row]
+
+    @classmethod
+    async def fetch(cls, api: Client) -> Self:
+        paths = ("/status", "/nodes", "/volumes", "/disks", "/vms", "/vhds")
+        replies = await asyncio.gather(*map(api.get, paths), return_exceptions=True)
+        for error in (one for one in replies if isinstance(one, BaseException)):
+            raise error
+        status, nodes, volumes, disks, vms, vhds = replies
+        return cls(
+            Row(**status),
+            {row["name"]: Row(**row) for row in nodes},
+            {row["name"]: Row(**row) for row in volumes},
+            {row["id"]: Row(**row) for row in disks if row["clustered"]},
+            {row["name"]: Row(**row) for row in vms},
+            {location(row): Row(**row) for row in vhds},
+        )
+
+    @property
+    def regime(self) -> tuple[int, int | None]:
+        """Changes whenever the coordinator restarts, or a node leaves or joins."""
+        return self.status.term, (self.status.view or {}).get("number")
+
+    def nodes_in(self, *states: str) -> list[str]:
+        return [name for name, node in self.nodes.items() if node.state in states]
+
+    def disks_of(self, vm: str) -> list[str]:
+        return [location(disk) for disk in self.vms[vm].disks]
+
+    def is_served(self, vm: Row) -> bool:
+        """Return whether the VM's node and volumes are in service, so that commands can end."""
+        volumes = {vm.home, *(disk["volume"] for disk in vm.disks)} - {""}
+        return vm.node in self.nodes_in("Up", "Paused") and all(
+            name in self.volumes and not self.volumes[name].maintenance for name in volumes
+        )
+
+    def unsettled(self, killed: set[str]) -> list[str]:
+        """Return what is still changing, given that the nodes in `killed` are dead."""
+        if not self.status.quorum["has_quorum"] or not (self.status.view or {}).get("holds"):
+            return ["the cluster has no quorum"]
+        found = []
+        members = self.nodes_in("Up", "Paused")
+        for name, node in self.nodes.items():
+            if (name in members and node.connected) == (name in killed or node.stopped):
+                found.append(f"{name} is {node.state}")
+            elif (name in members and name in killed) or node.drain_status == "InProgress":
+                found.append(f"{name} is leaving")
+        for name, volume in self.volumes.items():
+            modes = ("maintenance",) if volume.maintenance else ("direct", "redirected")
+            served = {one["node"] for one in volume.nodes if one["access"] in modes}
+            if volume.resource_state != "Online" or volume.moving_to or served != set(members):
+                found.append(f"{name} is {volume.resource_state}, in use by {sorted(served)}")
+        for name, vm in self.vms.items():
+            if vm.attempt or any(
+                work and work["outcome"] is None for work in (vm.storage_move, vm.transfer)
+            ):
+                found.append(f"{name} is being moved or copied")
+            is_steady = vm.running if vm.state == "Online" else vm.state in ("Offline", "Failed")
+            is_starting = vm.wish == "on" and vm.state == "Offline" and not vm.reason
+            if self.is_served(vm) and (is_starting or not is_steady):
+                found.append(f"{name} is {vm.state} on {vm.node} ({vm.reason})")
+        return found

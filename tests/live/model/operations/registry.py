@@ -1,0 +1,45 @@
+"""The table of operations, and the choice of one."""
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from tests.live.model.driver import Lab
+
+Subjects = Callable[[Lab], Sequence[Any]]
+
+
+@dataclass(frozen=True)
+class Operation:
+    run: Callable[[Lab, Any], Awaitable[None]]
+    weight: float
+    subjects: Subjects
+    killable: bool
+
+    @property
+    def name(self) -> str:
+        return f"{self.run.__module__.rpartition('.')[2]}.{self.run.__name__}"
+
+
+OPERATIONS: list[Operation] = []
+
+
+def operation(weight: float, on: Subjects, killable: bool = True) -> Callable:
+    """Register `async def name(lab, subject)`.
+
+    `on` lists the subjects that it applies to now. `weight` is its relative frequency: low for one
+    that takes seconds. If it is `killable`, a process may be killed during its first `lab.run`.
+    """
+
+    def register(run: Callable) -> Callable:
+        OPERATIONS.append(Operation(run, weight, on, killable))
+        return run
+
+    return register
+
+
+def choose(lab: Lab) -> tuple[Operation, Any]:
+    """Return a random operation that applies now, and its subject."""
+    possible = [one for one in OPERATIONS if one.subjects(lab)]
+    [chosen] = lab.random.choices(possible, [one.weight for one in possible])
+    return chosen, lab.random.choice(chosen.subjects(lab))

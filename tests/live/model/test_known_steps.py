@@ -1,0 +1,43 @@
+"""Steps that once lost data or reported a false success, which a short random run may not reach."""
+
+import pytest
+
+from tests.live.model.driver import Kill
+from tests.live.model.machine import running_lab
+from tests.live.model.operations import backups, moves, vms
+
+TRIES = 5
+
+
+async def restore_after_storage_move(lab):
+    await lab.insist(
+        f"vm create a {vms.LEDGER_GUEST} --seed 1 --volume Volume1", lambda now: "a" in now.vms
+    )
+    await lab.check()
+    await backups.backup(lab, None)
+    await lab.insist("vm move-storage a --to Volume2", lambda now: now.vms["a"].home == "Volume2")
+    await lab.check()
+    await backups.restore(lab, lab.backups[0])
+    await lab.check()
+    assert lab.lists.disks_of("a") == ["Volume2/a/disk1.vhd"]
+    await moves.move_storage(lab, lab.lists.vms["a"])
+
+
+async def kill_during_save(lab):
+    await lab.insist(f"vm create a {vms.LEDGER_GUEST} --seed 1", lambda now: "a" in now.vms)
+    for _ in range(TRIES):  # on a busy machine the kill can come too late
+        await lab.insist("vm start a", lambda now: now.vms["a"].state == "Online")
+        await lab.check()
+        lab.kill = Kill(lab.lists.vms["a"].node)
+        await vms.save(lab, lab.lists.vms["a"])
+        if not (await lab.settle()).vms["a"].saved:
+            return
+    pytest.fail(f"none of {TRIES} kills interrupted a save")
+
+
+@pytest.mark.parametrize("steps", [restore_after_storage_move, kill_during_save])
+def test_known_steps_lose_nothing_and_report_truthfully(tmp_path, steps):
+    with running_lab(tmp_path) as (lab, run):
+        run(steps(lab))
+        run(lab.check())
+        assert [ledger.seed for ledger in lab.promises.ledgers.values()] == [1]
