@@ -196,7 +196,7 @@ def move(
         reply = await session.api.post(path("volumes", name, "move"), {"to": to})
         row = await wait_until_settled(session, name, no_wait)
         if not no_wait:
-            check_owner(name, row, reply.get("node", to))
+            check_owner(name, row, reply.get("moving_to") or to)
         moving = f", and is moving to {row['moving_to']}" if row["moving_to"] else ""
         session.show(row, lambda: [f"{name} is owned by {row['owner'] or 'no node'}{moving}."])
         return EXIT_OK

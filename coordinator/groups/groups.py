@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from coordinator.groups.holding import is_stopped_with_cluster
-from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.restarting import failover_limit
 from coordinator.groups.starts import was_starting
 from coordinator.groups.stops import KINDS
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import group_disks
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow, ResourceRow
 from coordinator.store.rows import VmRow

@@ -9,13 +9,13 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import capabilities, processors, saving, vm_checks
 from coordinator.groups.lifecycle import TurnOn
-from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.ownership import nodes_cleaning_up
 from coordinator.groups.placement import best_node, eligible_nodes, without_anti_affinity
 from coordinator.groups.stops import KINDS
 from coordinator.requests import Declined, MoveType
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.group_properties import GROUP, RESOURCE, Value, validate_settings
 from coordinator.store.group_rows import (
     CONFIGURATION,

@@ -12,7 +12,6 @@ from coordinator import properties
 from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry
 from coordinator.groups import capabilities, holding, processors
-from coordinator.groups.memory import memory_fate
 from coordinator.groups.placement import (
     NO_GROUP,
     Candidates,
@@ -26,6 +25,7 @@ from coordinator.groups.starts import was_starting
 from coordinator.networks import switches
 from coordinator.storage.disks import queries
 from coordinator.storage.vm import moves, requirements
+from coordinator.storage.vm.memory import memory_fate
 from coordinator.store.disk_rows import DiskState
 from coordinator.store.group_rows import GroupRow, group_key
 from coordinator.store.rows import VIEW, AttemptRow, VmRow, attempt_key, vm_key

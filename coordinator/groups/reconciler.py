@@ -4,7 +4,6 @@ from collections.abc import Iterable
 
 from coordinator.connectivity.agents import Agent
 from coordinator.groups import health, holding
-from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.monitor import Failure, HealthMonitor
 from coordinator.groups.ownership import FailOver, PlaceVm, RaiseEpoch
 from coordinator.groups.saving import ConsumeSavedState, RecordSaveFailure
@@ -13,6 +12,7 @@ from coordinator.groups.stops import Deadlocked, RecordStopped, Retry
 from coordinator.groups.transfer_reconciler import TransferReconciler
 from coordinator.groups.worklist import Worklist
 from coordinator.storage.vm import group_disks
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.group_rows import MACHINE
 from coordinator.store.rows import VmRow
 from coordinator.txn.context import CoreContext

@@ -12,10 +12,10 @@ from coordinator.eventlog import entries
 from coordinator.events import RequestId
 from coordinator.groups import holding
 from coordinator.groups.lifecycle import TurnOff, clear_persistent_state
-from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.ownership import group_puts
 from coordinator.requests import Declined
 from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState
 from coordinator.txn.writer import InternalPlan, RequestPlan, WriteSet

@@ -6,7 +6,6 @@ from coordinator.eventlog import entries
 from coordinator.eventlog.entries import LogEntry, MemoryFate
 from coordinator.groups import holding
 from coordinator.groups.lifecycle import clear_persistent_state
-from coordinator.groups.memory import memory_fate
 from coordinator.groups.ownership import (
     Puts,
     assign_owner,
@@ -18,6 +17,7 @@ from coordinator.groups.ownership import (
 from coordinator.groups.placement import next_node
 from coordinator.groups.restarting import Remedy, decide_remedy, reset_restarts
 from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import memory_fate
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow
 from coordinator.store.rows import VIEW, VmRow, vm_key
 from coordinator.txn.state import CoreState

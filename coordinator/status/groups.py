@@ -7,7 +7,6 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from coordinator.groups import groups
-from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.stops import KINDS
 from coordinator.migration.orchestrator import ActiveAttempt
 from coordinator.migration.records import failure_hresult
@@ -18,6 +17,7 @@ from coordinator.status.storage import disk_resource_state
 from coordinator.storage.disks import queries
 from coordinator.storage.disks.offline import is_wanted_offline
 from coordinator.storage.vm import group_disks
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store import ids
 from coordinator.store.disk_rows import DiskRow
 from coordinator.store.group_rows import CONFIGURATION, MACHINE, GroupRow

@@ -5,9 +5,9 @@ from ipaddress import IPv4Address
 from typing import Any, NamedTuple
 
 from coordinator.groups.groups import vm_state
-from coordinator.groups.memory import saves_on_stop
 from coordinator.status.storage import storage_move, transfer, vm_files
 from coordinator.storage.vm import requirements
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store import ids
 from coordinator.store.rows import VmRow
 from coordinator.store.serialization import processor_data

@@ -135,7 +135,7 @@ def test_node_stop_waits_until_the_vms_of_a_dead_node_have_failed_over(api):
 
 
 def test_volume_move_without_a_target_fails_if_the_chosen_node_does_not_get_it(api):
-    operation(api, "/volumes/Volume1/move", {**VOLUME, "node": "node2"})
+    operation(api, "/volumes/Volume1/move", {**VOLUME, "moving_to": "node2"}, VOLUME)
 
     said = call(api.url, "csv", "move", "Volume1")
 

@@ -6,7 +6,6 @@ import pytest
 
 from coordinator.events import RequestId
 from coordinator.groups.lifecycle import Remove, TurnOff, TurnOn
-from coordinator.groups.memory import saves_on_stop
 from coordinator.groups.operations import ConfigureResource, Relocate
 from coordinator.groups.ownership import FailOver, PlaceVm
 from coordinator.groups.processors import with_host_processor
@@ -20,6 +19,7 @@ from coordinator.groups.saving import (
 )
 from coordinator.groups.stops import RecordStopped
 from coordinator.requests import SetVm
+from coordinator.storage.vm.memory import saves_on_stop
 from coordinator.store.rows import VmRow, node_key
 from protocol.names import Epoch, SavedState, VolumeName
 from protocol.processors import PROCESSORS

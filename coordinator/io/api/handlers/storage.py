@@ -61,10 +61,12 @@ class StorageHandlers:
         return await self._move(MoveClusterDisk(disk, _target_node(call)), self._disk_reply)
 
     async def _move(self, request: MoveClusterDisk, find: Callable[[str, int], Reply]) -> Reply:
-        """Add the chosen node to the row, which may already show where the move has ended."""
+        """Reply with the chosen node in `moving_to`, even if the move has ended meanwhile."""
         reply = await self._core.ask(request, ACCEPTED)
         row = find(request.disk, ACCEPTED) if is_success(reply) else reply
-        return Reply(ACCEPTED, {**row.data, "node": reply.data["node"]}) if is_success(row) else row
+        if not is_success(row):
+            return row
+        return Reply(ACCEPTED, {**row.data, "moving_to": reply.data["node"]})
 
     async def maintain_disk(self, call: Call) -> Reply:
         disk = call.path_params["disk"]
@@ -188,7 +190,7 @@ def _disk_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
             "/disks/{disk}/owner",
             "moveDisk",
             "Move a disk to another owner",
-            responses.MovedDisk,
+            responses.Disk,
             handlers.move_disk,
             ACCEPTED,
             body=requests.OwnerBody,
@@ -272,7 +274,7 @@ def _volume_routes(handlers: StorageHandlers) -> tuple[Route, ...]:
             "/volumes/{volume}/move",
             "moveVolume",
             "Move a shared volume to another owner",
-            responses.MovedVolume,
+            responses.Volume,
             handlers.move_volume,
             ACCEPTED,
             body=requests.OwnerBody,

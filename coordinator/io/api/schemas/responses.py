@@ -297,10 +297,6 @@ class Volume(VolumeInStatus):
     reason: str = Field(description="why it is or was not online")
 
 
-class MovedVolume(Volume):
-    node: str = Field(description="the node that is to own it")
-
-
 class DiskPaths(Answered):
     node: str
     up: int
@@ -331,10 +327,6 @@ class Disk(Answered):
     )
     moving_to: str | None
     reason: str = Field(description="why it is or was not online")
-
-
-class MovedDisk(Disk):
-    node: str = Field(description="the node that is to own it")
 
 
 class Named(Answered):

@@ -122,7 +122,7 @@ public sealed class MoveClusterSharedVolumeCommand : WaitingCmdlet
         var (disk, to) = (volume.Str("disk"), ClusterNode.PlainName(Node));
         if (!ShouldProcess(disk, $"Move the shared volume to {to ?? "the best node"}"))
             return;
-        to = Api.Post($"/volumes/{volume.Str("name")}/move", new { to }).Str("node") ?? to;
+        to = Api.Post($"/volumes/{volume.Str("name")}/move", new { to }).Str("moving_to") ?? to;
         static bool IsServed(JsonNode row) => row["moving_to"] is null && row.Str("resource_state") == "Online";
         var row = Await(Connection.Volumes, disk, $"Moving {disk}", IsServed);
         if (IsServed(row) && to is not null && !Names.Same(row.Str("owner") ?? "", to))
