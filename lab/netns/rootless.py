@@ -11,7 +11,7 @@ from pathlib import Path
 
 from lab.errors import LabError
 from lab.home import LabRecord
-from lab.netns.namespaces import CLONE_NEWNET, FOLDER
+from lab.netns.namespaces import CLONE_NEWNET, FOLDER, run_in_thread
 from lab.process.procfs import is_running
 
 CLONE_NEWNS, CLONE_NEWUSER = 0x00020000, 0x10000000
@@ -38,6 +38,15 @@ def create_user_namespace() -> None:
     from pyroute2 import netns
 
     netns.attach(OUTSIDE.name, "self")
+    run_in_thread(_enable_loopback)
+
+
+def _enable_loopback() -> None:
+    """The etcd members run in this namespace, and reach each other through its loopback."""
+    from pyroute2 import IPRoute
+
+    with IPRoute() as kernel:
+        kernel.link("set", ifname="lo", state="up")
 
 
 def join(record: LabRecord) -> None:

@@ -11,6 +11,7 @@ from lab.netns.namespaces import list_namespaces
 from lab.netns.naming import Names
 from lab.netns.records import find_by_lab, folder
 from tests.live.cli import Cli
+from tests.support.needs import needs_program
 
 TOPOLOGY = """
 name: rootless
@@ -52,3 +53,13 @@ def test_rootless_is_for_one_fabric(tmp_path: Path) -> None:
     code, _, err = cli.run("up", str(cli.topology), "--rootless", "--fabric", "loopback")
     assert code == 2
     assert "only with the netns fabric" in err
+
+
+@pytest.mark.extended
+@needs_program("etcd", "etcd-server")
+def test_rootless_lab_starts_with_etcd(tmp_path: Path) -> None:
+    cli = Cli(tmp_path, f"{TOPOLOGY}store: etcd\n")
+    try:
+        assert len(cli.data("up", str(cli.topology), "--rootless", apart=True)["stores"]) == 3
+    finally:
+        cli.run("down", "--all")
