@@ -35,7 +35,7 @@ class DemoDriver:
     lab: LabRecord
     api: Client
     report: Report
-    timeout_s: float = 25.0
+    timeout_s: float = 60.0
     samples: list[Sample] = field(default_factory=list)
 
     async def vm(self, name: str) -> Data:
